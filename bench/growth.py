@@ -146,6 +146,8 @@ def grow(url: str, finished: int, waiting: int) -> None:
             copy_rows(
                 database, table, finished + 1, finished + waiting, _WAITS if table == "job" else {"tenant": "'waiting'"}
             )
+        database.execute("TRUNCATE settled_sum")
+        database.execute("INSERT INTO settled_sum SELECT * FROM settled_sum_recounted")
         for _, definition in indexes:
             database.execute(definition)
     with psycopg.connect(url, autocommit=True) as database:

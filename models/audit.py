@@ -51,6 +51,15 @@ _CHECKS: Final[tuple[tuple[str, str], ...]] = (
         GROUP BY j.job_id, j.cost HAVING coalesce(sum(a.billed), 0) <> j.cost
         """,
     ),
+    (
+        "the sums that charts and forecasts show of the scope {0} are not those of the attempts",
+        """
+        SELECT DISTINCT scope FROM (
+            SELECT scope, subject, quarter, tenant, -amount AS amount FROM settled_sum
+            UNION ALL SELECT * FROM settled_sum_recounted) sums
+        GROUP BY scope, subject, quarter, tenant HAVING sum(amount) <> 0
+        """,
+    ),
 )
 
 

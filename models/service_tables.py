@@ -139,3 +139,16 @@ class Endpoint(Base):
     failures = IntegerField()
     last_error = TextField()
     disabled_at = OptionalUtcField()
+
+
+class SettledSum(Base):
+    """Millicredits settled for a budget's subject in a quarter of an hour since 1970. A trigger alone writes it."""
+
+    scope = TextField()
+    subject = TextField()
+    quarter = BigIntegerField()
+    tenant = TextField()
+    amount = BigIntegerField()
+
+    class Meta:
+        primary_key = CompositeKey("scope", "subject", "quarter", "tenant")

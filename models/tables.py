@@ -27,6 +27,7 @@ from models.service_tables import (
     RejectedWebhook,
     RejectionCount,
     Setting,
+    SettledSum,
     Slot,
     Token,
 )
@@ -361,7 +362,7 @@ class ErasedThing(Base):
 
 TABLES = (
     *(Document, Job, Attempt, Result, Delivery, Setting, Token, History),
-    *(Budget, BudgetWindow, LedgerEntry, Drift, TenantTurn),
+    *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantTurn),
     *(Slot, PastCall, Pace),
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, MadeCall, JobWebhook),

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 from bisect import bisect_right
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
@@ -20,7 +19,7 @@ from zoneinfo import ZoneInfo
 
 from peewee import JOIN, SQL, Case, Value, fn
 
-from domain.budgets import Period, Scope, Window, hours_of, window_at
+from domain.budgets import Period, Window, window_at
 from domain.clock import format_utc
 from domain.job_state import JobState, Provenance
 from domain.money import to_usd
@@ -171,47 +170,6 @@ def usage(by: By, span: Span, calendar: Calendar) -> Usage:
         total.usd += to_usd(amount, calendar.usd_per_credit(buckets.day(bucket)))
     ordered = sorted(rows.values(), key=lambda row: row.key if by is By.DAY else (-row.billed, row.key))
     return Usage(total, ordered[:MOST_ROWS], max(0, len(ordered) - MOST_ROWS))
-
-
-def spent_by_day(days: Sequence[Window], scope: Scope) -> Mapping[str, Sequence[int]]:
-    """Millicredits settled on each of these days, which follow each other, by a scope's subject; all under ``""``.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
-    buckets = _Buckets([date.fromisoformat(day.name) for day in days], [day.starts_at for day in days])
-    keys = {
-        Scope.GLOBAL: Value(""),
-        Scope.TENANT: Job.tenant,
-        Scope.USER: Document.user_id,
-        Scope.TOKEN: fn.coalesce(Job.token, NO_TOKEN),
-    }
-    span = Span(since=days[0].starts_at, until=days[-1].ends_at)
-    found: dict[str, list[int]] = defaultdict(lambda: [0] * len(days))
-    with reading():
-        for (key, bucket), amount in _billed(_where(span), keys[scope], buckets).items():
-            found[_user(key) if scope is Scope.USER else str(key)][bucket - 1] = amount
-    return found
-
-
-def spent_by_hour(
-    day: Window, *, tenant: str | None = None, user_id: UUID | None = None
-) -> Mapping[str, Sequence[int]]:
-    """Millicredits settled in each hour of a day (`hours_of`), by tenant; only the day's own attempts are looked at.
-
-    Args:
-        tenant, user_id: see `Span`.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
-    buckets = _Buckets([], hours_of(day))
-    found: dict[str, list[int]] = defaultdict(lambda: [0] * len(buckets.bounds))
-    with reading():
-        where = _where(Span(day.starts_at, day.ends_at, tenant, user_id))
-        for (key, bucket), amount in _billed(where, Job.tenant, buckets).items():
-            found[str(key)][bucket - 1] = amount
-    return found
 
 
 def days_until(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:

@@ -34,10 +34,11 @@ def attempt_of(job: Job, estimate: int, now: datetime, *, billed: int | None = N
         state=AttemptState.COMPLETED,
         provenance=Provenance.REAL,
         estimate=estimate,
-        billed=billed,
         created_at=now,
-        settled_at=None if billed is None else now,
     )
+    if billed is not None:
+        attempt.billed, attempt.settled_at = billed, now
+        attempt.save()
     return attempt
 
 

@@ -9,7 +9,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from decimal import Decimal
-from functools import partial
 from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -23,10 +22,10 @@ from domain.settlement import DriftKind
 from gateway.budget import may_see
 from models import drifts
 from models.budgets import Balance, balances
-from models.forecasts import KeptSums, forecasts
+from models.forecasts import forecasts
+from models.settled_sums import spent_by_hour
 from models.tables import Drift
 from models.tokens import Bearer, Scope
-from models.usage import spent_by_hour
 
 MOST_DRIFTS: Final = 100
 MOST_TENANTS: Final = 20
@@ -210,7 +209,7 @@ class Writer:
         return moment.astimezone(self.zone).isoformat(" ", "milliseconds")[:23]
 
 
-def today(bearer: Bearer, now: datetime, settings: Settings, kept: KeptSums) -> Today:
+def today(bearer: Bearer, now: datetime, settings: Settings) -> Today:
     """What the page says to somebody at a moment.
 
     Raises:
@@ -220,9 +219,8 @@ def today(bearer: Bearer, now: datetime, settings: Settings, kept: KeptSums) -> 
     writer, day = Writer.at(now, settings), window_at(Period.DAY, now, zone)
     known = balances(now, zone)
     visible = [found for found in known if reader.sees(found)]
-    expected = forecasts(visible, now, zone, kept)
-    look = partial(spent_by_hour, day, tenant=bearer.sees, user_id=reader.user_id)
-    spent = kept.today((day.name, bearer.sees, reader.user_id), look)
+    expected = forecasts(visible, now, zone)
+    spent = spent_by_hour(day, tenant=bearer.sees, user_id=reader.user_id)
     open_drifts = drifts.find(MOST_DRIFTS, tenant=bearer.sees, user_id=reader.user_id)
     is_all = len(open_drifts) < MOST_DRIFTS
     tenants, others = by_tenant(spent, writer)

@@ -32,7 +32,6 @@ from gateway.pool import run_in
 from gateway.problems import Problem, sentence
 from gateway.rejections import Rejections
 from models import drifts
-from models.forecasts import KeptSums
 from models.tokens import Bearer, Scope, find_bearer
 
 REFUSED: Final = "This token does not open the dashboard."
@@ -42,10 +41,9 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 def pages(dependencies: Dependencies, sessions: Sessions, rejections: Rejections) -> dict[str, Guarded]:
     """Every page: template to resource."""
-    kept = KeptSums(dependencies.monotonic)
     return {
-        HOME: MoneyPage(dependencies, kept),
-        "/dashboard/money": MoneyPart(dependencies, kept),
+        HOME: MoneyPage(dependencies),
+        "/dashboard/money": MoneyPart(dependencies),
         "/dashboard/drifts/{drift_id:int(min=1,max=9223372036854775807)}": DriftPage(dependencies),
         JOBS: JobsPage(dependencies),
         f"{JOBS}/{{job_id:uuid}}": JobPage(dependencies),
@@ -131,8 +129,8 @@ class MoneyPage:
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
     operations = NONE
 
-    def __init__(self, dependencies: Dependencies, kept: KeptSums) -> None:
-        self._dependencies, self._kept = dependencies, kept
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._dependencies = dependencies
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Today's money."""
@@ -142,7 +140,7 @@ class MoneyPage:
         show(resp, render("money.html", today=said, notice=notice, **frame(req, said.open_drifts)))
 
     def _look(self, bearer: Bearer) -> Today:
-        return today(bearer, self._dependencies.clock(), self._dependencies.settings, self._kept)
+        return today(bearer, self._dependencies.clock(), self._dependencies.settings)
 
 
 class MoneyPart(MoneyPage):

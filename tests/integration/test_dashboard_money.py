@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
@@ -14,20 +14,15 @@ import pytest
 
 from domain.budgets import GLOBAL_DAY, BudgetKey, Period, hours_of, window_at
 from domain.budgets import Scope as Whose
-from domain.forecast import Forecast
 from domain.money import Millicredits
 from domain.settings import Settings
 from domain.settlement import DriftKind
 from gateway.dashboard.money import MOST_DRIFTS, MOST_TENANTS, BudgetSeen, Reader, Today, today
-from models.budgets import balances, grant_extra, set_budget
-from models.database import database, transaction
-from models.forecasts import KeptSums, forecasts
-from models.tables import Attempt, Job
+from models.budgets import grant_extra, set_budget
+from models.database import transaction
 from models.tokens import Bearer, Scope
-from models.usage import spent_by_hour
 from tests.browser.day import BERLIN, drifted, spend
 from tests.gateway_harness import settings_of
-from tests.money import a_job
 from tests.state import KINDS, state_of
 
 NOON: Final = datetime(2026, 11, 24, 11, 20, tzinfo=UTC)
@@ -57,7 +52,7 @@ def set_limit(key: BudgetKey, credits_amount: int | None, usd: Decimal | None = 
 
 
 def seen(bearer: Bearer = ADMIN, now: datetime = NOON, settings: Settings = SETTINGS) -> Today:
-    return today(bearer, now, settings, KeptSums(lambda: 0.0))
+    return today(bearer, now, settings)
 
 
 def only(found: Today) -> BudgetSeen:
@@ -276,52 +271,6 @@ def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
 
 
 @pytest.mark.usefixtures("daily")
-def test_the_days_before_are_looked_up_once_in_ten_minutes() -> None:
-    """What is kept is used for whom it was found, on the day on which it was."""
-    seconds = [0.0]
-    sums = KeptSums(lambda: seconds[0])
-
-    def expected(now: datetime = NOON, kept: KeptSums | None = sums) -> Sequence[Forecast]:
-        return list(forecasts(balances(now, BERLIN), now, BERLIN, kept).values())
-
-    spend(100, NOON - timedelta(days=1), tenant="acme")
-    first = expected()
-    assert first == expected(kept=None)
-    spend(300, NOON - timedelta(days=2), tenant="acme")
-    seconds[0] = KeptSums.PAST_KEPT_S - 1
-    assert expected() == first != expected(kept=None)
-    spend(50, NOON)
-    assert expected() != first, "today's are not kept while they cost little"
-    set_limit(BudgetKey(Whose.TENANT, Period.DAY, "acme"), 1000)
-    assert len(expected()) == 2, "who was not asked for before is looked up"
-    assert expected()[1] == expected(kept=None)[1]
-    tomorrow = NOON + timedelta(days=1)
-    assert expected(tomorrow) == expected(tomorrow, None)
-    spend(300, NOON - timedelta(days=3), tenant="acme")
-    seconds[0] = 3 * KeptSums.PAST_KEPT_S
-    assert expected() == expected(kept=None)
-
-
-def test_sums_of_today_that_take_long_are_kept_for_twenty_times_as_long() -> None:
-    """Who looks at a day of a hundred thousand settlements all the time costs the database a twentieth of a core."""
-    seconds, looks = [100.0], [0]
-    sums = KeptSums(lambda: seconds[0])
-
-    def look(takes_s: float) -> int:
-        seconds[0] += takes_s
-        looks[0] += 1
-        return looks[0]
-
-    assert [sums.today("quick", lambda: look(0.4)) for _ in range(2)] == [1, 2]
-    assert [sums.today("slow", lambda: look(2)) for _ in range(2)] == [3, 3]
-    assert sums.today("another", lambda: look(2)) == 4
-    seconds[0] += 37.9
-    assert sums.today("slow", lambda: look(2)) == 3
-    seconds[0] += 0.1
-    assert sums.today("slow", lambda: look(2)) == 5
-
-
-@pytest.mark.usefixtures("daily")
 def test_a_drift_says_what_is_known() -> None:
     told = drifted(NOON - 2 * HOUR, DriftKind.OVER_RESERVATION, 40, 45, "acme")
     never = drifted(NOON - 30 * HOUR, DriftKind.NEVER_TOLD, 8, None)
@@ -349,38 +298,3 @@ def test_of_many_drifts_and_tenants_the_rest_is_counted() -> None:
     assert len(found.tenants) == MOST_TENANTS
     assert found.others is not None
     assert (found.others[0], found.others[1].credits) == (82, "82 credits")
-
-
-@pytest.mark.usefixtures("state")
-@pytest.mark.parametrize("state", ["postgresql"], indirect=True)
-def test_a_day_costs_no_look_at_the_days_before() -> None:
-    """PostgreSQL goes over the index of settled attempts, from the day's beginning on."""
-    job = a_job(NOON - timedelta(days=400))
-    ten_minutes_apart = "SELECT n, %s::timestamptz - n * interval '10 minutes' AS at FROM generate_series(1, 50000) n"
-    database.execute_sql(
-        "INSERT INTO attempt (attempt_id, job_id, number, state, provenance, estimate, billed, created_at, settled_at,"
-        " tries, assumed) SELECT gen_random_uuid(), %s, n, 'completed', 'real', 1000, 1000, at, at, 0, false"
-        f" FROM ({ten_minutes_apart}) past",
-        (job.job_id, NOON),
-    )
-    database.execute_sql("ANALYZE attempt")
-    assert Attempt.select().count() == 50_000
-    day = window_at(Period.DAY, NOON, BERLIN)
-    asked: list[tuple[str, object]] = []
-    run = database.obj.execute_sql
-
-    def listen(sql: str, params: object = None, **more: object) -> object:
-        asked.append((sql, params))
-        return run(sql, params, **more)
-
-    database.obj.execute_sql = listen
-    try:
-        found = spent_by_hour(day)
-    finally:
-        del database.obj.execute_sql
-    assert sum(map(sum, found.values())) == 74 * 1000
-    ((sql, params),) = [one for one in asked if "width_bucket" in one[0]]
-    plan = "\n".join(row[0] for row in database.execute_sql(f"EXPLAIN (ANALYZE) {sql}", params).fetchall())
-    assert "attempt_settled" in plan, plan
-    assert "Seq Scan on attempt" not in plan, plan
-    assert Job.select().count() == 1

@@ -21,7 +21,6 @@ from gateway.dashboard.story import story_of
 from llamaparse.simulator import RunningSimulator
 from models.budgets import balances_of, set_budget
 from models.database import database
-from models.forecasts import KeptSums
 from models.listing import Wanted, list_jobs
 from models.pace_view import view_waiting
 from models.tokens import Bearer, Scope
@@ -45,7 +44,7 @@ def look_at_the_dashboard(world: World) -> None:
     """What its pages ask for again every three seconds."""
     settings, now = world.services.settings, world.now()
     admin = Bearer(uuid4(), "admin", Scope.ADMIN, "default")
-    today(admin, now, settings, KeptSums(lambda: 0.0))
+    today(admin, now, settings)
     view_waiting(50)
     [job] = list_jobs(Wanted(), 1)
     story_of(job.job_id, Writer.at(now, settings), is_admin=True)

@@ -11,13 +11,13 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from domain.budgets import Period, Scope, window_at
+from domain.budgets import Period, window_at
 from domain.job_state import AttemptState, Provenance
 from domain.money import ZERO, Millicredits
 from models import jobs
 from models.spending import Spending, spending_since
 from models.tables import Attempt, Job
-from models.usage import MOST_ROWS, NO_TAG, NO_TOKEN, By, Calendar, Span, Usage, days_until, spent_by_day, usage
+from models.usage import MOST_ROWS, NO_TAG, NO_TOKEN, By, Calendar, Span, Usage, usage
 from tests.state import KINDS, an_order, state_of
 
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -160,15 +160,6 @@ def test_a_later_price_of_a_credit_does_not_rewrite_what_was_spent() -> None:
         report = usage(by, Span(), calendar)
         assert (report.total.usd, report.total.documents) == (PRICE * 3, 1)
         assert sum(row.usd for row in report.rows) == PRICE * 3
-
-
-@pytest.mark.usefixtures("spending")
-def test_spending_of_the_last_days_by_scope() -> None:
-    days = days_until(NOON + timedelta(days=1), 3, BERLIN)
-    assert [day.name for day in days] == ["2026-11-23", "2026-11-24", "2026-11-25"]
-    assert dict(spent_by_day(days, Scope.GLOBAL)) == {"": [0, 11_000, 5_500]}
-    assert dict(spent_by_day(days, Scope.TENANT)) == {"acme": [0, 11_000, 5_500], "other": [0, 0, 0]}
-    assert spent_by_day(days, Scope.USER)[str(USERS[0])] == [0, 10_000, 5_500]
 
 
 @pytest.mark.usefixtures("state")
