@@ -15,6 +15,7 @@ from actors.ingest_003 import ingest_003
 from actors.notify import notify
 from actors.parse import start_parse, upload_file
 from actors.reconcile import reconcile
+from actors.refetch import refetch_result
 from actors.result_ingest import ingest_result
 from actors.services import Services
 from actors.submit import fetch_source, submit_document
@@ -30,6 +31,7 @@ _JOB_STEPS: Final[dict[str, _JobStep]] = {
     "upload_file": upload_file,
     "start_parse": start_parse,
     "search_in_doubt": search_in_doubt,
+    "refetch_result": refetch_result,
 }
 
 
@@ -45,6 +47,7 @@ PRIORITIES: Final[dict[str, int]] = {
     "check_waiting": 45,
     "fetch_source": 50,
     "submit_document": 50,
+    "refetch_result": 60,
     "erase_document": 60,
 }
 """What a busy worker takes first (lower goes first): a slot that has come is used before new orders are taken in."""
@@ -54,6 +57,7 @@ RATE_LIMITS: Final[dict[str, str]] = {
     "search_in_doubt": "read",
     "reconcile": "read",
     "ingest_result": "read",
+    "refetch_result": "read",
     "erase_document": "read",
 }
 """The routes of the provider that actors call (`actors.middleware.rate_limit`)."""

@@ -81,6 +81,18 @@ def complete_job(
             written.discard(services)
 
 
+def replace_files(services: Services, job: Job, parsed: ParsedDocument) -> None:
+    """Store a completed job's result once more, unless its document was deleted meanwhile."""
+    written = _Written.make(services, job, parsed, parsed.markdown, Provenance(str(job.provenance)), job.truncated)
+    try:
+        with transaction():
+            document = jobs.lock_document(job.document_id)
+            if document.deleted_at is None:
+                written.put_in_place(services, str(job.parsed_path), pages_path(document.user_id, job.document_id))
+    finally:
+        written.discard(services)
+
+
 def whole_text(parsed: ParsedDocument, *, is_paged: bool) -> str:
     """A result's Markdown. One piece stays as it came: its sender knows its hash."""
     return parsed.markdown if is_paged else parsed.pages[0].markdown or parsed.pages[0].text

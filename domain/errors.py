@@ -16,6 +16,7 @@
     │   ├── DocumentRefused          the provider or the local parser can't read this document
     │   ├── CallRefused              the provider refused the call itself (400, 404, 413, 415, 422)
     │   └── NotFound                 there is no such job, document or result
+    │       └── ResultLost           its file is gone or damaged; the provider may still have it
     └── Misconfigured            a person must act: sending stops
         ├── BadSetting               a setting is unset or malformed
         ├── WrongSchema              the database's schema is not the one this program knows
@@ -26,6 +27,8 @@
 """
 
 from __future__ import annotations
+
+from uuid import UUID
 
 EVIDENCE_LIMIT = 200
 """How many characters of an odd answer are kept as evidence."""
@@ -154,6 +157,16 @@ class NotFound(Permanent):
     """There is no such thing."""
 
     reason = "not_found"
+
+
+class ResultLost(NotFound):
+    """A completed job's result is not in the store, or not as it was stored."""
+
+    reason = "result_gone"
+
+    def __init__(self, message: str, *, job_id: UUID) -> None:
+        super().__init__(message)
+        self.job_id = job_id
 
 
 class Misconfigured(ParsegateError):

@@ -126,6 +126,7 @@ ACTORS: Final[Mapping[str, ActorSpec]] = {
     "reconcile": ActorSpec("parse", QueueMessage),
     "ingest_result": ActorSpec("result-ingest", EventMessage),
     "ingest_003": ActorSpec("result-ingest", Event003Message),
+    "refetch_result": ActorSpec("result-ingest", JobMessage),
     "erase_document": ActorSpec("result-ingest", DocumentMessage),
     "notify": ActorSpec("notify", DeliveryMessage),
 }

@@ -31,8 +31,16 @@ def decode_pages(stored: bytes) -> ParsedDocument:
     Raises:
         ValueError: it is none.
     """
+    return pages_of(json.loads(stored))
+
+
+def pages_of(said: dict[str, Any]) -> ParsedDocument:
+    """The same of a stored form whose JSON was read.
+
+    Raises:
+        ValueError: it is none.
+    """
     try:
-        said: dict[str, Any] = json.loads(stored)
         return ParsedDocument(
             tuple(
                 ParsedPage(page["page_number"], page["markdown"], page["text"], page["success"], page["error"])

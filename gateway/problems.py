@@ -7,10 +7,11 @@ correlation id under which the log has the rest.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from typing import Any, Final, NotRequired
 from urllib.parse import quote
+from uuid import UUID
 
 import falcon
 import falcon.asgi
@@ -23,6 +24,7 @@ from domain.errors import (
     OrderConflict,
     ParsegateError,
     Permanent,
+    ResultLost,
     Transient,
     Waiting,
     WrongSchema,
@@ -111,8 +113,20 @@ class Problem(falcon.HTTPError):
         self.reason, self.detail, self.members = reason, detail, members or {}
 
 
-def install(app: falcon.asgi.App[Any, Any]) -> None:
-    """Answer every error with problem details, and on the dashboard with a page."""
+def install(app: falcon.asgi.App[Any, Any], refetch: Callable[[UUID], Awaitable[None]]) -> None:
+    """Answer every error with problem details, and on the dashboard with a page.
+
+    Args:
+        refetch: has the result of a job fetched again, whichever route missed it.
+    """
+
+    async def on_lost_result(
+        req: falcon.asgi.Request, resp: falcon.asgi.Response, error: ResultLost, params: dict[str, Any]
+    ) -> None:
+        await refetch(error.job_id)
+        await _on_parsegate_error(req, resp, error, params)
+
+    app.add_error_handler(ResultLost, on_lost_result)
     app.add_error_handler(falcon.HTTPError, _on_http_error)
     app.add_error_handler(ParsegateError, _on_parsegate_error)
     app.add_error_handler(Exception, _on_unexpected_error)

@@ -10,10 +10,8 @@ from uuid import UUID
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.errors import NotFound
 from domain.job_state import FINAL, JobState, Provenance
-from domain.orders import pages_path
-from domain.results import decode_pages
+from domain.results import pages_of
 from gateway.amounts import Id
 from gateway.auth import bearer_of
 from gateway.dependencies import Dependencies
@@ -24,6 +22,7 @@ from gateway.ranges import asked_range
 from gateway.requests import header_text
 from gateway.visibility import visible_job
 from models.redo import with_result
+from models.results import read_markdown, read_pages
 from models.store import Store
 from models.tables import Job
 from models.tokens import Bearer, Scope
@@ -147,19 +146,16 @@ def render(job: Job, wanted: str, store: Store) -> bytes:
     """A completed job's result in one of `MEDIA_TYPES`.
 
     Raises:
-        NotFound: the store has it no more.
+        ResultLost: the store has it no more, or damaged.
         StoreUnavailable: it can't be read now.
     """
-    try:
-        if wanted == "markdown":
-            return store.read(str(job.parsed_path))
-        stored = store.read(pages_path(job.document.user_id, job.document_id))
-    except NotFound:
-        raise NotFound(f"the result of job {job.job_id} is not kept any more", reason="result_gone") from None
+    if wanted == "markdown":
+        return read_markdown(store, job)
+    stored = read_pages(store, job)
     if wanted == "text":
-        return decode_pages(stored).text.encode()
+        return pages_of(stored).text.encode()
     said = {"job_id": str(job.job_id), "document_id": str(job.document_id)}
-    return json.dumps(said | json.loads(stored), ensure_ascii=False).encode()
+    return json.dumps(said | stored, ensure_ascii=False).encode()
 
 
 def _check_finished(job: Job) -> None:

@@ -21,6 +21,7 @@ NEXT: Final[Mapping[str, str]] = {
     "DocumentRefused": "mend the document, and order it anew, with a new `document_id`",
     "CallRefused": "mend what the provider names, and order it anew, with a new `document_id`",
     "NotFound": "check the id, and whose token it is",
+    "ResultLost": "ask again in a minute; if it stays lost, order it as a new one, with a new `document_id`",
     "Misconfigured": "mend the setting, the key or the account; `parsegate doctor` says which",
 }
 """What somebody does about an error, by the branch of the tree that it is on."""
@@ -53,7 +54,6 @@ OTHERWISE: Final[Mapping[str, str]] = {
     "attempt_open": "ask again later",
     "no_slot": "nothing: it goes on by itself",
     "nothing_to_retry": "nothing",
-    "result_gone": "order it as a new one, with a new `document_id`",
     "sent_just_now": "wait a minute",
     "UNKNOWN": ONCE_MORE,
     "TIMEOUT": "nothing: it is tried once more; then `parsegate jobs retry`",

@@ -24,6 +24,7 @@ from actors.ingest_003 import ingest_003
 from actors.notify import notify
 from actors.parse import start_parse, upload_file
 from actors.reconcile import reconcile
+from actors.refetch import refetch_result
 from actors.result_ingest import ingest_result
 from actors.services import Services
 from actors.submit import fetch_source, submit_document
@@ -67,6 +68,7 @@ _STEPS: dict[str, Callable[[Services, Any], None]] = {
     "reconcile": lambda services, said: reconcile(services),
     "search_in_doubt": lambda services, said: search_in_doubt(services, said.job_id),
     "ingest_result": ingest_result,
+    "refetch_result": lambda services, said: refetch_result(services, said.job_id),
     "ingest_003": ingest_003,
     "erase_document": lambda services, said: erase_document(services, said.document_id),
     "notify": lambda services, said: notify(services, said.delivery_id),

@@ -16,6 +16,7 @@ from dramatiq.middleware import MiddlewareError, SkipMessage
 from actors.doubt import PAID_CALL_S
 from actors.erase import may_be_removed_there
 from actors.pacing import LEAST_PAUSE_S, Held, held, let_go
+from actors.refetch import origin_of
 from actors.services import Services, log
 from domain.errors import StoreUnavailable
 from domain.job_state import AttemptState, JobState, Provenance
@@ -24,6 +25,7 @@ from llamaparse.router import Way
 from models import attempts, drifts, jobs
 from models.database import transaction
 from models.pace import Promised, Taken, make_due
+from models.redo import with_result
 from models.slots import was_answered
 from models.tables import Attempt, Job
 
@@ -103,7 +105,7 @@ class RateLimit(Middleware):
         if wanted.holder is None:
             held.set(Held(services.pacer, route, NO_SLOT, used=True, ended=True))
             return
-        if message.actor_name == "ingest_result":
+        if message.actor_name in {"ingest_result", "refetch_result"}:
             _refuse_if_just_answered(services, wanted.holder)
         answer = self._take(services, route, wanted.holder, wanted.job_id)
         if isinstance(answer, Promised):
@@ -156,8 +158,12 @@ def wanted_call(services: Services, message: MessageProxy) -> Wanted | None:
     if message.actor_name == "reconcile":
         return Wanted(None, None)
     job = jobs.find_job(UUID(str(message.kwargs["job_id"])))
-    if job is None:
-        return None
+    return None if job is None else _wanted_for(services, job, message)
+
+
+def _wanted_for(services: Services, job: Job, message: MessageProxy) -> Wanted | None:
+    if message.actor_name == "refetch_result":
+        return None if origin_of(with_result(job)) is None else Wanted(job.job_id, job.job_id)
     attempt = attempts.attempt_under_way(job.job_id)
     if message.actor_name == "ingest_result":
         asks = _asks(attempt, message.kwargs.get("provider_job_id")) or _money_is_open(job)

@@ -15,7 +15,6 @@ from uuid import UUID
 import falcon.asgi
 from pydantic import Field
 
-from domain.orders import pages_path
 from domain.signatures import HEX_FORM, derived_key
 from gateway.dependencies import Dependencies
 from gateway.llamacloud.views import DOWNLOADS, download, parsed_id
@@ -24,6 +23,7 @@ from gateway.pool import run_in
 from gateway.problems import Problem
 from models.files import find_file
 from models.jobs import get_job
+from models.results import read_pages
 from models.store import CHUNK, Store
 from models.tokens import Scope
 
@@ -126,7 +126,7 @@ async def chunks(pool: ThreadPoolExecutor, store: Store, path: str) -> AsyncIter
 
 def _part(job_id: UUID, kind: str, store: Store) -> bytes:
     job = get_job(job_id)
-    result = json.loads(store.read(pages_path(job.document.user_id, job.document_id)))
+    result = read_pages(store, job)
     # Only what there is has a link.
     return json.dumps(download(job, result, kind)).encode()
 

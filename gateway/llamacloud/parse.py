@@ -14,7 +14,6 @@ from typing_extensions import TypedDict
 
 from domain.errors import NotFound, OrderConflict, OrderRefused
 from domain.job_state import FINAL, JobState
-from domain.orders import pages_path
 from gateway.amounts import Id, Time
 from gateway.auth import bearer_of
 from gateway.bodies import parse_json, read_json_body
@@ -48,6 +47,7 @@ from models.control import instance_id
 from models.jobs import find_job
 from models.listing import Wanted, list_jobs
 from models.redo import with_result
+from models.results import read_pages
 from models.tables import Job
 from models.tokens import Bearer, Scope
 
@@ -271,7 +271,7 @@ class ParseJob:
             # What was done again for real is in the place of the earlier result.
             job.provenance = with_result(job).provenance
             if set(names) - {"usage"}:
-                result = json.loads(self._store.read(pages_path(job.document.user_id, job.document_id)))
+                result = read_pages(self._store, job)
         settled = job.state in FINAL and attempts.is_settled(job.job_id)
         said = expanded(job, result, names, told_credits(job, settled), lambda kind: link(kind, job.job_id))
         return job, json.dumps(said).encode()

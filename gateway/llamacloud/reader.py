@@ -16,7 +16,6 @@ from typing_extensions import TypedDict
 
 from domain.errors import OrderRefused
 from domain.job_state import JobState
-from domain.orders import pages_path
 from domain.pricing import DEFAULT_TIER
 from gateway.amounts import Id
 from gateway.auth import bearer_of
@@ -30,6 +29,7 @@ from gateway.pool import run_in
 from gateway.problems import Problem
 from gateway.uploads import UploadDesk
 from models.redo import with_result
+from models.results import read_pages
 from models.tokens import Scope
 
 ReaderStatus = Literal["PENDING", "SUCCESS", "ERROR", "CANCELED"]
@@ -152,7 +152,7 @@ class ReaderResult:
         if kind in FULL:
             checked_expansions([FULL[kind]], job.tier)
         job.provenance = with_result(job).provenance
-        result = json.loads(self._store.read(pages_path(job.document.user_id, job.document_id)))
+        result = read_pages(self._store, job)
         pages = [page for page in result["pages"] if page.get("success", True)]
         said = {kind: BETWEEN_PAGES.join(page[kind] for page in pages)} if kind in FULL else {"pages": _pages(pages)}
         return json.dumps({**said, "job_metadata": INLINE["job_metadata"](job, result)}).encode()

@@ -9,9 +9,11 @@ from pathlib import Path
 from uuid import uuid4
 
 import httpx
+import pytest
 
 from domain.job_state import JobState
 from tests.acceptance.fifty import billed, fifty, judge, stats_of, tier_of, upload, wait_for_jobs
+from tests.load_kit import until
 from tests.processes import Program
 
 Start = Callable[..., Program]
@@ -86,3 +88,20 @@ def wait_until_one_has_left(http: httpx.Client, job_id: str) -> None:
 def cost_of_all(http: httpx.Client, job_ids: list[str]) -> int:
     """Millicredits settled for all of these."""
     return sum(round(http.get(f"/v1/documents/{job_id}").json()["credits"] * 1000) for job_id in job_ids)
+
+
+@pytest.mark.parametrize("route", ["/v1/documents/{}/result", "/api/v2/parse/{}?expand=markdown"])
+def test_a_lost_result_comes_back_for_who_asks_for_it(tmp_path: Path, route: str) -> None:
+    data = tmp_path / "parsegate-data"
+    with (
+        Program("up", "--simulator", "--port", "0", folder=tmp_path) as up,
+        httpx.Client(base_url=up.ready_url()) as http,
+    ):
+        http.headers["Authorization"] = f"Bearer {(data / 'admin-token').read_text().strip()}"
+        path = route.format(http.post("/v1/documents", files={"file": ("a.txt", b"Dear Ada")}).json()["job_id"])
+        until(lambda: "Dear Ada" in http.get(path).text, 60)
+        for file in data.glob("store/files/user/*/parsed/*"):
+            file.unlink()
+        assert http.get(path).status_code == 404
+        until(lambda: "Dear Ada" in http.get(path).text, 60)
+        assert http.get("/v1/usage").json()["credits"] == 3
