@@ -5,7 +5,7 @@ There are some after a copy of the database was restored, and where an answer th
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
@@ -13,7 +13,7 @@ from uuid import UUID
 from actors.admission import NoRoom, hold, page_price, price_now
 from actors.doubt import bind, record_surplus, stop
 from actors.outcome import complete_job, tell_webhooks
-from actors.result_ingest import expand_for, parsed_document
+from actors.result_ingest import expand_for, is_overdue, parsed_document
 from actors.services import LEASE, Services, log
 from domain.documents import ParsedDocument
 from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable
@@ -24,7 +24,7 @@ from domain.settlement import Bill
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
 from llamaparse.schemas import JobStatus, ParseResult
-from models import attempts, jobs
+from models import attempts, jobs, reuse
 from models.changes import What, find_strays, is_on_record, record_change
 from models.database import savepoint, transaction
 from models.ledger import release
@@ -107,9 +107,7 @@ def take_paid_result(services: Services, provider: LlamaParseClient, job: Job, a
     Raises:
         Transient, Misconfigured: the provider can't be asked now.
     """
-    if job.redoes is None and attempt.number == 1:
-        return False  # there is no earlier one
-    for paid in attempts.paid_without_result(job.document_id):
+    for paid in _paid_before(services, provider, job, attempt):
         if paid.base_url != provider.base_url or paid.provider_job_id is None:
             continue
         try:
@@ -125,6 +123,22 @@ def take_paid_result(services: Services, provider: LlamaParseClient, job: Job, a
             continue  # its pages may be no more, or this one answer be what the provider can't give
         return _take(services, job, attempt, parsed, why=f"{paid.provider_job_id} was paid for before")
     return False
+
+
+def _paid_before(services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt) -> Iterator[Attempt]:
+    """The attempts that may have a job's result: its document's own, then those of cancelled orders of the same work.
+
+    Raises:
+        ProviderBusy: it will soon be known whether one of them was made.
+    """
+    if job.redoes is not None or attempt.number > 1:
+        yield from attempts.paid_without_result(job.document_id)
+    for other in reuse.abandoned_attempts(job, services.after(-services.settings.reuse_seconds)):
+        if other.provider_job_id is not None:
+            yield other
+        # What was sent with another key may never be found: to cancel it is how a person lets its twins go on.
+        elif other.key_id == provider.key_id and not is_overdue(services, other):
+            raise ProviderBusy("a cancelled order of the same document may have paid for it, and is looked for")
 
 
 def _take(services: Services, job: Job, attempt: Attempt, parsed: ParsedDocument, *, why: str) -> bool:

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from peewee import fn
 
-from domain.job_state import ATTEMPT_FINAL, JobState, Provenance
+from domain.job_state import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from domain.settings import Settings
 from models.database import database, is_postgres, reading
 from models.jobs import WAITING
@@ -115,6 +115,34 @@ def find_twin(work_key: str, settings: Settings, now: datetime, *, besides: UUID
         found = _AT_WORK.first(work_key, besides, now - timedelta(seconds=settings.stuck_after_seconds))
         found = found or _RESULT.first(work_key, besides, now - timedelta(seconds=settings.reuse_seconds))
     return None if found is None else found.job_id
+
+
+_ABANDONED: Final[Prepared[Attempt]] = Prepared(
+    lambda work_key, document_id, since: (
+        Attempt.select()
+        .join(Job)
+        .where(
+            Job.work_key == work_key,
+            Job.document != document_id,
+            Job.state == JobState.CANCELLED,
+            Job.finished_at >= since,
+            Attempt.provenance == Provenance.REAL,
+            Attempt.state.in_(
+                [AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED]
+            ),
+        )
+        .order_by(Attempt.created_at)
+    ),
+    *(Job.work_key, Job.document, Job.finished_at),
+)
+
+
+def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
+    """What other documents' orders of the same work, cancelled since a moment, have paid for, or may have."""
+    if job.work_key is None:
+        return ()
+    with reading():
+        return _ABANDONED.rows(job.work_key, job.document_id, since)
 
 
 def claim_work(job: Job) -> None:

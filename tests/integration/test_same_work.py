@@ -171,3 +171,30 @@ def test_an_order_by_the_official_sdk_is_the_same_work_as_one_of_our_own_interfa
     second = world.run_until(world.order_sample(options={"version": "latest"}))
     assert (first.provenance, second.provenance) == (Provenance.REAL, Provenance.CACHED)
     assert (second.reused_from, world.stats()["jobs_created"]) == (first.job_id, 1)
+
+
+@pytest.mark.parametrize("state", [JobState.PARSING, JobState.IN_DOUBT])
+def test_what_a_cancelled_order_has_paid_for_goes_to_the_one_that_waited(world: World, state: JobState) -> None:
+    """The cancel comes too late for the provider, and the second order is looked at before that is known."""
+    world.faults(create_answer_lost=int(state is JobState.IN_DOUBT))
+    first = world.run_until(world.order_sample(), state)
+    world.faults(create_answer_lost=0)
+    second = world.order_sample()
+    world.drain()
+    world.settle_simulator()
+    world.cancel(first)
+    check_budget(world.services, second.job_id)
+    done = world.run_until(second)
+    assert (done.state, done.provenance, done.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
+    assert world.stats()["jobs_created"] == 1
+
+
+@pytest.mark.parametrize("fault", ["job_stuck", "create_500_before"])
+def test_who_waited_pays_if_the_cancelled_order_came_to_nothing(world: World, fault: str) -> None:
+    world.faults(**{fault: 1})
+    first = world.run_until(world.order_sample(), JobState.PARSING, JobState.IN_DOUBT)
+    world.faults(**{fault: 0})
+    second = world.order_sample()
+    world.drain()
+    world.cancel(first)
+    assert world.run_until(second).provenance == Provenance.REAL
