@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 from uuid import UUID
 
 from actors.admission import NoRoom, defer, hold, page_price, price_now
 from actors.admission_round import Shortage
+from actors.leases import Lease
 from actors.outcome import fail_job, tell_webhooks
 from actors.services import LEASE, Services, log
 from actors.settlement import provider_for, settle_or_wait
@@ -30,8 +32,6 @@ PAID_CALL_S: Final = 150.0
 LIST_MARGIN: Final = timedelta(hours=1)
 """How far beyond the time in question, on both sides, the list is searched."""
 A_DAY: Final = timedelta(days=1)
-ROWS_A_SECOND: Final = 100
-"""Of the list, at least."""
 
 
 def bind(services: Services, job_id: UUID, attempt_id: UUID, made: ProviderJob) -> bool:
@@ -177,17 +177,18 @@ def _search(services: Services, job: Job, attempt: Attempt) -> None:
     if provider is None or attempt.base_url != provider.base_url:
         look_later(services, job, attempt, f"in doubt at {attempt.base_url}, which this process does not use now")
         return
-    _claim_search(services, job, attempt)
+    _claim_search(job, attempt, began + LEASE)
+    lease = Lease(services.clock, partial(_claim_search, job, attempt))
     try:
         # What the list has of the time in which it was most likely made: that grows with no further document.
         likely = provider.iterate_jobs(
             created_on_or_after=listed_since(attempt), created_on_or_before=_listed_until(services, attempt)
         )
-        made = _find(services, attempt, likely)
+        made = _find(services, attempt, lease.over(likely))
         same_project = made is not None or is_our_project(provider, attempt)
         if made is None and same_project and is_proof(services, attempt, began):
             for _ in range(2):  # see `is_proof`
-                made = made or _find(services, attempt, made_since(provider, listed_since(attempt), began))
+                made = made or _find(services, attempt, lease.over(made_since(provider, listed_since(attempt), began)))
     except (Transient, Misconfigured, CallRefused) as error:
         look_later(services, job, attempt, f"in doubt, and the list can't be had: {error}")
         return
@@ -265,10 +266,8 @@ def made_since(provider: LlamaParseClient, since: datetime, now: datetime) -> It
     yield from provider.iterate_jobs(created_on_or_after=since)
 
 
-def _claim_search(services: Services, job: Job, attempt: Attempt) -> None:
-    """Let the clock leave it alone while it is searched for: of a busy day the list has thousands of pages."""
-    rows = attempts.were_sent_since(listed_since(attempt))
-    due_at = services.clock() + LEASE + timedelta(seconds=rows / ROWS_A_SECOND)
+def _claim_search(job: Job, attempt: Attempt, due_at: datetime) -> None:
+    """Let the clock leave it alone while it is searched for."""
     if job.state in FINAL:
         attempts.set_attempt(attempt, due_at=due_at)
     else:

@@ -10,11 +10,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 from uuid import UUID
 
 from actors.adoption import look_at_stray
 from actors.doubt import bind, hold_on, is_our_project, is_proof, listed_since, look_later, made_since, not_listed
+from actors.leases import Lease
 from actors.poison import about
 from actors.result_ingest import ask_later, is_overdue
 from actors.services import LEASE, Services, log
@@ -24,7 +26,7 @@ from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
 from llamaparse.schemas import JobStatus
 from models import attempts, jobs, rounds
-from models.due import asking_nudge_came, claim_asking
+from models.due import asking_nudge_came, claim_asking, claim_round, release_round, renew_round
 from models.rounds import Round
 from models.tables import Attempt, Job
 
@@ -60,9 +62,11 @@ def reconcile(services: Services) -> None:
     if provider is None:
         return
     coming = rounds.next_round(began, timedelta(seconds=services.settings.doubt_seconds))
-    this = coming if coming is not None and coming.at <= began else None
+    this = coming if coming is not None and coming.at <= began and claim_round(began, LEASE) else None
     if asked or this is not None:
         _list(services, provider, asked, this, began)
+    if this is not None:
+        release_round(services.clock())
 
 
 def _take_those_due(services: Services, provider: LlamaParseClient | None, now: datetime) -> list[Asked]:
@@ -107,14 +111,15 @@ def _list(
 ) -> None:
     left = {str(one.attempt.attempt_id): one for one in asked}
     starts = [listed_since(one.attempt) for one in asked] + ([] if this is None else [this.since])
+    lease = Lease(services.clock, partial(_extend, left, this))
     try:
-        strays = _look_for(services, provider, left, min(starts))
+        strays = _look_for(services, provider, left, min(starts), lease)
         doubtful = [one.attempt for one in left.values() if one.attempt.state == AttemptState.IN_DOUBT]
         is_proved = any(is_proof(services, attempt, began) for attempt in doubtful)
         proving = list(map(listed_since, doubtful)) if is_proved else []
         proving += [this.since] if this is not None and this.restored_at is not None else []
         if proving:
-            strays |= _look_for(services, provider, left, min(proving))  # it takes two: see `is_proof`
+            strays |= _look_for(services, provider, left, min(proving), lease)  # it takes two: see `is_proof`
         is_ours = this is None or this.restored_at is None or _has_the_gap(provider, strays, this.restored_at)
     except (Transient, Misconfigured, CallRefused) as error:
         log.warning("the provider's list can't be had", asked=len(asked), error=str(error))
@@ -130,6 +135,14 @@ def _list(
         log.error("held after a restore: the list is another project's; set its key, or parsegate db restored --undo")
     elif this is not None:
         rounds.round_ended(began, all_stopped=all(done))
+
+
+def _extend(left: Mapping[str, Asked], this: Round | None, until: datetime) -> None:
+    """Nobody else lists for these, nor for the round, before `until`."""
+    for one in left.values():
+        jobs.postpone(one.job, until, counts=False)
+    if this is not None:
+        renew_round(until - LEASE)
 
 
 def _has_the_gap(provider: LlamaParseClient, listed: Mapping[str, ProviderJob], restored_at: datetime) -> bool:
@@ -148,7 +161,7 @@ def _has_the_gap(provider: LlamaParseClient, listed: Mapping[str, ProviderJob], 
 
 
 def _look_for(
-    services: Services, provider: LlamaParseClient, left: dict[str, Asked], since: datetime
+    services: Services, provider: LlamaParseClient, left: dict[str, Asked], since: datetime, lease: Lease
 ) -> dict[str, ProviderJob]:
     """List the provider's jobs, and take out of `left` who is among them.
 
@@ -156,7 +169,7 @@ def _look_for(
         By their ids, other jobs with our mark.
     """
     strays = dict[str, ProviderJob]()
-    for made in made_since(provider, since, services.clock()):
+    for made in lease.over(made_since(provider, since, services.clock())):
         said = made.user_metadata or {}
         if said.get("parsegate_instance") != services.instance:
             continue

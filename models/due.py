@@ -23,6 +23,7 @@ _ASKS: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING])
 """A job about which the provider is asked."""
 _WAITING_NUDGED: Final = "waiting_nudged"
 _ASKING_NUDGED: Final = "asking_nudged"
+_ROUND_CLAIMED: Final = "round_claimed"
 _NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -148,6 +149,26 @@ def asking_nudge_came(now: datetime) -> None:
         StoreUnavailable: the database is away.
     """
     _nudge_came(_ASKING_NUDGED, now)
+
+
+def claim_round(now: datetime, lease: timedelta) -> bool:
+    """True if nobody else compares the provider's list with what is on record (`models.rounds`).
+
+    Raises:
+        StoreUnavailable: the database is away.
+    """
+    return _claim_nudge(_ROUND_CLAIMED, now, lease)
+
+
+def renew_round(now: datetime) -> None:
+    """The lease of `claim_round` begins anew."""
+    with transaction():
+        Setting.update(changed_at=now).where(Setting.name == _ROUND_CLAIMED).execute()
+
+
+def release_round(now: datetime) -> None:
+    """The next comparison may begin."""
+    _nudge_came(_ROUND_CLAIMED, now)
 
 
 def _claim_nudge(name: str, now: datetime, lease: timedelta) -> bool:

@@ -22,7 +22,7 @@ from llamaparse.simulator import RunningSimulator
 from models import attempts, audit, budgets, jobs
 from models.changes import What, list_changes
 from models.due import wake_all
-from models.rounds import mark_restored, read_restored
+from models.rounds import EVERY, mark_restored, read_restored
 from models.tables import Attempt, Drift, Job
 from tests.state import KINDS, state_of
 from tests.strays import letters, look, made_there, restore, search, states
@@ -391,3 +391,34 @@ def test_an_older_copy_that_knows_nothing_of_the_provider_goes_on(world: World) 
     search(world)
     assert world.run_until(jobs.get_job(job.job_id)).state == JobState.COMPLETED
     assert list_changes(1, what=What.RESTORED)
+
+
+@pytest.mark.parametrize("doubtful", [0, 1, MANY], ids=["the hourly one", "for one in doubt", "for many in doubt"])
+def test_no_listing_begins_beside_one_that_takes_long(
+    world: World, monkeypatch: pytest.MonkeyPatch, doubtful: int
+) -> None:
+    """Those would fill the workers, and take the pace from each other."""
+    for job in letters(world, 6):
+        world.run_until(job)
+    look(world)
+    if not doubtful:
+        letters(world, 1)
+        world.ahead += EVERY
+    world.faults(create_500_before=1)
+    letters(world, doubtful)
+    iterate, reading, beside = LlamaParseClient.iterate_jobs, list[int](), list[int]()
+
+    def slowly(client: LlamaParseClient, **said: Any) -> Iterator[Any]:
+        beside.append(len(reading))
+        reading.append(1)
+        for made in iterate(client, **said):
+            if len(reading) == 1:
+                look_round(world.services)
+                pass_time(world, 20)
+            yield made
+        reading.pop()
+
+    monkeypatch.setattr(LlamaParseClient, "iterate_jobs", slowly)
+    look_round(world.services)
+    pass_time(world, 2)
+    assert set(beside) == {0}
