@@ -29,7 +29,7 @@ from gateway.llamacloud.create import Creation
 from gateway.llamacloud.files import FileContent, FileItem, Files, FilesQuery
 from gateway.llamacloud.links import Downloads, Links
 from gateway.llamacloud.parse import ParseCancel, ParseJob, ParseJobs, ParseUpload, ParseVersions
-from gateway.llamacloud.reader import ReaderJobItem, ReaderResult, ReaderUpload
+from gateway.llamacloud.reader import ReaderJobItem, ReaderResult, ReaderResultAgain, ReaderText, ReaderUpload
 from gateway.metrics import Metrics
 from gateway.openapi.resource import OpenApi
 from gateway.operations import Healthz, ModeResource, Readyz
@@ -125,6 +125,8 @@ def _llamacloud(dependencies: Dependencies, counting: CountingDesk) -> dict[str,
         "/api/parsing/upload": ReaderUpload(dependencies, creation),
         "/api/parsing/job/{job_id}": ReaderJobItem(dependencies),
         "/api/parsing/job/{job_id}/result/{kind}": ReaderResult(dependencies),
+        "/api/v1/parsing/job/{job_id}/result/{kind}": ReaderResultAgain(dependencies),
+        "/api/v1/parsing/job/{job_id}/result/raw/{kind}": ReaderText(dependencies),
     }
 
 

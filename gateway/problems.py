@@ -218,7 +218,7 @@ def _answer(
 
 def is_llamacloud(path: str) -> bool:
     """True for LlamaCloud's own interface, whose errors are ``{"detail": ...}``."""
-    return path.startswith(("/api/v2/", "/api/v1/beta/", "/api/parsing/"))
+    return path.startswith(("/api/v2/", "/api/v1/beta/", "/api/parsing/", "/api/v1/parsing/"))
 
 
 def _finish(

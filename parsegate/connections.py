@@ -20,7 +20,7 @@ from parsegate.strict_http import REQUEST_TIMEOUT, StrictProtocol
 
 MOST_CONNECTIONS: Final = 1024
 LEAST_CONNECTIONS: Final = 16
-GUARDED: Final = ("/v1/", "/api/v1/beta/", "/api/v2/", "/api/parsing/", "/dashboard/jobs")
+GUARDED: Final = ("/v1/", "/api/v1/beta/", "/api/v2/", "/api/parsing/", "/api/v1/parsing/", "/dashboard/jobs")
 """Below these paths a body is read only from who has shown a token in force: others are answered before."""
 
 LOOKS: Final = 50

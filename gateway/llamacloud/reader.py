@@ -23,13 +23,15 @@ from gateway.dependencies import Dependencies
 from gateway.llamacloud.create import Creation
 from gateway.llamacloud.parse import visible
 from gateway.llamacloud.views import INLINE, STATUS, checked_expansions, job_view, parsed_id
-from gateway.openapi.description import FORM, Operation, answer
+from gateway.openapi.description import FORM, Answer, Operation, answer
 from gateway.orders import FILE
 from gateway.pool import run_in
 from gateway.problems import Problem
+from gateway.results import MEDIA_TYPES, render
 from gateway.uploads import UploadDesk
 from models.redo import with_result
 from models.results import read_pages
+from models.tables import Job
 from models.tokens import Scope
 
 ReaderStatus = Literal["PENDING", "SUCCESS", "ERROR", "CANCELED"]
@@ -146,16 +148,54 @@ class ReaderResult:
         resp.data, resp.content_type = content, falcon.MEDIA_JSON
 
     def _read(self, job_id: UUID | None, tenant: str, kind: str) -> bytes:
-        job = visible(job_id, tenant)
-        if job.state != JobState.COMPLETED:
-            raise Problem(400, "no_result", f"the job is {STATUS[JobState(job.state)]}, and has no result")
-        if kind in FULL:
-            checked_expansions([FULL[kind]], job.tier)
-        job.provenance = with_result(job).provenance
+        job = _completed(job_id, tenant, kind)
         result = read_pages(self._store, job)
         pages = [page for page in result["pages"] if page.get("success", True)]
         said = {kind: BETWEEN_PAGES.join(page[kind] for page in pages)} if kind in FULL else {"pages": _pages(pages)}
         return json.dumps({**said, "job_metadata": INLINE["job_metadata"](job, result)}).encode()
+
+
+class ReaderResultAgain(ReaderResult):
+    """``GET /api/v1/parsing/job/{job_id}/result/{kind}``: the same, where the reader's `get_json()` asks for it."""
+
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("readerResultAgain", {200: answer(dict[str, Any])}, fails=(400, 404))
+    }
+
+
+class ReaderText:
+    """``GET /api/v1/parsing/job/{job_id}/result/raw/{kind}``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("readerText", {200: Answer({MEDIA_TYPES[kind]: str for kind in FULL})}, fails=(400, 404))
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._store = dependencies.pool, dependencies.store
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str, kind: str) -> None:
+        """A document's `markdown` or `text` in one piece.
+
+        Raises:
+            NotFound, Problem: as for `ReaderResult`.
+        """
+        if kind not in FULL:
+            raise Problem(404, "not_found", f"results are to be had in one piece as {' and '.join(FULL)}")
+        job = await run_in(self._pool, _completed, parsed_id(job_id), bearer_of(req).tenant, kind)
+        resp.data, resp.content_type = await run_in(self._pool, render, job, kind, self._store), MEDIA_TYPES[kind]
+
+
+def _completed(job_id: UUID | None, tenant: str, kind: str) -> Job:
+    """The job, if it has a result of this kind; what was done again for real is in the place of the earlier one."""
+    job = visible(job_id, tenant)
+    if job.state != JobState.COMPLETED:
+        raise Problem(400, "no_result", f"the job is {STATUS[JobState(job.state)]}, and has no result")
+    if kind in FULL:
+        checked_expansions([FULL[kind]], job.tier)
+    last = with_result(job)
+    job.provenance, job.parsed_sha256 = last.provenance, last.parsed_sha256
+    return job
 
 
 def _pages(pages: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:

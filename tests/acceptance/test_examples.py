@@ -24,6 +24,14 @@ EXAMPLES = ROOT / "examples"
 NODE = Path(playwright.__file__).parent / "driver" / "node"
 """Playwright brings its own."""
 AMQPLIB = Path(__file__).with_name("node") / "amqplib.tar.gz"
+IN_ONE_PIECE = """
+import os, sys
+from llama_parse import LlamaParse
+
+done = LlamaParse(api_key=os.environ["PARSEGATE_TOKEN"], base_url=os.environ["PARSEGATE_URL"]).parse(sys.argv[1])
+for text in (done.get_markdown(), done.get_text(), done.get_json()["pages"][0]["md"]):
+    assert sys.argv[2] in text, text
+"""
 READER = Path(__file__).with_name("llamaindex") / "reader.tar.xz"
 LETTER = sample_path(SAMPLES[0])
 
@@ -100,4 +108,7 @@ def test_llamaindexs_own_reader_loads_documents(tmp_path: Path) -> None:
         example = [str(EXAMPLES / "llamaindex.py"), *(str(sample_path(sample)) for sample in samples)]
         with Program(*example, folder=tmp_path, environment=said, executable=sys.executable) as reader:
             assert reader.wait() == 0, reader.output
+        asking = ["-c", IN_ONE_PIECE, str(sample_path(SAMPLES[0])), str(SAMPLES[0].snippet)]
+        with Program(*asking, folder=tmp_path, environment=said, executable=sys.executable) as whole:
+            assert whole.wait() == 0, whole.output
     assert [sample.filename for sample in samples if sample.snippet not in reader.output] == []
