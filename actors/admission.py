@@ -21,7 +21,7 @@ from domain.budgets import BudgetKey
 from domain.errors import OrderRefused, ParsegateError
 from domain.events import EventType
 from domain.job_state import JobState, Provenance
-from domain.money import Millicredits, format_credits, name_credits
+from domain.money import Millicredits, format_usd, name_credits
 from domain.pricing import price_counted
 from domain.settings import Mode, OnExhausted
 from llamaparse.router import Way
@@ -197,7 +197,7 @@ def refuse_for_good(services: Services, job: Job, refusal: Refusal) -> None:
     """
     if job.state == JobState.RECEIVED and not may_be_mocked(services, job):
         with transaction():
-            reject_job(services, job, over_a_whole_window(job.estimate or 0, refusal.key, refusal.limit))
+            reject_job(services, job, over_a_whole_window(services, job.estimate or 0, refusal.key, refusal.limit))
     else:
         hold_back(services, job, Shortage.of(job, refusal))
 
@@ -207,12 +207,13 @@ def may_be_mocked(services: Services, job: Job) -> bool:
     return services.settings.on_budget_exhausted is OnExhausted.MOCK and job.mode != Mode.REAL
 
 
-def over_a_whole_window(amount: int, key: BudgetKey, limit: int) -> OrderRefused:
+def over_a_whole_window(services: Services, amount: int, key: BudgetKey, limit: int) -> OrderRefused:
     """What can never be reserved, however long it waits."""
-    whole = "less" if key.is_private else format_credits(limit)
+    price = services.settings.prices_at(services.clock()).usd_per_credit
+    needed, whole = (f"{name_credits(one)} ({format_usd(one, price)})" for one in (amount, limit))
     return OrderRefused(
-        f"this costs up to {name_credits(amount)}, and {key.words} is {whole}: raise the budget, or ask for "
-        "fewer pages or a cheaper tier",
+        f"this costs up to {needed}, and {key.words} is {'less' if key.is_private else whole}: raise the budget, or "
+        "ask for fewer pages or a cheaper tier",
         reason="over_a_whole_window",
     )
 

@@ -140,7 +140,7 @@ def _check_fits_a_window(services: Services, job: Job, quote: Quote) -> None:
         if balance.limit is None or quote.amount <= balance.limit:
             continue
         if find_result(services, job) is None:
-            raise over_a_whole_window(quote.amount, balance.key, balance.limit)
+            raise over_a_whole_window(services, quote.amount, balance.key, balance.limit)
 
 
 def _work_key(services: Services, job: Job) -> str | None:

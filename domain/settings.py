@@ -42,6 +42,8 @@ from domain.setting_values import (
     time_zone,
 )
 
+SIMULATOR_KEY: Final = "llx-simulator"
+"""The API key behind `--simulator`; the real service knows no such key."""
 DEFAULT_BASE_URL: Final = "https://api.cloud.llamaindex.ai"
 _RATE = re.compile(r"([0-9]{1,9})/([0-9]{1,9})")
 

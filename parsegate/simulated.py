@@ -11,12 +11,11 @@ from typing import Final
 from pydantic import SecretStr
 
 from domain.errors import StoreUnavailable
-from domain.settings import Settings
+from domain.settings import SIMULATOR_KEY, Settings
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from parsegate.server import bind
 
 SIMULATOR_PORT: Final = 9009
-SIMULATOR_KEY: Final = "llx-simulator"
 SIMULATOR_BUDGET_USD: Final = Decimal(10)
 
 

@@ -17,7 +17,7 @@ from domain.budgets import GLOBAL_DAY, Period, Window, hours_of, reached, window
 from domain.budgets import Scope as Whose
 from domain.forecast import Forecast
 from domain.money import format_usd, name_credits, to_usd
-from domain.settings import Settings
+from domain.settings import SIMULATOR_KEY, Settings
 from domain.settlement import DriftKind
 from gateway.budget import may_see
 from models import drifts
@@ -131,6 +131,7 @@ class Today:
     Args:
         day: its date, its bounds and its zone, in words.
         whose: whose money is shown.
+        is_simulated: the provider is the simulator, and nobody pays this money.
         no_daily: nothing real is sent, since there is no daily budget.
         others: how many tenants there are beyond those that are shown, and what was settled for them; or None.
         open_drifts: how many there are, of which at most `MOST_DRIFTS` are shown.
@@ -141,6 +142,7 @@ class Today:
     bounds: str
     whose: str
     at: str
+    is_simulated: bool
     no_daily: bool
     budgets: Sequence[BudgetSeen]
     total: Amount
@@ -229,6 +231,7 @@ def today(bearer: Bearer, now: datetime, settings: Settings) -> Today:
         bounds=bounds_of(day, zone),
         whose=reader.words,
         at=f"{now.astimezone(zone):%H:%M:%S %Z}",
+        is_simulated=settings.api_key is not None and settings.api_key.get_secret_value() == SIMULATOR_KEY,
         no_daily=all(found.key != GLOBAL_DAY for found in known),
         budgets=[budget(found, expected[found.key], settings.thresholds, writer) for found in visible],
         total=writer.amount(sum(map(sum, spent.values()))),

@@ -298,3 +298,9 @@ def test_of_many_drifts_and_tenants_the_rest_is_counted() -> None:
     assert len(found.tenants) == MOST_TENANTS
     assert found.others is not None
     assert (found.others[0], found.others[1].credits) == (82, "82 credits")
+
+
+@pytest.mark.usefixtures("daily")
+def test_the_simulators_money_does_not_pass_for_real() -> None:
+    assert seen(settings=settings_of(LLAMA_CLOUD_API_KEY="llx-simulator")).is_simulated
+    assert not seen(settings=settings_of(LLAMA_CLOUD_API_KEY="llx-real")).is_simulated

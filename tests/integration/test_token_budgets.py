@@ -230,7 +230,7 @@ def test_who_is_beyond_the_whole_budget_stops_nobody(world: World) -> None:
     states = [jobs.get_job(job_id).state for job_id in found]
     assert states == ["rejected", "received", "reserved", "reserved", "reserved"]
     said = jobs.get_job(found[0]).message or ""
-    assert said.startswith("this costs up to 27 credits, and the daily budget of token uploads is less: raise")
+    assert said.startswith("this costs up to 27 credits ($0.03375), and the daily budget of token uploads is less:")
 
 
 def test_the_order_of_locks_is_that_of_their_names() -> None:
