@@ -134,7 +134,8 @@ services:
       - source: rabbitmq-definitions
         target: /etc/rabbitmq/conf.d/30-definitions.conf
     healthcheck:
-      test: ["CMD", "rabbitmq-diagnostics", "--quiet", "check_port_connectivity"]
+      # Not as root, who could make the Erlang cookie first: the server could not read it then.
+      test: ["CMD", "gosu", "rabbitmq", "rabbitmq-diagnostics", "--quiet", "check_port_connectivity"]
       interval: 10s
       timeout: 15s
       start_period: 60s

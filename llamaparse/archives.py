@@ -49,7 +49,7 @@ def open_archive(content: BinaryIO) -> zipfile.ZipFile:
     try:
         return zipfile.ZipFile(content)
     except (*ARCHIVE_ERRORS, ValueError) as error:
-        raise _broken() from error
+        raise broken_archive() from error
 
 
 def check_unpacking(archive: zipfile.ZipFile) -> None:
@@ -61,7 +61,7 @@ def check_unpacking(archive: zipfile.ZipFile) -> None:
     total = 0
     for entry in archive.infolist():
         if entry.compress_type not in {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED} or entry.header_offset < 0:
-            raise _broken()
+            raise broken_archive()
         total += entry.file_size
         xml = _is_xml(entry.filename)
         squeezed = entry.file_size > RATIO_FREE_BYTES and entry.file_size > MAX_RATIO * max(1, entry.compress_size)
@@ -85,7 +85,7 @@ def _check_directory_size(content: BinaryIO) -> None:
     if end < 0 or tail[end : end + 4] != _END or tail[-2:] != b"\0\0":
         end = tail.rfind(_END)
     if end < 0 or end + _END_BYTES > len(tail):
-        raise _broken()
+        raise broken_archive()
     entries, directory_bytes = struct.unpack_from("<HI", tail, end + 10)
     zip64 = tail[max(0, end - _ZIP64_LOCATOR_BYTES) : end].startswith(_ZIP64_LOCATOR)
     if zip64 or entries > MAX_ENTRIES or directory_bytes > MAX_DIRECTORY_BYTES:
@@ -108,12 +108,13 @@ def _refuse_doctype(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> None:
                         reason="UNSUPPORTED_FILE_TYPE",
                     )
     except ARCHIVE_ERRORS as error:
-        raise _broken() from error
+        raise broken_archive() from error
 
 
 def _is_xml(name: str) -> bool:
     return name.lower().endswith((".xml", ".rels", ".vml"))
 
 
-def _broken() -> DocumentRefused:
+def broken_archive() -> DocumentRefused:
+    """The refusal of an Office file that can't be read."""
     return DocumentRefused("The Office file is broken and can't be opened.", reason="UNSUPPORTED_FILE_TYPE")

@@ -14,7 +14,7 @@ from typing import Any, BinaryIO, Final
 
 from domain.documents import ParsedPage
 from domain.errors import DocumentRefused
-from llamaparse.archives import ARCHIVE_ERRORS, check_unpacking, open_archive
+from llamaparse.archives import ARCHIVE_ERRORS, broken_archive, check_unpacking, open_archive
 from llamaparse.clean_text import clean, literal_line, plain_table, table
 from llamaparse.file_kind import FileKind
 
@@ -87,15 +87,11 @@ def read_office(content: BinaryIO, kind: FileKind, wanted: Wanted) -> list[Parse
             warnings.filterwarnings("ignore", module=r"openpyxl\.")  # of what it leaves out when writing again
             return readers[kind](content, wanted)
     except _BROKEN as error:
-        raise _broken() from error
+        raise broken_archive() from error
     except OSError as error:
         if error.errno is not None:
             raise
-        raise _broken() from error  # openpyxl's word for a workbook without a workbook part
-
-
-def _broken() -> DocumentRefused:
-    return DocumentRefused("The Office file is broken and can't be read.", reason=UNSUPPORTED)
+        raise broken_archive() from error  # openpyxl's word for a workbook without a workbook part
 
 
 def _read_docx(content: BinaryIO, wanted: Wanted) -> list[ParsedPage]:

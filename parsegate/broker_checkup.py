@@ -40,7 +40,7 @@ def look_at_broker(url: str) -> str:
         dead = sum(_count(connection, f"{name}.XQ") for name in QUEUES)
         _try_rights(connection)
     said = f"; {dead} dead letters ('parsegate dead-letters list')" if dead else ""
-    return f"{version} at {place(url)} lets us in, has every queue, and gives every right that is needed{said}"
+    return f"{version} at {place(url)} lets us in, has every queue, and gives the rights that all parts need{said}"
 
 
 def look_at_workers(url: str) -> str:

@@ -214,7 +214,7 @@ def _moving() -> str:
     waits_s = overdue_s(server_now())
     if waits_s > MOST_OVERDUE_S:
         raise StoreUnavailable(f"what is due has waited for {waits_s / 60:.0f} minutes: no clock runs, or no worker")
-    return "what is due is looked at"
+    return "nothing is overdue"
 
 
 def _public_url(url: str) -> str:

@@ -18,11 +18,14 @@ groups:
           summary: "No {{ $labels.job }} answers"
           description: "Without workers nothing is parsed, without a clock nothing is tried again. 'parsegate doctor' says what they need."
       - alert: ParsegateOrdersWait
-        expr: sum(rabbitmq_detailed_queue_messages{queue="submit"}) > 0 unless sum(increase(dramatiq_messages_total{queue_name="submit"}[5m])) > 0
+        # The clock moves what is due on with each nudge, taken or not: workers that hang show here alone.
+        expr: >-
+          sum by (queue) (rabbitmq_detailed_queue_messages{queue=~"submit|budget-check|parse|result-ingest|notify"}) > 0
+          unless sum by (queue) (label_replace(increase(dramatiq_messages_total[5m]), "queue", "$1", "queue_name", "(.+)")) > 0
         for: 15m
         labels: { severity: page }
         annotations:
-          summary: "Orders wait in the queue 'submit', and none was taken for 15 minutes"
+          summary: "Messages wait in the queue '{{ $labels.queue }}', and none was taken for 15 minutes"
           description: "There are {{ $value }}. Do workers run, and does their log say why they don't take them?"
       - alert: ParsegateGatewayAway
         expr: max(up{job="parsegate-gateway"}) == 0

@@ -41,7 +41,7 @@ def test_the_mode_is_that_of_the_workers_whatever_this_host_is_told(tmp_path: Pa
 
 def test_documents_at_which_nobody_looks(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path) as url:
-        assert found("documents", url).words == "what is due is looked at"
+        assert found("documents", url).words == "nothing is overdue"
         long_ago = datetime.now(UTC) - timedelta(minutes=10)
         accept_order(an_order(), who="test", now=long_ago, due_at=long_ago)
         documents = found("documents", url)

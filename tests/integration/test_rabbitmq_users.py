@@ -168,7 +168,7 @@ def test_every_queue_has_its_policy(rabbit: NodeWithUsers) -> None:
 
 def test_the_doctor_sees_rights_and_policies(rabbit: NodeWithUsers) -> None:
     for user in ("gateway", "worker", "clock"):
-        assert "gives every right that is needed" in look_at_broker(rabbit.url(user))
+        assert "gives the rights that all parts need" in look_at_broker(rabbit.url(user))
     with pytest.raises(BadSetting, match=r"access to queue .* refused for user .uploads.*give its user the rights"):
         look_at_broker(rabbit.url("uploads"))
     pages, policies = rabbit.node.management_url, f"{rabbit.node.management_url}/api/policies/{rabbit.node.vhost}"
