@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import cycle
 from pathlib import Path
@@ -97,18 +97,20 @@ def is_dispensable(node: RabbitMQ) -> bool:
 
 def kill_nodes(site: Clustered, seconds: float, random: Random) -> Struck:
     """One node after the other; while it is away the others go on, and it is back before the next one goes."""
-    nodes = cycle(site.nodes)
+    nodes, failovers_s = cycle(site.nodes), list[float]()
 
     def strike() -> datetime:
         node = next(nodes)
         until(lambda: is_dispensable(node), RESTARTED_S)
         node.kill()
+        killed_at = now()
         until(lambda: event_is_answered(site, 204), USUAL_S)
         healed_at = now()
+        failovers_s.append((healed_at - killed_at).total_seconds())
         node.launch()
         return healed_at
 
-    return again_and_again(strike, seconds, random, 1, 3)
+    return replace(again_and_again(strike, seconds, random, 1, 3), failover_s=max(failovers_s))
 
 
 CLUSTER: Final = (Scenario("cluster, a node killed", kill_nodes),)

@@ -88,7 +88,7 @@ def break_things(site: Site, scenario: Scenario[Any], documents: int) -> Broken:
         over_budget = max(0, site.stats()["credits_billed"] - allowed)
         site.limit(site.ordered)
         sending += service.send(orders[first:])
-        recovery_s = recovery_of(site, begun_at, struck.healed_at)
+        recovery_s = max(struck.failover_s, recovery_of(site, begun_at, struck.healed_at))
         struck.finish()
         for sent in sending:
             sent.result()

@@ -49,11 +49,13 @@ class Struck:
         faults: how many.
         healed_at: when the last of them was put right, or began to be, where that takes time.
         finish: puts right what the flow must go on without.
+        failover_s: the longest that others took to stand in for what was struck; it counts as recovery time.
     """
 
     faults: int
     healed_at: datetime
     finish: Callable[[], None] = lambda: None
+    failover_s: float = 0.0
 
 
 @dataclass(frozen=True)
