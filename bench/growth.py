@@ -27,12 +27,18 @@ from bench.kit import Spread, Table, interleaved, is_full, ratio
 from domain.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
 from domain.job_state import JobState
 from domain.money import ZERO
+from domain.pace import limits_of
+from gateway.dashboard.money import Writer, today
+from gateway.dashboard.story import story_of
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
+from models import tokens
 from models.budgets import balances_of, set_budget
 from models.database import close_connection, database, open_database
 from models.due import claim_due
 from models.listing import Place, Wanted, list_jobs
 from models.migrations import migrate
+from models.pace_view import view_limits, view_waiting
+from models.tokens import Bearer
 from tests.servers import Postgres
 from tests.world import World, world_of
 
@@ -44,11 +50,14 @@ MOST_GROWTH: Final = 1.1
 TURNS: Final = 6
 """How often the databases take turns in a round: the machine's speed changes within seconds."""
 TIMES: Final = 15
-"""How often each is done in a turn; the middle one counts. Documents, which take longest, are fewer."""
-DOCUMENTS: Final = 3
+"""How often each is done in a turn; the middle one counts. Documents and the dashboard's pages are fewer."""
+FEW: Final = 3
 PAGE: Final = 50
 APART: Final = timedelta(seconds=7)
 """Between the copies' orders."""
+DASHBOARD: Final = "the dashboard's "
+MOST_DASHBOARD_MS: Final = 100
+"""Its pages have more to show of a larger database, so they have a limit and no ratio."""
 NOTHING: Final = "a question that asks nothing"
 READ: Final = ", pages read"
 """Ends the names of what PostgreSQL read, which no other load on the machine changes."""
@@ -164,6 +173,17 @@ def parse_one(world: World) -> str:
     return path.name
 
 
+def dashboard(world: World) -> Mapping[str, Callable[[], object]]:
+    """What its pages ask for again every three seconds, beside the list."""
+    settings, now = world.services.settings, world.now()
+    admin, [job] = Bearer(uuid4(), "admin", tokens.Scope.ADMIN, "default"), list_jobs(Wanted(), 1)
+    return {
+        f"{DASHBOARD}money": partial(today, admin, now, settings),
+        f"{DASHBOARD}pace": lambda: (view_limits(limits_of(settings), now), view_waiting(PAGE)),
+        f"{DASHBOARD}story of a job": partial(story_of, job.job_id, Writer.at(now, settings), is_admin=True),
+    }
+
+
 def measure(grown: Grown, simulator: RunningSimulator) -> Mapping[str, float]:
     """Milliseconds that each thing takes, in the middle of several times, and pages that PostgreSQL reads for it."""
     open_database(grown.url)
@@ -181,11 +201,13 @@ def measure(grown: Grown, simulator: RunningSimulator) -> Mapping[str, float]:
                 ),
                 "a search by a rare name": lambda: list_jobs(Wanted(tenant="default", text=rare), PAGE),
                 "a budget's balance": lambda: balances_of([GLOBAL_DAY], now, zone),
+                **dashboard(world),
                 NOTHING: lambda: database.execute_sql("SELECT 1").fetchall(),
             }
-            for name in found.keys() - {"a document"}:
+            few = {name for name in found if name.startswith(("a document", DASHBOARD))}
+            for name in found.keys() - few:
                 timed(found[name], TIMES)  # warm: PostgreSQL keeps a plan after ten uses
-            took = {name: timed(work, DOCUMENTS if name == "a document" else TIMES) for name, work in found.items()}
+            took = {name: timed(work, FEW if name in few else TIMES) for name, work in found.items()}
             return took | {name + READ: pages_read(work) for name, work in found.items()}
     finally:
         close_connection()
@@ -281,7 +303,10 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]], kept: float) -> Ta
         growth = ratio(found, sizes[-1], sizes[0], name)
         first, last = (median(found[size][name + READ]) for size in (sizes[0], sizes[-1]))
         rows.append((name, *(spread.shown(2) for spread in spreads), f"{growth:.2f}", f"{first:,.0f} and {last:,.0f}"))
-        if name != NOTHING:
+        if name.startswith(DASHBOARD):
+            longest = max(spread.middle for spread in spreads)
+            targets.append((f"{name} within {MOST_DASHBOARD_MS} ms: {longest:.0f} ms", longest <= MOST_DASHBOARD_MS))
+        elif name != NOTHING:
             targets.append((f"{name} takes at most {MOST_GROWTH} times as long: {growth:.2f}", growth <= MOST_GROWTH))
     return Table(
         name="growth",

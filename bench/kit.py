@@ -207,17 +207,18 @@ def publish(table: Table, before: Mapping[str, Any], took_s: float) -> None:
         from bench.plots import draw  # noqa: PLC0415 - a quick run, as in the tests, draws nothing
 
         draw(table, FIGURES)
-    put_into_report(table)
+    put_into_report(table, before)
 
 
-def put_into_report(table: Table) -> None:
+def put_into_report(table: Table, before: Mapping[str, Any]) -> None:
     """Replace what stands between the table's marks.
 
     Raises:
         ValueError: the report has no place for it.
     """
     mark = re.compile(rf"(<!-- {re.escape(table.name)} -->\n).*?(\n<!-- end -->)", re.DOTALL)
-    text, places = mark.subn(lambda found: f"{found[1]}\n{table.markdown}\n{found[2]}", REPORT.read_text())
+    where = "{cores} cores of {processor}; load average {load_before} before the first round.".format_map(before)
+    text, places = mark.subn(lambda found: f"{found[1]}\n{table.markdown}\n\n{where}\n{found[2]}", REPORT.read_text())
     if places != 1:
         raise ValueError(f"{REPORT.name} has {places} places for {table.name}")
     REPORT.write_text(text)

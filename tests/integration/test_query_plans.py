@@ -6,27 +6,22 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
-from uuid import uuid4
 from zoneinfo import ZoneInfo
 
 import psycopg
 import pytest
 
 from actors.clock import sweep
-from bench.growth import EXHAUSTED, grow, parse_one
+from bench.growth import EXHAUSTED, dashboard, grow, parse_one
 from domain.budgets import GLOBAL_DAY
 from domain.money import ZERO
-from gateway.dashboard.money import Writer, today
-from gateway.dashboard.story import story_of
 from llamaparse.simulator import RunningSimulator
 from models.budgets import balances_of, set_budget
 from models.database import database
 from models.listing import Wanted, list_jobs
-from models.pace_view import view_waiting
-from models.tokens import Bearer, Scope
 from tests.noon import noon_zone
 from tests.state import state_of
-from tests.world import World, world_of
+from tests.world import world_of
 
 GROWS: Final = {"document", "job", "attempt", "result", "history", "delivery", "ledger_entry"}
 FINISHED, WAITING = 20_000, 20_000
@@ -38,16 +33,6 @@ def scanned(plan: Any) -> Iterator[str]:
         yield plan["Relation Name"]
     for part in plan.get("Plans", ()):
         yield from scanned(part)
-
-
-def look_at_the_dashboard(world: World) -> None:
-    """What its pages ask for again every three seconds."""
-    settings, now = world.services.settings, world.now()
-    admin = Bearer(uuid4(), "admin", Scope.ADMIN, "default")
-    today(admin, now, settings)
-    view_waiting(50)
-    [job] = list_jobs(Wanted(), 1)
-    story_of(job.job_id, Writer.at(now, settings), is_admin=True)
 
 
 @pytest.mark.timeout(180)
@@ -68,7 +53,8 @@ def test_no_plan_reads_a_growing_table_from_end_to_end(simulator: RunningSimulat
         list_jobs(Wanted(tenant="default"), 50)
         list_jobs(Wanted(tenant="default", text="a name that no document has"), 50)
         balances_of([GLOBAL_DAY], now, zone_info)
-        look_at_the_dashboard(world)
+        for look in dashboard(world).values():
+            look()
         database.obj.query_hooks.clear()
         found = {}
         with psycopg.connect(url) as connection, psycopg.ClientCursor(connection) as cursor:
