@@ -183,7 +183,7 @@ class Entrance:
             self.sent.append(message)
 
         self.app: Any = falcon.asgi.App(middleware=[NoToken()])
-        install(self.app)
+        install(self.app, refetch=Mock())
         none = Mock()
         webhook = LlamaParseWebhook(
             Events([KEY], Mock(send=send), lambda: datetime.now(UTC)), none, Allowance(MAX_EVENT)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import inspect
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
+from uuid import uuid4
 
 import pytest
 
@@ -66,6 +68,7 @@ STATUSES = {
     "DocumentRefused": 422,
     "CallRefused": 422,
     "NotFound": 404,
+    "ResultLost": 404,
     "Misconfigured": 500,
     "BadSetting": 500,
     "WrongSchema": 503,
@@ -82,8 +85,9 @@ def test_every_error_of_the_tree_has_its_status() -> None:
         if issubclass(kind, errors.ParsegateError)
     }
     assert set(tree) == set(STATUSES)
+    needed: dict[str, Any] = {"CallRefused": {"status": 404}, "ResultLost": {"job_id": uuid4()}}
     for name, kind in tree.items():
-        error = errors.CallRefused("words", status=404) if kind is errors.CallRefused else kind("words")
+        error = kind("words", **needed.get(name, {}))
         assert status_of(error) == STATUSES[name], name
     assert status_of(signatures.BadSignature()) == 401
 
