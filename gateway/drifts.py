@@ -12,7 +12,7 @@ from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.budgets import MOST_CREDITS
-from domain.errors import OrderRefused
+from domain.errors import OrderConflict, OrderRefused
 from domain.money import MILLI, Millicredits
 from domain.settlement import DriftKind
 from gateway.amounts import Id, Time, credits_number, time_text
@@ -110,7 +110,9 @@ class DriftExplanation:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("explainDrift", {200: answer(DriftSaid)}, fails=(404, 415, 422), body={JSON: Explanation})
+        "POST": Operation(
+            "explainDrift", {200: answer(DriftSaid)}, fails=(404, 409, 415, 422), body={JSON: Explanation}
+        )
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -122,7 +124,7 @@ class DriftExplanation:
         Raises:
             Problem: 400, 415.
             NotFound: there is no such drift.
-            OrderRefused: 422.
+            OrderRefused: 422; 409 if its cost is known, and can't be corrected.
         """
         word = _read(await read_json(req, MAX_BODY, USAGE))
         resp.media = _view(await run_in(self._pool, self._desk.explain, drift_id, word, bearer_of(req)))
@@ -151,7 +153,7 @@ class DriftDesk:
 
         Raises:
             NotFound: there is no such drift.
-            OrderRefused: what this cost is known.
+            OrderConflict: what this cost is known.
         """
         drift, now = drifts.get(drift_id), self._clock()
         with jobs.owning(drift.attempt.job_id):
@@ -159,7 +161,7 @@ class DriftDesk:
                 attempt = attempts.get_attempt(drift.attempt_id)
                 why, again = f"{bearer.name}: {word.explanation}", drifts.by_a_person(drift)
                 if not attempts.correct(attempt, word.billed, now=now, why=why, again=again):
-                    raise OrderRefused("what this cost is known: only what was assumed can be corrected")
+                    raise OrderConflict("what this cost is known: only what was assumed can be corrected")
                 wake_next(now)  # it may have cost less
                 if word.billed > attempt.estimate:
                     events = ServiceEvents(instance_id(now), exchange=self._has_exchange)

@@ -85,7 +85,7 @@ def test_a_persons_word_can_be_taken_back_and_the_providers_not(gateway: Gateway
     assert audit.find_faults() == []
     drifts.explain(drifts.get(drift["drift_id"]), "the provider billed 9 after all", now=host_now())
     refused = http.post(path, json={"explanation": "or not", "billed_credits": 0})
-    assert (refused.status_code, "only what was assumed" in refused.text) == (422, True)
+    assert (refused.status_code, "only what was assumed" in refused.text) == (409, True)
     assert attempts.get_attempt(attempt.attempt_id).billed == 9000
     (kept,) = listed(gateway, "?all=true")
     assert kept["explanation"] == "the provider billed 9 after all"
