@@ -126,7 +126,7 @@ def take_paid_result(services: Services, provider: LlamaParseClient, job: Job, a
 
 
 def _paid_before(services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt) -> Iterator[Attempt]:
-    """The attempts that may have a job's result: its document's own, then those of cancelled orders of the same work.
+    """The attempts that may have a job's result: its document's own, then those of abandoned orders of the same work.
 
     Raises:
         ProviderBusy: it will soon be known whether one of them was made.
@@ -138,7 +138,7 @@ def _paid_before(services: Services, provider: LlamaParseClient, job: Job, attem
             yield other
         # What was sent with another key may never be found: to cancel it is how a person lets its twins go on.
         elif other.key_id == provider.key_id and not is_overdue(services, other):
-            raise ProviderBusy("a cancelled order of the same document may have paid for it, and is looked for")
+            raise ProviderBusy("an earlier order of the same document may have paid for it, and is looked for")
 
 
 def _take(services: Services, job: Job, attempt: Attempt, parsed: ParsedDocument, *, why: str) -> bool:

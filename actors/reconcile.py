@@ -62,7 +62,7 @@ def reconcile(services: Services) -> None:
     if provider is None:
         return
     coming = rounds.next_round(began, timedelta(seconds=services.settings.doubt_seconds))
-    this = coming if coming is not None and coming.at <= began and claim_round(began, LEASE) else None
+    this = coming if coming is not None and coming.at <= began and claim_round(services.clock(), LEASE) else None
     if asked or this is not None:
         _list(services, provider, asked, this, began)
     if this is not None:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from hashlib import sha256
 from uuid import UUID
 
 from actors.outcome import replace_files
 from actors.result_ingest import expand_for, parsed_document
 from actors.services import Services, log
-from actors.settlement import provider_for
+from actors.settlement import CACHE_HOURS, provider_for
 from domain.errors import CallRefused, Misconfigured, NotFound, Transient
 from domain.job_state import AttemptState, JobState
-from models import attempts, jobs
+from models import attempts, jobs, reuse
 from models.redo import with_result
 from models.results import is_whole
 from models.tables import Attempt, Job
@@ -49,5 +50,11 @@ def origin_of(job: Job) -> Attempt | None:
     """The attempt whose job at the provider made a job's result, or what that is a copy of; None if none did."""
     if job.state != JobState.COMPLETED or job.document.deleted_at is not None:
         return None
-    known = attempts.attempts_of(job.reused_from or job.job_id)
+    first = job if job.reused_from is None else jobs.get_job(job.reused_from)
+    known = [
+        *attempts.attempts_of(first.job_id),
+        # It may have taken what was paid for a job that ended too soon (`actors.adoption.take_paid_result`).
+        *attempts.paid_without_result(first.document_id),
+        *reuse.abandoned_attempts(first, first.created_at - timedelta(hours=CACHE_HOURS)),
+    ]
     return next((one for one in known if one.state == AttemptState.COMPLETED and one.provider_job_id), None)

@@ -12,6 +12,7 @@ from uuid import UUID
 from domain.errors import NotFound, ResultLost
 from domain.job_state import Provenance
 from domain.orders import pages_path
+from domain.results import pages_of
 from models.store import Store
 from models.tables import Job
 
@@ -25,9 +26,7 @@ def read_markdown(store: Store, job: Job) -> bytes:
     """
     with _kept(job.job_id):
         content = store.read(str(job.parsed_path))
-        # `jobs redo` may have replaced what the local parser made since the job was read.
-        if job.provenance != Provenance.MOCK and sha256(content).hexdigest() != job.parsed_sha256:
-            raise ValueError("it is not what was stored")
+        _check(job, content)
         return content
 
 
@@ -35,11 +34,15 @@ def read_pages(store: Store, job: Job) -> dict[str, Any]:
     """The result page by page, as `domain.results.encode_pages` wrote it.
 
     Raises:
-        ResultLost: the store has it no more, or it is no JSON.
+        ResultLost: the store has it no more, or its pages' Markdown has not its checksum.
         StoreUnavailable: it can't be read now.
     """
     with _kept(job.job_id):
-        return dict(json.loads(store.read(pages_path(job.document.user_id, job.document_id))))
+        said: dict[str, Any] = json.loads(store.read(pages_path(job.document.user_id, job.document_id)))
+        parsed = pages_of(said)
+        if job.parsed_pages is not None:  # what came in one piece has the checksum of that piece
+            _check(job, parsed.markdown.encode())
+        return said
 
 
 def is_whole(store: Store, job: Job) -> bool:
@@ -54,6 +57,12 @@ def is_whole(store: Store, job: Job) -> bool:
     except ResultLost:
         return False
     return True
+
+
+def _check(job: Job, markdown: bytes) -> None:
+    # `jobs redo` replaces what the local parser made, and a moment before its own job says so.
+    if job.provenance != Provenance.MOCK and sha256(markdown).hexdigest() != job.parsed_sha256:
+        raise ValueError("it is not what was stored")
 
 
 @contextmanager

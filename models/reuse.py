@@ -124,7 +124,7 @@ _ABANDONED: Final[Prepared[Attempt]] = Prepared(
         .where(
             Job.work_key == work_key,
             Job.document != document_id,
-            Job.state == JobState.CANCELLED,
+            Job.state.in_([JobState.CANCELLED, JobState.FAILED]),
             Job.finished_at >= since,
             Attempt.provenance == Provenance.REAL,
             Attempt.state.in_(
@@ -138,7 +138,7 @@ _ABANDONED: Final[Prepared[Attempt]] = Prepared(
 
 
 def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
-    """What other documents' orders of the same work, cancelled since a moment, have paid for, or may have."""
+    """What other documents' orders of the same work, cancelled or given up since a moment, may have paid for."""
     if job.work_key is None:
         return ()
     with reading():

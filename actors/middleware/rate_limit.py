@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final
-from uuid import UUID
+from uuid import UUID, uuid5
 
 from dramatiq import Broker, MessageProxy, Middleware
 from dramatiq.middleware import MiddlewareError, SkipMessage
@@ -35,6 +35,8 @@ MOST_SHORT_WAITS: Final = 20
 NO_SLOT: Final = 0
 ASKED_EVERY: Final = timedelta(seconds=1)
 """How soon after an answer about a job it is asked about again: an event may be sent a thousand times."""
+REFETCH_S: Final = 600.0
+"""The same for a lost result, in seconds: readers of one that is gone for good must not use up the pace."""
 EARLY: Final = timedelta(milliseconds=200)
 """The clock nudges no earlier before a job is due."""
 
@@ -105,8 +107,10 @@ class RateLimit(Middleware):
         if wanted.holder is None:
             held.set(Held(services.pacer, route, NO_SLOT, used=True, ended=True))
             return
-        if message.actor_name in {"ingest_result", "refetch_result"}:
+        if message.actor_name == "ingest_result":
             _refuse_if_just_answered(services, wanted.holder)
+        if message.actor_name == "refetch_result" and was_answered(route, wanted.holder, services.after(-REFETCH_S)):
+            raise SkipMessage("the provider was asked for this result not long ago")
         answer = self._take(services, route, wanted.holder, wanted.job_id)
         if isinstance(answer, Promised):
             raise SkipMessage(f"{route} slot at {answer.at:%H:%M:%S.%f} UTC: {answer.why}")
@@ -163,7 +167,7 @@ def wanted_call(services: Services, message: MessageProxy) -> Wanted | None:
 
 def _wanted_for(services: Services, job: Job, message: MessageProxy) -> Wanted | None:
     if message.actor_name == "refetch_result":
-        return None if origin_of(with_result(job)) is None else Wanted(job.job_id, job.job_id)
+        return None if origin_of(with_result(job)) is None else Wanted(uuid5(job.job_id, "refetch"), None)
     attempt = attempts.attempt_under_way(job.job_id)
     if message.actor_name == "ingest_result":
         asks = _asks(attempt, message.kwargs.get("provider_job_id")) or _money_is_open(job)

@@ -269,9 +269,10 @@ class ParseJob:
         names, result = checked_expansions(asked, job.tier), None
         if job.state == JobState.COMPLETED:
             # What was done again for real is in the place of the earlier result.
-            job.provenance = with_result(job).provenance
+            last = with_result(job)
+            job.provenance = last.provenance
             if set(names) - {"usage"}:
-                result = read_pages(self._store, job)
+                result = read_pages(self._store, last)
         settled = job.state in FINAL and attempts.is_settled(job.job_id)
         said = expanded(job, result, names, told_credits(job, settled), lambda kind: link(kind, job.job_id))
         return job, json.dumps(said).encode()

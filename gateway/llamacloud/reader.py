@@ -193,9 +193,7 @@ def _completed(job_id: UUID | None, tenant: str, kind: str) -> Job:
         raise Problem(400, "no_result", f"the job is {STATUS[JobState(job.state)]}, and has no result")
     if kind in FULL:
         checked_expansions([FULL[kind]], job.tier)
-    last = with_result(job)
-    job.provenance, job.parsed_sha256 = last.provenance, last.parsed_sha256
-    return job
+    return with_result(job)
 
 
 def _pages(pages: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:

@@ -16,6 +16,7 @@ import pytest
 from actors.doubt import PAID_CALL_S
 from actors.middleware.rate_limit import MOST_SHORT_WAITS
 from actors.pacing import NoSlot
+from actors.refetch import refetch_result
 from domain.errors import StoreUnavailable
 from domain.job_state import AttemptState, JobState
 from domain.pace import Outcome, Route
@@ -169,3 +170,15 @@ def test_a_paid_call_is_looked_for_only_when_its_worker_should_have_been_heard_o
         worker.handle("search_in_doubt", job.job_id)
         assert was_asked_for_a_slot()
     assert jobs.get_job(job.job_id).state == JobState.PARSING
+
+
+def test_readers_of_a_lost_result_cost_one_call_in_ten_minutes(world: World) -> None:
+    """It may be gone for good, and the pace is everybody's."""
+    job, calls = world.run_until(world.order_sample()), []
+    with working(world, lambda worker, said: refetch_result(worker.services, job.job_id)) as worker:
+        for minutes in (0, 9, 2):
+            world.ahead += timedelta(minutes=minutes)
+            world.services.store.delete(str(job.parsed_path))
+            worker.handle("refetch_result", job.job_id)
+            calls.append(len(slots(Route.READ)))
+    assert calls == [1, 1, 2]

@@ -9,8 +9,9 @@ from uuid import uuid4
 
 import pytest
 
+from actors.clock import sweep
 from actors.refetch import refetch_result
-from domain.job_state import Provenance
+from domain.job_state import JobState, Provenance
 from domain.settings import Mode
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
@@ -47,7 +48,7 @@ def test_a_damaged_result_and_its_copy_come_back_as_they_were(world: World, suff
     before = files(world)
     for path, content in before.items():
         if path.suffix == suffix:
-            path.write_bytes(content[:-2])
+            path.write_bytes(content.replace(b"olicy", b"olice"))
     for job in both:
         assert not is_whole(world.services.store, job)
         refetch_result(world.services, job.job_id)
@@ -90,3 +91,13 @@ def test_what_is_deleted_while_it_is_fetched_stays_deleted(world: World, monkeyp
     monkeypatch.setattr(LlamaParseClient, "get_job", deleted_meanwhile)
     refetch_result(world.services, job.job_id)
     assert files(world) == {}
+
+
+def test_what_was_taken_over_from_a_cancelled_order_comes_back_too(world: World) -> None:
+    first = world.run_until(world.order_sample(), JobState.PARSING)
+    world.settle_simulator()
+    world.cancel(first)
+    sweep(world.services)
+    job = lost(world)
+    refetch_result(world.services, job.job_id)
+    assert (is_whole(world.services.store, job), world.stats()["jobs_created"]) == (True, 1)
