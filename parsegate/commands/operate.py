@@ -213,6 +213,13 @@ def restored(yes: bool, undo: bool) -> None:
             stack.enter_context(sole_use(settings.data_dir))
         stack.enter_context(opened_state(settings))
         copy = mark_restored(server_now())
+    if copy.copied_at == copy.at:
+        # `db migrate` in another folder makes a new one, and the copy would go on unmarked.
+        click.echo(
+            "this database knows no job: if the copy has some, this is another one; check the folder, "
+            "PARSEGATE_DATA_DIR and PARSEGATE_DATABASE_URL",
+            err=True,
+        )
     click.echo(
         f"the copy was made at {copy.copied_at:%Y-%m-%d %H:%M:%S} UTC or later; nothing is paid before the provider's "
         f"list was compared with it, {settings.doubt_seconds} s from now at the earliest"

@@ -66,9 +66,16 @@ def test_the_documented_commands(start_program: Start, tmp_path: Path, fresh_amq
         for command in (("db", "migrate"), ("db", "restored", "--yes")):
             program = start_program(*command, environment=settings)
             assert program.wait() == 0, program.output
+            assert "knows no job" not in program.output
         with running(start_program, settings) as http:
             # Whoever uploads sends again what was ordered since the copy, under the same ids.
             order(http, documents)
     stats = stats_of(simulator_url)
     assert stats["jobs_created"] == paid
     assert set(stats["by_parsegate_job"].values()) == {1}
+
+
+def test_who_marks_a_new_database_in_place_of_the_copy_is_warned(start_program: Start) -> None:
+    assert start_program("db", "migrate").wait() == 0
+    program = start_program("db", "restored", "--yes")
+    assert (program.wait(), "knows no job" in program.output) == (0, True)
