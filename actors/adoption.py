@@ -5,7 +5,7 @@ There are some after a copy of the database was restored, and where an answer th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
@@ -24,7 +24,7 @@ from domain.settlement import Bill
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
 from llamaparse.schemas import JobStatus, ParseResult
-from models import attempts, jobs, reuse
+from models import attempts, jobs
 from models.changes import What, find_strays, is_on_record, record_change
 from models.database import savepoint, transaction
 from models.ledger import release
@@ -99,15 +99,20 @@ def adopt_earlier(services: Services, provider: LlamaParseClient, job: Job) -> b
     return has_only_failed and any(_adopt_unknown(services, made) for made in failed)
 
 
-def take_paid_result(services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt) -> bool:
+def take_paid_result(
+    services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
+) -> bool:
     """Give a job that is about to be paid for the result of an earlier attempt that was paid, if nobody took that in.
 
     It was completed when its job had ended already, or after a listing had shown that it was never made.
 
+    Args:
+        abandoned: see `actors.reuse.find_abandoned`.
+
     Raises:
         Transient, Misconfigured: the provider can't be asked now.
     """
-    for paid in _paid_before(services, provider, job, attempt):
+    for paid in _paid_before(services, provider, job, attempt, abandoned):
         if paid.base_url != provider.base_url or paid.provider_job_id is None:
             continue
         try:
@@ -125,7 +130,9 @@ def take_paid_result(services: Services, provider: LlamaParseClient, job: Job, a
     return False
 
 
-def _paid_before(services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt) -> Iterator[Attempt]:
+def _paid_before(
+    services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
+) -> Iterator[Attempt]:
     """The attempts that may have a job's result: its document's own, then those of abandoned orders of the same work.
 
     Raises:
@@ -133,7 +140,7 @@ def _paid_before(services: Services, provider: LlamaParseClient, job: Job, attem
     """
     if job.redoes is not None or attempt.number > 1:
         yield from attempts.paid_without_result(job.document_id)
-    for other in reuse.abandoned_attempts(job, services.after(-services.settings.reuse_seconds)):
+    for other in abandoned:
         if other.provider_job_id is not None:
             yield other
         # What was sent with another key may never be found: to cancel it is how a person lets its twins go on.

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 import mimetypes
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
@@ -20,7 +21,7 @@ from actors.doubt import PAID_CALL_S, bind, into_doubt, is_ours
 from actors.local import parse_here
 from actors.outcome import fail_job
 from actors.paid_request import parse_request
-from actors.reuse import find_twin, reuse_here
+from actors.reuse import find_abandoned, find_twin, reuse_here
 from actors.services import LEASE, Services, log
 from actors.stubborn import NEVER_TAKEN, is_its_own, judged
 from domain.clock import boot_seconds
@@ -136,22 +137,27 @@ def start_parse(services: Services, job_id: UUID) -> None:
     if services.restored() is not None:
         jobs.postpone(job, services.after(RESTORED_WAIT_S), message=RESTORED, counts=False)
         return
+    abandoned = find_abandoned(services, job)
     try:
         if adopt_earlier(services, provider, job):
             return
-        if take_paid_result(services, provider, job, attempt):
+        if take_paid_result(services, provider, job, attempt, abandoned):
             admit_if_waiting(services)
             return
     except (Transient, Misconfigured) as error:
         _not_sent(services, job, attempt, error)
         return
-    if _claim(services, job, attempt, provider.key_id):
+    if _claim(services, job, attempt, provider.key_id, abandoned):
         _pay(services, provider, job_id, attempt.attempt_id, request)
         admit_after(services, job)
 
 
-def _claim(services: Services, job: Job, attempt: Attempt, key_id: str) -> bool:
-    """Commit that the paid call is about to be made; False if somebody else makes it, or no budget allows it now."""
+def _claim(services: Services, job: Job, attempt: Attempt, key_id: str, in_vain: Sequence[Attempt]) -> bool:
+    """Commit that the paid call is about to be made; False if somebody else makes it, or no budget allows it now.
+
+    Args:
+        in_vain: attempts of abandoned twins that were looked at, and have no result.
+    """
     now = services.clock()
     with jobs.owning(job.job_id) as owned:
         if not attempts.is_under_way(attempt):
@@ -159,6 +165,10 @@ def _claim(services: Services, job: Job, attempt: Attempt, key_id: str) -> bool:
         twin_id = find_twin(services, owned)
         if twin_id is not None:
             _wait_for_twin(owned, attempt, twin_id, now)
+            return False
+        if set(find_abandoned(services, owned)) - set(in_vain):
+            # A twin was cancelled in this moment: what it has paid for is looked at first.
+            jobs.postpone(owned, now, counts=False)
             return False
         if ledger.is_held(attempt.attempt_id):
             try:

@@ -47,6 +47,11 @@ def find_twin(services: Services, job: Job) -> UUID | None:
     return reuse.find_twin(job.work_key, services.settings, services.clock(), besides=job.job_id)
 
 
+def find_abandoned(services: Services, job: Job) -> Sequence[Attempt]:
+    """What other orders of the same work, which were cancelled or given up, may have paid for."""
+    return reuse.abandoned_attempts(job, services.after(-services.settings.reuse_seconds))
+
+
 def reuse_here(services: Services, job: Job, attempt: Attempt) -> None:
     """Take a reserved job that was admitted to a copy, and give it one; if there is none any more, it is parsed."""
     now, why = services.clock(), f"a copy of job {job.reused_from}"

@@ -378,7 +378,7 @@ def test_what_was_parsed_here_meanwhile_is_left_alone(worker: Worker) -> None:
     jobs.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="here", now=now, due_at=now)
     Attempt.update(provenance=Provenance.MOCK, estimate=0).execute()
     ledger.release(attempt.attempt_id, now=now, why="here")
-    assert not parse._claim(worker.services, stale, attempt, "key")
+    assert not parse._claim(worker.services, stale, attempt, "key", ())
     worker.world.queue.clear()
     assert attempts.get_attempt(attempt.attempt_id).state == AttemptState.OPEN
     assert worker.run_until(job).provenance == Provenance.MOCK

@@ -10,6 +10,7 @@ from uuid import uuid4
 
 import pytest
 
+from actors import parse
 from actors.budget_check import check_budget
 from actors.clock import sweep
 from actors.doubt import recover
@@ -198,3 +199,25 @@ def test_who_waited_pays_if_the_cancelled_order_came_to_nothing(world: World, fa
     world.drain()
     world.cancel(first)
     assert world.run_until(second).provenance == Provenance.REAL
+
+
+def test_a_twin_that_is_cancelled_just_before_the_claim_is_not_paid_again(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The first lay reserved for hours, so the second was sent; that is cancelled as the first one goes on."""
+    first = world.order_sample()
+    world.handle_until("start_parse")
+    world.ahead += HOURS
+    second, claim = world.order_sample(), parse._claim
+    world.drain()
+    world.settle_simulator()
+
+    def cancel_and_claim(*said: Any) -> bool:
+        assert world.cancel(second).state == JobState.CANCELLED
+        return claim(*said)
+
+    with monkeypatch.context() as meanwhile:
+        meanwhile.setattr(parse, "_claim", cancel_and_claim)
+        parse.start_parse(world.services, first.job_id)
+    assert world.run_until(first).provenance == Provenance.CACHED
+    assert world.stats()["jobs_created"] == 1
