@@ -16,7 +16,7 @@ from uuid import UUID
 
 from bench.experiments import BLOCK, forget_a_day, lease, spend_all
 from bench.kit import Spread, Table, interleaved
-from bench.reservations import ONE, ZONE, attempts, race
+from bench.races import ONE, ZONE, attempts, race
 from domain.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
 from domain.money import Millicredits
 from domain.pace import Limits, Route

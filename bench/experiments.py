@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID, uuid4
 
-from bench.reservations import attempts, race
+from bench.races import attempts, race
 from domain.pace import Route
 from models.database import database, transaction
 from models.service_tables import Pace, Slot
