@@ -35,7 +35,7 @@ def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> No
         click.echo(json.dumps(page, indent=2))
         return
     if not page["items"]:
-        click.echo("nothing was changed")
+        click.echo("nothing was changed" if what is None and before is None else "no change fits")
         return
     from parsegate.tables import print_rows, time_words
 
