@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from datetime import UTC, datetime
 from random import Random
 from typing import Any
@@ -18,7 +18,6 @@ from dramatiq.worker import WorkerThread
 
 from actors.broker import RabbitBroker
 from actors.pacing import PacedClient
-from actors.poison import unexpected
 from actors.services import EventSink, Services, log
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.logs import configure_logs
@@ -114,14 +113,6 @@ class Boot(Middleware):
         if self._services is None:
             raise StoreUnavailable("this process has not booted")
         return self._services
-
-    def probe(self) -> None:
-        """See `actors.boot.probe`."""
-        probe(self.services())
-
-    def unexpected(self, said: Mapping[str, Any], error: BaseException) -> None:
-        """See `actors.poison.unexpected`."""
-        unexpected(self.services(), said, error)
 
     def start(self, broker: RabbitBroker, settings: Settings) -> Services:
         """Connect to RabbitMQ and the database, and wire the services.

@@ -38,6 +38,20 @@ class PastCall(Base):
         primary_key = CompositeKey("job_id", "slot_id")
 
 
+class PastMessage(Base):
+    """A job's messages to one actor that had the same `models.past_messages.Fate`: how many, and when."""
+
+    job_id = UUIDField()
+    actor = TextField()
+    fate = TextField()
+    times = BigIntegerField()
+    first_at = UtcField()
+    last_at = UtcField()
+
+    class Meta:
+        primary_key = CompositeKey("job_id", "actor", "fate")
+
+
 class Pace(Base):
     """What is set and learned for a route, for all of them by the hour, and for the documents in flight.
 

@@ -24,6 +24,7 @@ from models.service_tables import (
     IdempotencyKey,
     Pace,
     PastCall,
+    PastMessage,
     RejectedWebhook,
     RejectionCount,
     Setting,
@@ -363,7 +364,7 @@ class ErasedThing(Base):
 TABLES = (
     *(Document, Job, Attempt, Result, Delivery, Setting, Token, History),
     *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantTurn),
-    *(Slot, PastCall, Pace),
+    *(Slot, PastCall, PastMessage, Pace),
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, MadeCall, JobWebhook),
     *(Erasure, ErasedThing),

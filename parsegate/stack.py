@@ -12,21 +12,16 @@ from typing import Final
 import dramatiq
 
 import actors
-from actors.boot import build_services, close_services, probe, tell_mode
+from actors.boot import build_services, close_services, tell_mode
 from actors.broker import EmbeddedBroker
 from actors.declare import declare_actors
 from actors.doubt import recover
-from actors.middleware.correlation import Correlation
-from actors.middleware.outcome import Outcome
-from actors.middleware.rate_limit import RateLimit
-from actors.middleware.tracing import Tracing
-from actors.poison import unexpected
+from actors.middleware.order import around_actors
 from domain.errors import OrderRefused
 from domain.servers import place
 from domain.setting_sources import TOKEN_FILE, URL_FILE
 from domain.settings import Settings
 from gateway.publisher import EmbeddedPublisher
-from models.correlation import labels_of
 from models.database import DatabaseClock, close_connection, open_database
 from models.migrations import migrate
 from models.starting import check_start, database_url, wait_for
@@ -93,8 +88,7 @@ def _embedded(settings: Settings, listening: socket.socket) -> Iterator[Running]
         services = build_services(settings, send=broker.send, emit=None)
         stack.callback(close_services, services)
         tell_mode(services)
-        outcome = Outcome(lambda: probe(services), lambda said, error: unexpected(services, said, error))
-        for middleware in (Correlation(labels_of), Tracing(), outcome, RateLimit(lambda: services)):
+        for middleware in around_actors(lambda: services):
             broker.add_middleware(middleware)
         declare_actors(broker, lambda: services)
         recover(services)

@@ -1,4 +1,4 @@
-"""A job's whole story: each step, call to the provider, entry in the books, event and webhook, in order."""
+"""A job's whole story: each message, step, call to the provider, entry in the books, event and webhook, in order."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Final
 from uuid import UUID
 
 from domain.budgets import parse_budget_key
+from domain.messages import ACTORS
 from domain.pace import Route
 from domain.servers import without_query
 from gateway.dashboard.money import Writer
@@ -17,6 +18,7 @@ from models.deliveries import EVENTS, events_of_job
 from models.job_webhooks import urls_of
 from models.jobs import history
 from models.ledger import entries
+from models.past_messages import Fate, messages_of
 from models.rejections import rejected_for
 from models.slots import LATE, calls_for
 from models.tables import Attempt, Delivery, LedgerEntry
@@ -27,7 +29,7 @@ class Moment:
     """Something that happened to a job.
 
     Args:
-        kind: ``step``, ``call``, ``money``, ``event`` or ``webhook``.
+        kind: ``message``, ``step``, ``call``, ``money``, ``event`` or ``webhook``.
         who: whose doing it was; None where that is plain.
     """
 
@@ -41,6 +43,12 @@ CALLS: Final = {
     Route.UPLOAD: "Uploaded to the provider",
     Route.CREATE: "Parsing asked for, which is what costs",
     Route.READ: "The provider was asked how it is",
+}
+FATES: Final = {
+    Fate.DONE: "was done",
+    Fate.PUT_OFF: "was put off: it was not its turn at the provider",
+    Fate.GIVEN_BACK: "went back to its queue",
+    Fate.FAILED: "failed",
 }
 KINDS: Final = {
     "reserve": "reserved in",
@@ -60,7 +68,7 @@ def story_of(job_id: UUID, writer: Writer, *, is_admin: bool) -> list[Moment]:
         StoreUnavailable: the database is away.
     """
     attempts = attempts_of(job_id)
-    found = [*_steps(job_id, attempts), *_calls(job_id)]
+    found = [*_messages(job_id, writer), *_steps(job_id, attempts), *_calls(job_id)]
     for attempt in attempts:
         found += [_money(entry, writer) for entry in entries(attempt.attempt_id)]
     events = events_of_job(job_id)
@@ -70,6 +78,13 @@ def story_of(job_id: UUID, writer: Writer, *, is_admin: bool) -> list[Moment]:
     if is_admin:
         found += [Moment(row.at, "webhook", f"A webhook was not let in: {row.reason}") for row in rejected_for(job_id)]
     return sorted(found, key=lambda moment: moment.at)
+
+
+def _messages(job_id: UUID, writer: Writer) -> Iterator[Moment]:
+    for row in messages_of(job_id):
+        again = f" ({row.times:,} times, last at {writer.second(row.last_at)})" if row.times > 1 else ""
+        words = f"{row.actor}, from the queue {ACTORS[row.actor].queue}, {FATES[Fate(row.fate)]}{again}"
+        yield Moment(row.first_at, "message", words)
 
 
 def _steps(job_id: UUID, attempts: Sequence[Attempt]) -> Iterator[Moment]:

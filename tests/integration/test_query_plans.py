@@ -23,8 +23,23 @@ from tests.noon import noon_zone
 from tests.state import state_of
 from tests.world import world_of
 
-GROWS: Final = {"document", "job", "attempt", "result", "history", "delivery", "ledger_entry"}
+GROWS: Final = {
+    "document",
+    "job",
+    "attempt",
+    "result",
+    "history",
+    "delivery",
+    "ledger_entry",
+    "past_call",
+    "past_message",
+}
 FINISHED, WAITING = 20_000, 20_000
+STORIES: Final = """
+INSERT INTO past_call SELECT job_id, 1, 'create', created_at, created_at, 'ok' FROM job;
+INSERT INTO past_message SELECT job_id, 'start_parse', 'done', 1, created_at, created_at FROM job;
+ANALYZE past_call, past_message"""
+"""What a worker's middleware leaves of each job."""
 
 
 def scanned(plan: Any) -> Iterator[str]:
@@ -47,6 +62,7 @@ def test_no_plan_reads_a_growing_table_from_end_to_end(simulator: RunningSimulat
         set_budget(EXHAUSTED, ZERO, who="test", now=now, zone=zone_info)
         parse_one(world)
         grow(url, FINISHED, WAITING)
+        database.execute_sql(STORIES)
         database.obj.query_hooks.append(lambda event: asked.setdefault(event.sql, event.params))
         parse_one(world)
         sweep(world.services)

@@ -25,7 +25,7 @@ from tests.state import KINDS, state_of
 from tests.world import world_of
 
 
-def test_it_has_steps_calls_money_events_messages_and_webhooks(simulator: RunningSimulator, tmp_path: Path) -> None:
+def test_it_has_steps_calls_money_events_and_webhooks(simulator: RunningSimulator, tmp_path: Path) -> None:
     with (
         state_of("sqlite", tmp_path),
         world_of(

@@ -25,9 +25,8 @@ def test_a_process_that_has_not_booted_does_nothing_and_ends_well(caplog: pytest
     boot = Boot()
     worker = dramatiq.Worker(StubBroker(middleware=[boot]), worker_threads=1)
     worker.start()
-    for ask in (boot.services, boot.probe, lambda: boot.unexpected({}, LookupError())):
-        with pytest.raises(StoreUnavailable, match="has not booted"):
-            ask()
+    with pytest.raises(StoreUnavailable, match="has not booted"):
+        boot.services()
     worker.stop()
     assert [record.message for record in caplog.records if "Unexpected failure" in record.message] == []
 
