@@ -14,24 +14,32 @@ from statistics import median
 from typing import Final
 from uuid import UUID
 
+from actors.admission import admit_waiting
 from bench.experiments import BLOCK, forget_a_day, lease, spend_all
 from bench.kit import Spread, Table, interleaved
 from bench.races import ONE, ZONE, attempts, race
 from domain.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
+from domain.job_state import JobState
 from domain.money import Millicredits
 from domain.pace import Limits, Route
 from domain.settings import Rate
-from models.admission import one_at_a_time
+from llamaparse.simulator import SimulatorSettings, serve
+from models.admission import enqueue
 from models.budgets import set_budget
 from models.database import close_connection, database, open_database, transaction
+from models.jobs import get_job
 from models.ledger import reserve
 from models.migrations import migrate
 from models.pace import Pacer, Taken
 from models.service_tables import Slot
+from tests.money import a_job
 from tests.servers import Postgres
+from tests.world import World, world_of
 
 THREADS: Final = 8
 SHARDS: Final = 8
+WAITING: Final = 60
+"""Fewer than `actors.admission.AHEAD`: nobody sends them here."""
 ENOUGH: Final = Rate(1_000, 1)
 """A pace that nobody waits for."""
 COUNT_A_S: Final = 160
@@ -51,10 +59,17 @@ def hold(keys: Sequence[BudgetKey], attempt_id: UUID) -> None:
         assert reserve(attempt_id, ONE, [key], now=datetime.now(UTC), zone=ZONE, why="bench") is None
 
 
-def admit(_: UUID) -> None:
-    """The step that only one process may be in, with nothing in it."""
-    with one_at_a_time():
-        pass
+def admit(world: World) -> Mapping[str, float]:
+    """Waiting documents get their reservations, in the step that only one thread of all may be in."""
+    now = world.now()
+    waiting = [a_job(now).job_id for _ in range(WAITING)]
+    for job in map(get_job, waiting):
+        enqueue(job, pages=1, pages_guessed=False, estimate=ONE, work_key=job.job_id.hex, due_at=now)
+    done = race(1, waiting, lambda job_id: admit_waiting(world.services, newcomer=job_id))
+    for job in map(get_job, waiting):
+        assert job.state == JobState.RESERVED
+        world.cancel(job)
+    return {"rate": WAITING / done.seconds, "p50_ms": median(done.each_ms)}
 
 
 def take(pacer: Pacer, holder: UUID) -> None:
@@ -81,6 +96,9 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         stack.callback(close_connection)
         migrate()
         database.execute_sql("CREATE TABLE bench_row (said text)")
+        simulator = serve(SimulatorSettings(), "127.0.0.1", 0)
+        stack.callback(simulator.stop)
+        world = stack.enter_context(world_of(simulator, folder))
         shards = [BudgetKey(Scope.TENANT, Period.DAY, f"shard{number}") for number in range(SHARDS)]
         for key in (GLOBAL_DAY, *shards):
             set_budget(key, Millicredits(10**12), who="bench", now=datetime.now(UTC), zone=ZONE)
@@ -92,7 +110,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
             "commits of one row": partial(measure, commit, count),
             "reservations in one budget": partial(measure, partial(hold, [GLOBAL_DAY]), count),
             f"reservations in {SHARDS} budgets": partial(measure, partial(hold, shards), count),
-            "turns in the admission step": partial(measure, admit, count),
+            "admissions, by one thread": partial(admit, world),
             "slots of the limiter": partial(measure, partial(take, pacer), count),
             f"slots in blocks of {BLOCK} (experiment)": partial(measure, lease, count, BLOCK),
             "holds in a budget of one row (experiment)": partial(spend_all, 1, THREADS, count),

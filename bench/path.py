@@ -221,10 +221,12 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         order = partial(_dramatiq_order, "peer-calls", "order")
         subjects[CALLS] = replace(subjects[DRAMATIQ], queue="peer-calls", order=order)
         count = round(DOCUMENTS_A_S * seconds) if is_full(seconds) else QUICK
-        for subject in subjects.values():
-            parse_all(subject, documents, broker, count // 4)  # warm
         measured = {label: partial(parse_all, subject, documents, broker, count) for label, subject in subjects.items()}
         measured[PARSEGATE] = partial(parse_at_once, subjects[PARSEGATE], documents, broker, count)
+        # Warm, all with about as many documents: each connection prepares a statement only after some uses.
+        for label, measure in measured.items():
+            for _ in range(max(count // PACE.count, 1) if label == PARSEGATE else 1):
+                measure()
         return table(interleaved(rounds, measured, say))
 
 

@@ -55,7 +55,7 @@ class Race:
     each_ms: Sequence[float]
 
 
-def race(threads: int, ids: Sequence[UUID], work: Callable[[UUID], None]) -> Race:
+def race(threads: int, ids: Sequence[UUID], work: Callable[[UUID], object]) -> Race:
     """Do the work for all of them in so many threads, which start together."""
     barrier = threading.Barrier(threads + 1)
 
