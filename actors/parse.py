@@ -137,10 +137,10 @@ def start_parse(services: Services, job_id: UUID) -> None:
     if services.restored() is not None:
         jobs.postpone(job, services.after(RESTORED_WAIT_S), message=RESTORED, counts=False)
         return
-    abandoned = find_abandoned(services, job)
     try:
         if adopt_earlier(services, provider, job):
             return
+        abandoned = find_abandoned(services, job)
         if take_paid_result(services, provider, job, attempt, abandoned):
             admit_if_waiting(services)
             return
@@ -166,8 +166,8 @@ def _claim(services: Services, job: Job, attempt: Attempt, key_id: str, in_vain:
         if twin_id is not None:
             _wait_for_twin(owned, attempt, twin_id, now)
             return False
-        if set(find_abandoned(services, owned)) - set(in_vain):
-            # A twin was cancelled in this moment: what it has paid for is looked at first.
+        if _as_known(find_abandoned(services, owned)) - _as_known(in_vain):
+            # A twin was cancelled, or its job found, in this moment: what it has paid for is looked at first.
             jobs.postpone(owned, now, counts=False)
             return False
         if ledger.is_held(attempt.attempt_id):
@@ -186,6 +186,10 @@ def _claim(services: Services, job: Job, attempt: Attempt, key_id: str, in_vain:
         if attempts.never_made(attempt, AttemptState.OPEN, why="not sent", now=now):
             admission.enqueue_again(owned)
     return False
+
+
+def _as_known(abandoned: Sequence[Attempt]) -> set[tuple[UUID, str | None]]:
+    return {(attempt.attempt_id, attempt.provider_job_id) for attempt in abandoned}
 
 
 def _wait_for_twin(job: Job, attempt: Attempt, twin_id: UUID, now: datetime) -> None:

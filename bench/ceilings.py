@@ -130,5 +130,5 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]]) -> Table:
         rows=[(label, spread.shown(), Spread.of(found[label]["p50_ms"]).shown(1)) for label, spread in rate.items()],
         data=found,
         bars=list(rate.items()),
-        unit="a second, by eight threads",
+        unit="a second",
     )

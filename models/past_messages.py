@@ -31,7 +31,7 @@ class Fate(StrEnum):
 
     DONE = "done"
     PUT_OFF = "put_off"
-    GIVEN_BACK = "given_back"
+    INTERRUPTED = "interrupted"
     FAILED = "failed"
 
 

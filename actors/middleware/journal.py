@@ -1,4 +1,4 @@
-"""Every message that is about a job goes into that job's story (decision 0040)."""
+"""Messages about a job go into that job's story (decision 0040)."""
 
 from __future__ import annotations
 
@@ -6,11 +6,13 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from math import ceil
 from typing import Any, Final
 from uuid import UUID
 
 from dramatiq import Broker, MessageProxy, Middleware
 from dramatiq.worker import Worker
+from peewee import DatabaseError
 from structlog.contextvars import get_contextvars
 
 from actors.services import log
@@ -63,25 +65,29 @@ class Journal(Middleware):
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
     ) -> None:
         """Note a message whose actor ran."""
-        self._note(message, Fate.DONE)
+        failure = Fate.INTERRUPTED if isinstance(exception, StoreUnavailable) else Fate.FAILED
+        self._note(message, Fate.DONE if exception is None else failure)
 
     def after_skip_message(self, broker: Broker, message: MessageProxy) -> None:
         """Note a message whose actor did not."""
-        self._note(message, Fate.PUT_OFF)
+        failure = Fate.INTERRUPTED if getattr(message, "requeue", False) else Fate.FAILED
+        self._note(message, failure if message.failed else Fate.PUT_OFF)
 
     def write(self) -> None:
         """Write what is noted; while the database is away it is held for the next time."""
         try:
-            while self._unwritten or self._notes:
+            # Not until none is left: under load that would be a commit for each message.
+            for _ in range(bool(self._unwritten) + ceil(len(self._notes) / AT_ONCE)):
                 self._unwritten = self._unwritten or self._oldest()
                 keep_messages(self._unwritten)
                 self._unwritten = []
+        except DatabaseError as error:
+            log.error("messages can't be put on their jobs' records", messages=len(self._unwritten), error=str(error))
+            self._unwritten = []
         except StoreUnavailable as error:
             log.debug("messages are not on their jobs' records yet", error=str(error))
 
     def _note(self, message: MessageProxy, fate: Fate) -> None:
-        if message.failed:
-            fate = Fate.GIVEN_BACK if getattr(message, "requeue", False) else Fate.FAILED
         # Not the message's own kwargs: an order's job is known only once its actor has made it.
         ids = get_contextvars()
         name = next((name for name in ABOUT if name in ids), None)

@@ -12,8 +12,8 @@ from dramatiq.worker import Worker
 from actors.broker import RabbitBroker
 
 FINISH_S: Final = 4.0
-"""For the messages at hand. Dramatiq takes some three seconds more, to notice the signal and to disconnect, and a
-container is usually given ten for all."""
+"""For the messages at hand. Dramatiq takes some three seconds more, to notice the signal and to disconnect, the
+journal one at most, and a container is usually given ten for all."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 

@@ -44,10 +44,10 @@ CALLS: Final = {
     Route.CREATE: "Parsing asked for, which is what costs",
     Route.READ: "The provider was asked how it is",
 }
-FATES: Final = {
+FATES: Final[dict[str, str]] = {
     Fate.DONE: "was done",
-    Fate.PUT_OFF: "was put off: it was not its turn at the provider",
-    Fate.GIVEN_BACK: "went back to its queue",
+    Fate.PUT_OFF: "was put off by the limiter",
+    Fate.INTERRUPTED: "was interrupted: our database or store was away",
     Fate.FAILED: "failed",
 }
 KINDS: Final = {
@@ -83,8 +83,9 @@ def story_of(job_id: UUID, writer: Writer, *, is_admin: bool) -> list[Moment]:
 def _messages(job_id: UUID, writer: Writer) -> Iterator[Moment]:
     for row in messages_of(job_id):
         again = f" ({row.times:,} times, last at {writer.second(row.last_at)})" if row.times > 1 else ""
-        words = f"{row.actor}, from the queue {ACTORS[row.actor].queue}, {FATES[Fate(row.fate)]}{again}"
-        yield Moment(row.first_at, "message", words)
+        # A row may be another version's.
+        queue = f", from the queue {ACTORS[row.actor].queue}," if row.actor in ACTORS else ""
+        yield Moment(row.first_at, "message", f"{row.actor}{queue} {FATES.get(row.fate, row.fate)}{again}")
 
 
 def _steps(job_id: UUID, attempts: Sequence[Attempt]) -> Iterator[Moment]:

@@ -17,6 +17,7 @@ from actors.broker import Delivered, EmbeddedBroker, for_dramatiq
 from actors.declare import declare_actors
 from actors.middleware.journal import MOST_NOTES, Journal
 from actors.middleware.order import around_actors
+from domain.errors import StoreUnavailable
 from domain.messages import QUEUES, Message
 from domain.settings import Mode
 from gateway.dashboard.money import Writer
@@ -96,17 +97,49 @@ def test_what_is_about_no_known_job_leaves_nothing(world: World) -> None:
     assert PastMessage.select().count() == 0
 
 
-def test_each_fate_is_told(world: World) -> None:
+@pytest.mark.parametrize(("error", "fate"), [(StoreUnavailable("full"), Fate.INTERRUPTED), (KeyError(), Fate.FAILED)])
+def test_an_outage_is_told_from_a_failure(world: World, error: Exception, fate: Fate) -> None:
     job, journal = a_job(world.now()), Journal(world.now)
     with in_hand(world, journal, job) as message:
+        journal.after_process_message(BROKER, message, exception=error)
+        message.requeue = fate is Fate.INTERRUPTED
+        message.fail()
         journal.after_skip_message(BROKER, message)
-    for requeue in (True, False):
-        with in_hand(world, journal, job) as message:
-            message.requeue = requeue
-            message.fail()
-            journal.after_process_message(BROKER, message, exception=LookupError())
     journal.write()
-    assert [row.fate for row in messages_of(job.job_id)] == [Fate.PUT_OFF, Fate.GIVEN_BACK, Fate.FAILED]
+    assert [(row.fate, row.times) for row in messages_of(job.job_id)] == [(fate, 2)]
+
+
+def test_what_comes_during_a_write_waits_for_the_next(world: World) -> None:
+    job, journal = a_job(world.now()), Journal(world.now)
+    with in_hand(world, journal, job) as message:
+        journal.after_process_message(BROKER, message)
+
+        def another(_: object) -> None:
+            database.obj.query_hooks.clear()
+            journal.after_process_message(BROKER, message)
+
+        database.obj.query_hooks.append(another)
+        for times in (1, 2):
+            journal.write()
+            assert PastMessage.get().times == times
+
+
+@pytest.mark.parametrize("world", ["postgresql"], indirect=True)
+def test_what_the_database_refuses_does_not_end_the_journal(world: World) -> None:
+    job, journal = a_job(world.now()), Journal(world.now)
+    for change in ("ADD CONSTRAINT refuses CHECK (false)", "DROP CONSTRAINT refuses"):
+        database.execute_sql(f"ALTER TABLE past_message {change}")
+        with in_hand(world, journal, job) as message:
+            journal.after_process_message(BROKER, message)
+        journal.write()
+    assert PastMessage.get().times == 1
+
+
+def test_a_story_tells_of_actors_that_are_no_more(world: World) -> None:
+    job = a_job(world.now())
+    keep_messages([Handled(("job_id", job.job_id), "renamed", Fate.DONE, world.now())])
+    story = story_of(job.job_id, Writer.at(world.now(), world.services.settings), is_admin=False)
+    assert story[-1].words == "renamed was done"
 
 
 def test_workers_may_write_in_any_order(world: World) -> None:
