@@ -2,7 +2,7 @@
 
 The provider is the simulator, which answers at once and refuses nobody. Each installation shares the machine's cores
 with it, RabbitMQ and PostgreSQL; only one has work at a time. "The calls alone" is the limit for these clients: a
-message, three calls and an event, and nothing is recorded.
+message, three calls and an event, and nothing is recorded. With four messages it is the limit for an actor a step.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ from tests.servers import Postgres, RabbitMQ
 
 PARSEGATE, CELERY, DRAMATIQ = "Parsegate", "Celery 5, PostgreSQL", "plain Dramatiq, PostgreSQL"
 CALLS: Final = "the calls alone, no database"
+MESSAGES: Final = "four messages and the calls, no database"
 DOCUMENTS_A_S: Final = 40
 """How many are ordered of a peer for each second that a round should last."""
 QUICK: Final = 4
@@ -218,8 +219,9 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         for label, name in ((CELERY, "celery"), (DRAMATIQ, "dramatiq")):
             if is_full(seconds) or is_installed(name):
                 subjects[label] = start_peer(name, folder, broker, postgres, provider_url, stack)
-        order = partial(_dramatiq_order, "peer-calls", "order")
-        subjects[CALLS] = replace(subjects[DRAMATIQ], queue="peer-calls", order=order)
+        for label, actor in ((MESSAGES, "relay"), (CALLS, "order")):
+            order = partial(_dramatiq_order, "peer-calls", actor)
+            subjects[label] = replace(subjects[DRAMATIQ], queue="peer-calls", order=order)
         count = round(DOCUMENTS_A_S * seconds) if is_full(seconds) else QUICK
         measured = {label: partial(parse_all, subject, documents, broker, count) for label, subject in subjects.items()}
         measured[PARSEGATE] = partial(parse_at_once, subjects[PARSEGATE], documents, broker, count)
@@ -242,8 +244,8 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]]) -> Table:
     ]
     targets = []
     if CELERY in found:
-        times, limit = (ratio(found, label, CELERY) for label in (PARSEGATE, CALLS))
-        targets = [(f"twice Celery's documents a second: {times:.2f} times; the calls alone: {limit:.2f}", times >= 2)]
+        times = ratio(found, PARSEGATE, CELERY)
+        targets = [(f"twice Celery's documents a second: {times:.2f} times", times >= 2)]
     return Table(
         name="path",
         columns=("installation", "documents/s", "of Celery's", "its own CPU ms a document", "everybody's"),

@@ -63,3 +63,12 @@ def order(document_id: str, source: str) -> None:
     while steps.result_of(job_id) is None:
         time.sleep(PAUSE_S)
     steps.tell("document.parsed", {"document_id": document_id})
+
+
+@dramatiq.actor(queue_name="peer-calls")
+def relay(document_id: str, source: str, left: int = 3) -> None:
+    """The same after four messages, one for each step, which do nothing but send the next."""
+    if left:
+        relay.send(document_id, source, left - 1)
+    else:
+        order(document_id, source)
