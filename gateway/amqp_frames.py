@@ -82,11 +82,12 @@ class GatheringConnection(AsyncioConnection):  # type: ignore[misc]  # pika has 
     def gather(self, frames: bytes) -> None:
         """Send whole frames when the loop has done what it is at. What is gathered when the connection ends is lost."""
         if not self._gathered:
-            self.ioloop.call_soon(self._send_gathered)
+            self.ioloop.call_soon(self.flush)
         self._gathered.append(frames)
 
-    def _send_gathered(self) -> None:
+    def flush(self) -> None:
+        """Hand what is gathered to pika now."""
         frames = b"".join(self._gathered)
         self._gathered.clear()
-        if self.is_open:
+        if frames and self.is_open:
             self._adapter_emit_data(frames)

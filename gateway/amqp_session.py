@@ -114,6 +114,10 @@ class AmqpSession:
         self._last_tag += 1
         self._outstanding[self._last_tag] = message.message_id, settle
 
+    def flush(self) -> None:
+        """Send what was published without waiting for more: the broker works on it while the next ones are read."""
+        self._connection.flush()
+
     async def declare(self, seen: int) -> None:
         """Declare every queue, exchange and binding, unless somebody has done so since `declared` was `seen`.
 

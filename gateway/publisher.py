@@ -196,6 +196,7 @@ class AmqpPublisher:
                 session.publish(message, message.encode(), batch.settle)
         except StoreUnavailable:
             return False
+        session.flush()
         return True
 
     async def nudge(self, message: Message) -> None:
