@@ -10,13 +10,13 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
-from datetime import timedelta
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import Any, Final
-from uuid import uuid4
+from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
 import psycopg
@@ -26,6 +26,7 @@ from actors.clock import sweep
 from bench.kit import Spread, Table, interleaved, is_full, ratio
 from domain.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
 from domain.job_state import JobState
+from domain.messages import EventMessage
 from domain.money import ZERO
 from domain.pace import limits_of
 from gateway.dashboard.money import Writer, today
@@ -35,11 +36,14 @@ from models import tokens
 from models.budgets import balances_of, set_budget
 from models.database import close_connection, database, open_database
 from models.due import claim_due
+from models.jobs import accept_order, get_job
 from models.listing import Place, Wanted, list_jobs
 from models.migrations import migrate
 from models.pace_view import view_limits, view_waiting
+from models.tables import Job
 from models.tokens import Bearer
 from tests.servers import Postgres
+from tests.state import an_order
 from tests.world import World, world_of
 
 SIZES: Final = (1_000, 100_000, 1_000_000)
@@ -52,6 +56,8 @@ TURNS: Final = 6
 TIMES: Final = 15
 """How often each is done in a turn; the middle one counts. Documents and the dashboard's pages are fewer."""
 FEW: Final = 3
+DUE: Final = 10
+"""Jobs that each sweep and each claim finds due."""
 PAGE: Final = 50
 APART: Final = timedelta(seconds=7)
 """Between the copies' orders."""
@@ -101,11 +107,12 @@ _WAITS: Final = {
 
 @dataclass(frozen=True)
 class Grown:
-    """A database with so many finished jobs."""
+    """A database with so many finished jobs, and some that are due when they are wanted to be."""
 
     url: str
     folder: Path
     finished: int
+    unfinished: Sequence[UUID] = ()
 
 
 def copy_rows(database: psycopg.Connection[Any], table: str, first: int, last: int, others: Mapping[str, str]) -> None:
@@ -164,13 +171,26 @@ def grow(url: str, finished: int, waiting: int) -> None:
         database.execute("CHECKPOINT")
 
 
-def parse_one(world: World) -> str:
-    """Parse a new document, from its order to its result; answers its name, which is nobody else's."""
+def order_one(world: World) -> Job:
+    """Order a new document."""
     path = world.folder / f"{uuid4()}.txt"
     path.write_text(f"Letter {uuid4()}\n")
-    job = world.run_until(world.order_file(path, tier="fast"))
+    return world.order_file(path, tier="fast")
+
+
+def parse_one(world: World) -> str:
+    """Parse a new document, from its order to its result; answers its name, which is nobody else's."""
+    return finish(world, order_one(world)).document.filename
+
+
+def finish(world: World, job: Job) -> Job:
+    """Take a job to its end as its messages and webhooks would; nothing of the tests' own is timed with it."""
+    world.drain()
+    while (job := get_job(job.job_id)).state == JobState.PARSING:
+        world.handle_event(EventMessage(job_id=job.job_id))
+        world.drain()
     assert job.state == JobState.COMPLETED, job.message
-    return path.name
+    return job
 
 
 def dashboard(world: World) -> Mapping[str, Callable[[], object]]:
@@ -184,31 +204,72 @@ def dashboard(world: World) -> Mapping[str, Callable[[], object]]:
     }
 
 
+def questions(world: World, finished: int) -> Mapping[str, Callable[[], object]]:
+    """What is read all the time, and changes nothing."""
+    now, rare, ours = world.now(), parse_one(world), Wanted(tenant="default")
+    return {
+        "a page of the list": lambda: list_jobs(ours, PAGE),
+        "a page half way back": lambda: list_jobs(ours, PAGE, Place(now - finished // 2 * APART, uuid4())),
+        "a search by a rare name": lambda: list_jobs(Wanted(tenant="default", text=rare), PAGE),
+        "a budget's balance": lambda: balances_of([GLOBAL_DAY], now, ZoneInfo("UTC")),
+        **dashboard(world),
+        NOTHING: lambda: database.execute_sql("SELECT 1").fetchall(),
+    }
+
+
+def documents(world: World) -> Mapping[str, float]:
+    """Whole documents, and the budget check on their way: pages counted, a place in the queue, the reservation."""
+    checks = list[float]()
+
+    def parse(meter: Callable[[Callable[[], object]], float]) -> None:
+        job = order_one(world)
+        [message] = world.queue
+        assert message.actor_name == "check_budget"
+        checks.append(meter(partial(world.handle, world.queue.pop())))
+        finish(world, job)
+
+    took = timed(partial(parse, partial(timed, times=1)), FEW), median(checks)
+    read = pages_read(partial(parse, pages_read)), checks[-1]
+    names = "a document", "a budget check"
+    return dict(zip((*names, *(name + READ for name in names)), (*took, *read), strict=True))
+
+
+def clockwork(world: World, jobs: Sequence[UUID]) -> Mapping[str, float]:
+    """A sweep and a claim, each time with these jobs due."""
+    now, found = world.now(), dict[str, float]()
+    works: dict[str, Callable[[], object]] = {
+        "a sweep": partial(sweep, world.services),
+        "a claim": partial(claim_due, now, now, 100),
+    }
+
+    def due_at(moment: datetime) -> None:
+        Job.update(due_at=moment).where(Job.job_id.in_(jobs)).execute()
+
+    for name, work in works.items():
+        took = []
+        for _ in range(2 * TIMES):
+            due_at(now)
+            took.append(timed(work, 1))
+        due_at(now)
+        found |= {name: median(took[TIMES:]), name + READ: pages_read(work)}
+    assert len(world.queue) > 2 * TIMES * len(jobs), "each sweep has nudged them all"
+    due_at(now + timedelta(days=1))
+    return found
+
+
 def measure(grown: Grown, simulator: RunningSimulator) -> Mapping[str, float]:
     """Milliseconds that each thing takes, in the middle of several times, and pages that PostgreSQL reads for it."""
     open_database(grown.url)
     try:
         with world_of(simulator, grown.folder) as world:
-            now, zone, half_way = world.now(), ZoneInfo("UTC"), grown.finished // 2 * APART
-            rare = parse_one(world)
-            found: dict[str, Callable[[], object]] = {
-                "a document": partial(parse_one, world),
-                "a sweep": partial(sweep, world.services),
-                "a claim": lambda: claim_due(now, now, 100),
-                "a page of the list": lambda: list_jobs(Wanted(tenant="default"), PAGE),
-                "a page half way back": lambda: list_jobs(
-                    Wanted(tenant="default"), PAGE, Place(now - half_way, uuid4())
-                ),
-                "a search by a rare name": lambda: list_jobs(Wanted(tenant="default", text=rare), PAGE),
-                "a budget's balance": lambda: balances_of([GLOBAL_DAY], now, zone),
-                **dashboard(world),
-                NOTHING: lambda: database.execute_sql("SELECT 1").fetchall(),
-            }
-            few = {name for name in found if name.startswith(("a document", DASHBOARD))}
-            for name in found.keys() - few:
-                timed(found[name], TIMES)  # warm: PostgreSQL keeps a plan after ten uses
-            took = {name: timed(work, FEW if name in few else TIMES) for name, work in found.items()}
-            return took | {name + READ: pages_read(work) for name, work in found.items()}
+            asked = questions(world, grown.finished)
+            found = {**documents(world), **clockwork(world, grown.unfinished)}
+            for name, work in asked.items():
+                times = FEW if name.startswith(DASHBOARD) else TIMES
+                if times == TIMES:
+                    timed(work, times)  # warm: PostgreSQL keeps a plan after ten uses
+                found |= {name: timed(work, times), name + READ: pages_read(work)}
+            return found
     finally:
         close_connection()
 
@@ -275,7 +336,10 @@ def new_database(postgres: Postgres, simulator: RunningSimulator, folder: Path, 
         parse_one(world)
     close_connection()
     grow(grown.url, finished, waiting)
-    return grown
+    now = world.now()
+    ordered = [accept_order(an_order(), who="bench", now=now, due_at=now + timedelta(days=1)) for _ in range(DUE)]
+    close_connection()
+    return replace(grown, unfinished=[one.job.job_id for one in ordered])
 
 
 def kept_bytes(smaller: Grown, larger: Grown) -> float:

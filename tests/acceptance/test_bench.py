@@ -22,7 +22,7 @@ HOLDS = {
         "| slots of the limiter |",
         "| holds in a budget of 8 rows",
     ],
-    "growth": ["| a document |", "| a sweep |", "| a claim |", "| a page of the list |", "| a budget's balance |"],
+    "growth": ["| a document |", "| a sweep |", "| a claim |", "| a page of the list |", "| a budget check |"],
     "start": ["| parsegate up, ready |", "| clock |"],
 }
 
