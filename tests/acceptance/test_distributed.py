@@ -12,6 +12,8 @@ from urllib.parse import unquote, urlsplit
 from uuid import uuid4
 
 import httpx
+import pika
+import psycopg
 import pytest
 
 from domain.messages import QUEUES, SUBMIT_EXCHANGE
@@ -27,6 +29,7 @@ from tests.acceptance.fifty import (
 )
 from tests.acceptance.system import Installation, Start, installation
 from tests.documents import TestDocument, make_documents
+from tests.load_kit import until
 from tests.markdown import blocks_of
 from tests.processes import Program
 
@@ -140,6 +143,19 @@ def test_a_message_published_as_from_the_management_page(
     )
     assert answer.json() == {"routed": True}
     judge(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
+
+
+def test_workers_put_each_message_of_a_job_on_its_record(system: Installation, tmp_path: Path) -> None:
+    document, document_id = one_document(tmp_path), uuid4()
+    with pika.BlockingConnection(pika.URLParameters(system.settings["PARSEGATE_AMQP_URL"])) as broker:
+        broker.channel().basic_publish(SUBMIT_EXCHANGE, "", submit_message(document, "fast", document_id))
+    job_id, wanted = (
+        system.job_of(document_id),
+        {"submit_document", "check_budget", "upload_file", "start_parse", "ingest_result"},
+    )
+    query = "SELECT actor FROM past_message WHERE job_id = %s AND fate = 'done'"
+    with psycopg.connect(system.settings["PARSEGATE_DATABASE_URL"], autocommit=True) as database:
+        until(lambda: wanted <= {actor for (actor,) in database.execute(query, (job_id,))}, 30)
 
 
 def test_dramatiq_actors_is_a_plain_worker(

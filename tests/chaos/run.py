@@ -63,7 +63,8 @@ def run(
         each = break_things(site, scenario, documents)
         broken.append(each)
         left = wait_for_end(site, [each], patience_s)
-        say(f"{scenario.name}: {each.struck.faults} faults, going again after {each.recovery_s:.1f} s, {left} left")
+        faults = f"{each.struck.faults} faults{each.struck.remark}"
+        say(f"{scenario.name}: {faults}, going again after {each.recovery_s:.1f} s, {left} left")
     left = wait_for_end(site, broken, LIMIT_S)
     say(f"all over: {left} left")
     return judged(site, broken)

@@ -50,12 +50,14 @@ class Struck:
         healed_at: when the last of them was put right, or began to be, where that takes time.
         finish: puts right what the flow must go on without.
         failover_s: the longest that others took to stand in for what was struck; it counts as recovery time.
+        remark: what else its line in the log says.
     """
 
     faults: int
     healed_at: datetime
     finish: Callable[[], None] = lambda: None
     failover_s: float = 0.0
+    remark: str = ""
 
 
 @dataclass(frozen=True)
@@ -199,7 +201,8 @@ def freeze_worker(caught_in: str, frozen_s: float) -> Callable[[Distributed, flo
             group = random.choice(site.supervisor.running("worker")).process.pid
             os.killpg(group, signal.SIGSTOP)
             time.sleep(2 * STILL_S)
-            if finds(site.postgres.url, caught_in) or time.monotonic() > end:
+            is_caught = finds(site.postgres.url, caught_in)
+            if is_caught or time.monotonic() > end:
                 break
             os.killpg(group, signal.SIGCONT)
         frozen_at = time.monotonic()
@@ -208,7 +211,7 @@ def freeze_worker(caught_in: str, frozen_s: float) -> Callable[[Distributed, flo
             time.sleep(max(0, frozen_at + frozen_s - time.monotonic()))
             os.killpg(group, signal.SIGCONT)
 
-        return Struck(1, now(), thaw)
+        return Struck(1, now(), thaw, remark=" (caught in the act)" if is_caught else " (NOT caught in the act)")
 
     return strike
 

@@ -12,15 +12,17 @@ from uuid import uuid4
 
 import httpx
 import pika
+import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from domain.messages import Message
 from gateway.dependencies import host_now
+from tests.dead_letters import graves_of
 from tests.gateway_harness import running_gateway
 from tests.load_kit import until
 from tests.processes import Program
-from tests.servers import free_port
+from tests.servers import RabbitMQ, free_port
 from tests.state import state_of
 
 DEPLOY: Final = Path(__file__).parents[2] / "deploy"
@@ -85,6 +87,33 @@ def test_every_metric_that_is_asked_for_is_in_the_reference() -> None:
     reference = (DEPLOY.parent / "docs" / "reference" / "metrics.md").read_text()
     said = set(re.findall(r"^\| `(\w+)`", reference, re.MULTILINE))
     assert {name.removesuffix("_bucket") for name in asked()} - said - OTHERS == set()
+
+
+class ScrapedRabbitMQ(RabbitMQ):
+    """With the plugin that RabbitMQ's image has switched on."""
+
+    def _prepare(self) -> None:
+        super()._prepare()
+        self.metrics_port = free_port()
+        (self.folder / "enabled_plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
+        where = f"prometheus.tcp.ip = 127.0.0.1\nprometheus.tcp.port = {self.metrics_port}\n"
+        (self.folder / "conf.d" / "95-metrics.conf").write_text(where)
+
+
+@pytest.mark.timeout(180)
+def test_rabbitmq_tells_of_a_dead_letter_where_prometheus_asks(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    jobs = yaml.safe_load((DEPLOY / "prometheus" / "prometheus.yml").read_text())["scrape_configs"]
+    [job], [name] = [job for job in jobs if job["job_name"] == "rabbitmq"], OTHERS - {"up"}
+    node = ScrapedRabbitMQ(tmp_path)
+    request.addfinalizer(node.stop)
+    node.start()
+    with graves_of(node.url) as graves:
+        graves.bury("notify", b"{", "it is not JSON")
+    url, line = (
+        f"http://127.0.0.1:{node.metrics_port}{job['metrics_path']}",
+        f'{name}{{vhost="parsegate",queue="notify.XQ"}} 1',
+    )
+    until(lambda: line in httpx.get(url, params=job["params"]).text.splitlines(), 60)
 
 
 def scrape(port: int) -> str:
