@@ -9,6 +9,9 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 venv=$root/.venv
 stamp=$venv/parsegate-setup
 program=${program:-scripts/$(basename "$0")}
+# Packages are installed uncompiled. Where nothing compiled is kept, as in many containers, each process would start a
+# second later, and hold ten megabytes more.
+unset PYTHONDONTWRITEBYTECODE
 
 say() { echo "$program: $*" >&2; }
 fail() { say "$*"; exit 1; }
