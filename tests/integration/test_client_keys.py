@@ -64,7 +64,8 @@ def test_no_local_of_a_traceback_shows_the_key(ask: Ask, paid: bool, answer: byt
 
 
 def test_the_logs_show_no_key(caplog: pytest.LogCaptureFixture) -> None:
-    caplog.set_level(logging.DEBUG)
+    for logger in (None, "httpx", "httpcore"):  # `configure_logs` may have silenced these in this process
+        caplog.set_level(logging.DEBUG, logger)
     request = ParseRequest(
         tier="fast",
         file_id="f",
