@@ -5,8 +5,8 @@ import dramatiq
 from actors.boot import Boot
 from actors.broker import RabbitBroker
 from actors.declare import declare_actors
+from actors.middleware.chain import around_actors
 from actors.middleware.exporter import exporters
-from actors.middleware.order import around_actors
 from actors.middleware.stopping import Stopping
 from models.correlation import labels_of
 

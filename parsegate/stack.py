@@ -16,7 +16,7 @@ from actors.boot import build_services, close_services, tell_mode
 from actors.broker import EmbeddedBroker
 from actors.declare import declare_actors
 from actors.doubt import recover
-from actors.middleware.order import around_actors
+from actors.middleware.chain import around_actors
 from domain.errors import OrderRefused
 from domain.servers import place
 from domain.setting_sources import TOKEN_FILE, URL_FILE

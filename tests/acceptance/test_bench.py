@@ -22,7 +22,14 @@ HOLDS = {
         "| slots of the limiter |",
         "| holds in a budget of 8 rows",
     ],
-    "growth": ["| a document |", "| a sweep |", "| a claim |", "| a page of the list |", "| a budget check |"],
+    "growth": [
+        "| a document |",
+        "| a sweep |",
+        "| a claim |",
+        "| a page of the list |",
+        "| a budget check |",
+        "| a budget's balance |",
+    ],
     "start": ["| parsegate up, ready |", "| clock |"],
 }
 

@@ -15,8 +15,8 @@ from structlog.contextvars import bound_contextvars
 
 from actors.broker import Delivered, EmbeddedBroker, for_dramatiq
 from actors.declare import declare_actors
+from actors.middleware.chain import around_actors
 from actors.middleware.journal import MOST_NOTES, Journal
-from actors.middleware.order import around_actors
 from domain.errors import StoreUnavailable
 from domain.messages import QUEUES, Message
 from domain.settings import Mode
