@@ -10,8 +10,9 @@ from peewee import DatabaseError
 
 from actors.outcome import fail_job
 from actors.services import LEASE, Services, log
-from domain.dead_letters import DEAD_ORDER, DeadLetter
+from domain.dead_letters import DEAD_ORDER, MALFORMED_ORDER, DeadLetter, read_malformed
 from domain.errors import OrderConflict, Permanent, StoreUnavailable
+from domain.messages import MessageRefused, admit
 from domain.orders import Order
 from models import jobs
 from models.database import transaction
@@ -64,13 +65,24 @@ def fail_dead_order(services: Services, letter: DeadLetter) -> bool:
     Raises:
         StoreUnavailable: the database is away.
     """
-    message = letter.message()
-    if message is None or message.actor_name != "submit_document":
+    try:
+        message = admit(letter.body, letter.queue)
+    except MessageRefused as refusal:
+        malformed = read_malformed(letter, refusal)
+        # Its sender has mended it since, or deleted the document: to tell of a failure now would mislead.
+        if malformed.named is not None and jobs.latest_job_of(malformed.named) is not None:
+            return False
+        return _fail(services, malformed.stand_in, Permanent(malformed.words, reason=MALFORMED_ORDER))
+    if message.actor_name != "submit_document":
         return False
-    order, now = Order.model_validate(message.kwargs), services.clock()
     # What follows the first word is for who runs this: the text of an error may hold paths and values.
     kind = letter.reason.partition(":")[0]
     why = Permanent(f"the order was never taken in, and is a dead letter ({kind})", reason=DEAD_ORDER)
+    return _fail(services, Order.model_validate(message.kwargs), why)
+
+
+def _fail(services: Services, order: Order, why: Permanent) -> bool:
+    now = services.clock()
     try:
         with transaction():
             accepted = jobs.accept_order(order, who=WHO, now=now, due_at=now + LEASE)

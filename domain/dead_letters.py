@@ -9,20 +9,27 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
 from itertools import islice
 from typing import Any, Final
+from uuid import NAMESPACE_OID, UUID, uuid5
+
+from pydantic import ValidationError
 
 from domain.errors import NotFound
 from domain.json_text import parse_json
-from domain.messages import QUEUES, Message, MessageRefused, admit
+from domain.messages import MAX_BODY, QUEUES, Message, MessageRefused, admit
+from domain.orders import Order
 from domain.setting_sources import without_password
 
 REASON_HEADER: Final = "x-parsegate-reason"
 DEAD_ORDER: Final = "dead_letter"
 """The reason of a failed job that stands for an order among the dead letters, which was never taken in."""
+MALFORMED_ORDER: Final = MessageRefused.reason
+"""The same for one that is no order as it stands, and would be refused again."""
 MOST_SHOWN: Final = 64 * 1024
 """Characters of a body."""
 MOST_HEADERS: Final = 20
@@ -36,6 +43,7 @@ _MOVED: Final = {
     "maxlen": "its queue was full",
 }
 """What RabbitMQ's own words for its reasons mean."""
+_WHOSE: Final = ("document_id", "user_id", "tenant", "correlation_id", "callback_url")
 _URL: Final = re.compile(r"[a-z][a-z0-9+.-]{0,30}://[^\"'<>\r\n]+", re.IGNORECASE)
 
 
@@ -78,6 +86,51 @@ class DeadLetter:
             # Some write "/" as "\/" in JSON.
             text = without_secrets(self.body.decode("utf-8", "replace").replace("\\/", "/"))
         return text[:MOST_SHOWN]
+
+
+@dataclass(frozen=True)
+class MalformedOrder:
+    """What can be read of a message to `submit` that is not let in.
+
+    Args:
+        stand_in: an order without a source, for the failed job that tells of it.
+        named: the `document_id` that the message names, if any.
+        words: what is wrong with it.
+    """
+
+    stand_in: Order
+    named: UUID | None
+    words: str
+
+
+def stand_in_id(letter_id: str) -> UUID:
+    """The document of a malformed order's failed job. The one that it names stays free for the mended order."""
+    return uuid5(NAMESPACE_OID, letter_id)
+
+
+def read_malformed(letter: DeadLetter, refusal: MessageRefused) -> MalformedOrder:
+    """Whose a malformed order is, and who is to be told, by those of its fields that are valid."""
+    own: dict[str, Any] = {"document_id": stand_in_id(letter.letter_id), "filename": "malformed order"}
+    said, valid = _kwargs_of(letter.body), dict[str, Any]()
+    for name in said.keys() & _WHOSE:
+        with suppress(ValidationError):
+            valid[name] = getattr(Order.model_validate(own | {name: said[name]}), name)
+    named = valid.get("document_id")
+    valid["correlation_id"] = valid.get("correlation_id") or named
+    which = "an order" if named is None else f"the order for document {named}"
+    wrong = without_secrets(str(refusal))[:MOST_TEXT]
+    return MalformedOrder(
+        Order.model_validate(valid | own), named, f"{which} is malformed (dead letter {letter.letter_id}): {wrong}"
+    )
+
+
+def _kwargs_of(body: bytes) -> dict[str, Any]:
+    try:
+        fields = parse_json(body) if len(body) <= MAX_BODY else None
+    except ValueError:
+        return {}
+    kwargs = fields.get("kwargs") if isinstance(fields, dict) else None
+    return kwargs if isinstance(kwargs, dict) else {}
 
 
 def read_dead_letter(

@@ -9,6 +9,7 @@ from uuid import UUID, uuid4
 
 from peewee import fn
 
+from domain.dead_letters import MALFORMED_ORDER
 from domain.errors import OrderConflict
 from domain.job_state import ATTEMPT_FINAL, JobState, Provenance
 from domain.settings import Mode
@@ -70,12 +71,17 @@ def open_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at: 
         token: the name of the one that asks, whose budget holds the new job; None for a message.
 
     Raises:
-        OrderConflict: it has not ended, has a result, its document was deleted, or its last attempt is still open at
-            the provider: then what that costs is not known yet, and paying once more could be paying twice.
+        OrderConflict: it has not ended, has a result, stands for a malformed order, its document was deleted, or its
+            last attempt is still open at the provider: then what that costs is not known yet, and paying once more
+            could be paying twice.
     """
     if job.state not in WITHOUT_RESULT:
         words = "has a result" if job.state == JobState.COMPLETED else f"is {job.state}, and goes on by itself"
         raise OrderConflict(f"the job {words}: there is nothing to retry", reason="nothing_to_retry")
+    if job.reason == MALFORMED_ORDER:
+        raise OrderConflict(
+            "the order was malformed: its sender must mend it and send it again", reason="nothing_to_retry"
+        )
     with transaction():
         if lock_document(job.document_id).deleted_at is not None:
             raise OrderConflict("the document was deleted", reason="document_deleted")

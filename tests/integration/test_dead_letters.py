@@ -18,8 +18,8 @@ from peewee import DataError
 
 from actors import dead_letters
 from actors.dead_letters import DeadOrders
-from domain.dead_letters import DEAD_ORDER, DeadLetter
-from domain.errors import StoreUnavailable
+from domain.dead_letters import DEAD_ORDER, MALFORMED_ORDER, DeadLetter
+from domain.errors import OrderConflict, StoreUnavailable
 from domain.job_state import JobState
 from domain.messages import Message
 from domain.money import Millicredits
@@ -29,6 +29,7 @@ from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator
 from models import jobs
 from models.dead_letters import TURN, looking
+from models.redo import open_retry
 from models.tables import Delivery, Job
 from models.tokens import Scope
 from parsegate.cli import cli
@@ -254,7 +255,6 @@ def sample(world: World) -> str:
 def test_an_order_among_the_dead_letters_is_a_failed_job_once_and_told(world: World, graves: Graves) -> None:
     document_id = uuid4()
     graves.wear_out("submit", order_message(document_id, callback_url="https://example.org/hook"))
-    graves.bury("submit", b"not json", "the body can't be read: r")
     graves.bury("submit", Message("fetch_source", {"job_id": str(uuid4())}, "m", 1).encode(), "r")
     for _ in range(2):
         DeadOrders(world.services).look(Event())
@@ -263,12 +263,53 @@ def test_an_order_among_the_dead_letters_is_a_failed_job_once_and_told(world: Wo
         assert "(delivery_limit)" in (job.message or "")
         told = [(row.event_type, row.target) for row in Delivery.select()]
         assert sorted(told) == [("document.failed", "events"), ("document.failed", "https://example.org/hook")]
-    assert graves.count("submit.XQ") == 3
+    assert graves.count("submit.XQ") == 2
+
+
+def malformed(document_id: UUID, **said: Any) -> bytes:
+    valid = json.loads(order_message(document_id))
+    return json.dumps(valid | {"kwargs": valid["kwargs"] | said}).encode()
+
+
+def test_a_malformed_order_is_a_failed_job_and_leaves_its_id_to_the_mended_one(world: World, graves: Graves) -> None:
+    document_id, source, hook = uuid4(), sample(world), "https://example.org/hook"
+    graves.bury("submit", malformed(document_id, tenant="acme", priority="high", callback_url=hook), "r")
+    for _ in range(2):
+        DeadOrders(world.services).look(Event())
+    (failed,) = Job.select().where(Job.tenant == "acme")
+    assert (failed.state, failed.reason, failed.correlation_id) == (JobState.FAILED, MALFORMED_ORDER, document_id)
+    assert str(document_id) in (failed.message or "")
+    assert "priority: input should be a valid integer" in (failed.message or "")
+    told = [(row.event_type, row.target) for row in Delivery.select()]
+    assert sorted(told) == [("document.failed", "events"), ("document.failed", hook)]
+    with looking(world.services.settings.amqp_url_with_vhost()) as letters:
+        assert [replay_of(Seen.of(held.letter)).job_id for held in letters.take("submit")] == [failed.job_id]
+    with pytest.raises(OrderConflict, match="mend it"):
+        open_retry(failed, who="test", token=None, now=world.now(), due_at=world.now())
+    world.handle(Message("submit_document", {"document_id": str(document_id), "source": source}, "m", 1))
+    assert world.run_until(Job.get(Job.document == document_id)).state == JobState.COMPLETED
+
+
+def test_whatever_lies_among_the_dead_orders_is_seen_without_its_secrets(world: World, graves: Graves) -> None:
+    odd: list[dict[str, Any]] = [
+        {"tenant": 7, "user_id": "nobody", "callback_url": "ftp://me:secret@example.org", "correlation_id": []},
+        {"tenant": "a\0b"},
+        {"tenant": "\ud800"},
+        {"https://me:secret@example.org/" + "long" * 1000: 1},
+    ]
+    bodies = [b"", b"\xff\0 secret", b"[]", b'{"kwargs": 1}']
+    bodies += [malformed(uuid4(), **said) for said in odd]
+    for body in bodies:
+        graves.bury("submit", body, "r")
+    DeadOrders(world.services).look(Event())
+    assert [(job.tenant, job.reason) for job in Job.select()] == [("default", MALFORMED_ORDER)] * len(bodies)
+    assert all(job.message and "secret" not in job.message and len(job.message) < 500 for job in Job.select())
 
 
 def test_what_was_ordered_otherwise_is_left_alone(world: World, graves: Graves) -> None:
     job = world.order_sample()
     graves.bury("submit", order_message(job.document_id, tier="fast"), "order_conflict: r")
+    graves.bury("submit", malformed(job.document_id, priority="high"), "message_refused: r")
     graves.bury("submit", order_message(job.document_id, source=job.document.source), "LookupError: r")
     DeadOrders(world.services).look(Event())
     assert [(row.job_id, row.state) for row in Job.select()] == [(job.job_id, JobState.RECEIVED)]
