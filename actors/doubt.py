@@ -145,7 +145,7 @@ def recover(services: Services) -> None:
     Raises:
         StoreUnavailable: our own database can't be used now.
     """
-    for attempt in attempts.find_attempts(Attempt.state == AttemptState.SUBMITTING):
+    for attempt in attempts.being_sent():
         into_doubt(services, attempt.job_id, attempt.attempt_id, why="the process ended during the paid call")
     wake_all(services.clock())
 

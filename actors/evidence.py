@@ -6,7 +6,7 @@ from uuid import UUID
 
 from actors.services import Services
 from domain.messages import Event003Message, EventMessage
-from models import attempts, rejections, slots
+from models import attempts, past_calls, rejections
 from models.rejections import Rejection
 
 
@@ -20,7 +20,7 @@ def was_sent(job_id: UUID, provider_job_id: str | None) -> bool:
 def keep_late(services: Services, event: EventMessage | Event003Message, event_type: str | None) -> None:
     """Put an event on its job's record that was told before, or that the provider's own word was faster than."""
     if event.body_sha256 is not None:
-        slots.keep_late(event.job_id, event_type or "an event", event.body_sha256, services.clock())
+        past_calls.keep_late(event.job_id, event_type or "an event", event.body_sha256, services.clock())
 
 
 def keep_event(services: Services, event: EventMessage | Event003Message, route: str, reason: str) -> None:

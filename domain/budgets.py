@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
+from functools import lru_cache
 from math import ceil
 from typing import Final
 from uuid import UUID
@@ -124,10 +125,15 @@ def window_at(period: Period, moment: datetime, zone: ZoneInfo) -> Window:
     """The window of a period that `moment` lies in: ``starts_at <= moment < ends_at``."""
     first = _first_day(period, moment.astimezone(zone).date())
     # Where clocks go back over midnight the local date goes back too; windows don't.
-    while moment < _midnight(first, zone):
+    while moment < _window(period, first, zone).starts_at:
         first = _first_day(period, first - timedelta(days=1))
-    while moment >= _midnight(_next(period, first), zone):
+    while moment >= (window := _window(period, first, zone)).ends_at:
         first = _next(period, first)
+    return window
+
+
+@lru_cache
+def _window(period: Period, first: date, zone: ZoneInfo) -> Window:
     name = f"{first:%Y-%m-%d}" if period is Period.DAY else f"{first:%Y-%m}"
     return Window(name, _midnight(first, zone), _midnight(_next(period, first), zone))
 

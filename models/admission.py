@@ -363,8 +363,15 @@ def wake_next(now: datetime) -> None:
 
     In a transaction of others' locks it waits for none: who is locked is being looked at.
     """
-    query: Any = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
     with transaction():
-        found = [job_id for (job_id,) in (query.for_update(skip_locked=True) if is_postgres() else query).tuples()]
-        if found:
-            Job.update(due_at=now).where(Job.job_id.in_(found)).execute()
+        for (job_id,) in _FIRST_NOT_LOCKED.rows():
+            _ONE.run({"due_at": now}, job_id)
+
+
+def _first_not_locked() -> Any:
+    query: Any = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
+    return (query.for_update(skip_locked=True) if is_postgres() else query).tuples()
+
+
+_FIRST_NOT_LOCKED: Final[Prepared[tuple[UUID]]] = Prepared(_first_not_locked)
+_ONE: Final = PreparedUpdate(Job, lambda job_id: Job.job_id == job_id, Job.job_id)

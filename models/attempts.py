@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID, uuid4
 
-from peewee import Node
+from peewee import SQL, fn
 
 from domain.errors import NotFound
 from domain.job_state import ATTEMPT_FINAL, AttemptState, JobState, Provenance
@@ -338,17 +338,23 @@ def paid_without_result(document_id: UUID) -> Sequence[Attempt]:
 
 def in_doubt_since(attempt: Attempt) -> datetime:
     """When it became known that the answer to the paid call of an attempt in doubt is lost."""
-    its = (History.job_id == attempt.job_id) & (History.attempt_id == attempt.attempt_id)
     with reading():
-        step = History.get(its, History.after == AttemptState.IN_DOUBT)
-    return step.at
+        return _STEPS_TO.rows(attempt.job_id, attempt.attempt_id, AttemptState.IN_DOUBT)[0].at
 
 
 def times_open_again(attempt: Attempt, why: str) -> int:
     """How often an attempt was not sent for a reason that begins so."""
-    its = (History.job_id == attempt.job_id) & (History.attempt_id == attempt.attempt_id)
     with reading():
-        return int(History.select().where(its, History.after == AttemptState.OPEN, History.why.startswith(why)).count())
+        steps = _STEPS_TO.rows(attempt.job_id, attempt.attempt_id, AttemptState.OPEN)
+    return sum(step.why.startswith(why) for step in steps)
+
+
+_STEPS_TO: Final[Prepared[History]] = Prepared(
+    lambda job_id, attempt_id, state: History.select(History.at, History.why).where(
+        History.job_id == job_id, History.attempt_id == attempt_id, History.after == state
+    ),
+    *(History.job_id, History.attempt_id, History.after),
+)
 
 
 def never_made_at(job_id: UUID) -> Sequence[datetime]:
@@ -371,7 +377,13 @@ def by_ids(attempt_ids: Sequence[UUID]) -> dict[UUID, Attempt]:
 def were_sent_since(moment: datetime) -> int:
     """How many were sent to the provider since a moment."""
     with reading():
-        return int(Attempt.select().where(Attempt.submitted_at >= moment).count())
+        return _SENT_SINCE.rows(moment)[0][0]
+
+
+_SENT_SINCE: Final[Prepared[tuple[int]]] = Prepared(
+    lambda moment: Attempt.select(fn.COUNT(SQL("*"))).where(Attempt.submitted_at >= moment).tuples(),
+    Attempt.submitted_at,
+)
 
 
 def newest_sent(before: datetime) -> Attempt | None:
@@ -395,7 +407,12 @@ def count_sent() -> int:
         return int(Attempt.select().where(Attempt.state == AttemptState.SENT).count())
 
 
-def find_attempts(where: Node) -> Sequence[Attempt]:
-    """Attempts that match, oldest first."""
+def being_sent() -> Sequence[Attempt]:
+    """Those whose paid call has begun and not ended, oldest first."""
     with reading():
-        return list(Attempt.select().where(where).order_by(Attempt.created_at))
+        return _BEING_SENT.rows()
+
+
+_BEING_SENT: Final[Prepared[Attempt]] = Prepared(
+    lambda: Attempt.select().where(Attempt.state == AttemptState.SUBMITTING).order_by(Attempt.created_at)
+)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from domain.breaker import MOST_COUNTED, PROBE_LIMIT, PROBE_PAUSE, WINDOW, Breaker, BreakerState, SeenCall, trips
@@ -153,12 +153,26 @@ def _is_probed(row: Pace, now: datetime) -> bool:
 
 def _seen(route: Route, row: Pace, slow: timedelta, now: datetime) -> list[SeenCall]:
     """The latest calls, and those that have been under way for too long."""
-    of_route: list[Any] = [Slot.route == route, Slot.used_at.is_null(False)]
-    if row.recovered_at is not None:
-        of_route.append(Slot.used_at > row.recovered_at)
+    since = row.recovered_at or _EVER
+    latest = _ENDED.rows(route, since, now - WINDOW)
+    calls = [SeenCall(outcome == Outcome.FAILED, done_at - used_at > slow) for outcome, used_at, done_at in latest]
+    return [SeenCall(False, True)] * len(_HANGING.rows(route, since, now - slow)) + calls
+
+
+def _begun(route: Any, since: Any) -> Any:
+    return (
+        Slot.select(Slot.outcome, Slot.used_at, Slot.done_at).where(Slot.route == route, Slot.used_at > since).tuples()
+    )
+
+
+def _ended(route: Any, since: Any, after: Any) -> Any:
     told = Slot.outcome.in_([Outcome.OK, Outcome.BUSY, Outcome.FAILED])
-    ended = Slot.select().where(*of_route, Slot.done_at > now - WINDOW, told)
-    latest: Any = ended.order_by(Slot.done_at.desc()).limit(MOST_COUNTED)
-    calls = [SeenCall(call.outcome == Outcome.FAILED, call.done_at - call.used_at > slow) for call in latest]
-    hanging = Slot.select().where(*of_route, Slot.done_at.is_null(), Slot.used_at < now - slow).count()
-    return [SeenCall(False, True)] * hanging + calls
+    return _begun(route, since).where(Slot.done_at > after, told).order_by(Slot.done_at.desc()).limit(MOST_COUNTED)
+
+
+_EVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_ENDED: Final[Prepared[tuple[str, datetime, datetime]]] = Prepared(_ended, Slot.route, Slot.used_at, Slot.done_at)
+_HANGING: Final[Prepared[Any]] = Prepared(
+    lambda route, since, before: _begun(route, since).where(Slot.done_at.is_null(), Slot.used_at < before),
+    *(Slot.route, Slot.used_at, Slot.used_at),
+)

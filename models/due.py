@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import IntegerField
+from peewee import Case, IntegerField, Select, fn
 
 from domain.job_state import AttemptState, JobState
-from models.database import is_postgres, reading, transaction
-from models.prepared import Prepared
+from models.database import database, is_postgres, reading, transaction
+from models.prepared import Prepared, PreparedUpdate
 from models.service_tables import Setting
 from models.tables import Attempt, Delivery, Document, Drift, Erasure, Job
 
+_TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure)
 _WAITS: Final[Any] = Job.turn.is_null(False)
 """A job that waits to be admitted."""
 _WAITS_NOT: Final[Any] = Job.turn.is_null()
-_ASKS: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING])
+_ASKS: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING]) & _WAITS_NOT
 """A job about which the provider is asked."""
 _WAITING_NUDGED: Final = "waiting_nudged"
 _ASKING_NUDGED: Final = "asking_nudged"
@@ -64,20 +66,18 @@ def claim_due(
     Raises:
         StoreUnavailable: the database is away.
     """
+    tables = {table for table, first in _first_due().items() if first <= (now + ahead if table is Job else now)}
+    if not tables:
+        return Due([], [], [], [])
+
+    def claim(table: Any, due: Prepared[tuple[Any]], *moments: datetime) -> list[Any]:
+        return _claim(table, until, due.rows(*moments, limit)) if table in tables else []
+
     with transaction():
-        sendable = _SENDABLE if asking else _SENDABLE_NOT_ASKING
-        job_ids = _claim(Job.job_id, until, sendable.rows(now + ahead, now, limit))
-        attempt_ids = _claim(Attempt.attempt_id, until, _DUE_ATTEMPTS.rows(now, limit))
-        drift_ids = _claim(Drift.drift_id, until, _DUE_DRIFTS.rows(now, limit))
-        deliveries = _claim(Delivery.delivery_id, until, _DUE_DELIVERIES.rows(now, limit))
-        erasures = _claim(Erasure.document, until, _DUE_ERASURES.rows(now, limit))
-        jobs = _states(job_ids) if job_ids else []
-        if not attempt_ids and not drift_ids:
-            return Due(jobs, [], deliveries, erasures)
-        doubted = Drift.select(Drift.attempt).where(Drift.drift_id.in_(drift_ids))
-        unsettled = Attempt.attempt_id.in_(attempt_ids) | Attempt.attempt_id.in_(doubted)
-        settlements = [row.job_id for row in Attempt.select(Attempt.job).where(unsettled).distinct()]
-    return Due(jobs, settlements, deliveries, erasures)
+        job_ids = claim(Job, _SENDABLE if asking else _SENDABLE_NOT_ASKING, now + ahead, now)
+        attempt_ids, drift_ids = claim(Attempt, _DUE_ATTEMPTS, now), claim(Drift, _DUE_DRIFTS, now)
+        deliveries, erasures = claim(Delivery, _DUE_DELIVERIES, now), claim(Erasure, _DUE_ERASURES, now)
+        return Due(_states(job_ids), _jobs_of(attempt_ids, drift_ids), deliveries, erasures)
 
 
 def claim_waiting(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
@@ -87,7 +87,7 @@ def claim_waiting(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
         StoreUnavailable: the database is away.
     """
     with transaction():
-        return _claim(Job.job_id, until, _DUE_WAITING.rows(now, limit))
+        return _claim(Job, until, _DUE_WAITING.rows(now, limit))
 
 
 def claim_waiting_nudge(now: datetime, lease: timedelta) -> bool:
@@ -98,10 +98,19 @@ def claim_waiting_nudge(now: datetime, lease: timedelta) -> bool:
     Raises:
         StoreUnavailable: the database is away.
     """
+    first = next_waiting_due()
+    return first is not None and first <= now and _claim_nudge(_WAITING_NUDGED, now, lease)
+
+
+def next_waiting_due() -> datetime | None:
+    """When somebody is due next whom `claim_waiting` claims; None if nobody is.
+
+    Raises:
+        StoreUnavailable: the database is away.
+    """
     with reading():
-        if not _ANY_WAITING.rows(now):
-            return False
-    return _claim_nudge(_WAITING_NUDGED, now, lease)
+        [(first,)] = _FIRST_WAITING.rows()
+    return first
 
 
 def waiting_nudge_came(now: datetime) -> None:
@@ -130,7 +139,7 @@ def claim_asking(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
         StoreUnavailable: the database is away.
     """
     with transaction():
-        return _claim(Job.job_id, until, _DUE_ASKING.rows(now, limit))
+        return _claim(Job, until, _DUE_ASKING.rows(now, limit))
 
 
 def claim_asking_nudge(now: datetime, lease: timedelta) -> bool:
@@ -187,18 +196,33 @@ _TAKEN_NUDGE: Final[Prepared[Any]] = Prepared(
     ),
     *(Setting.changed_at, Setting.name, Setting.changed_at, Setting.changed_at),
 )
+_NUDGE_CAME: Final = PreparedUpdate(
+    Setting, lambda name, now: (Setting.name == name) & (Setting.changed_at <= now), Setting.name, Setting.changed_at
+)
 
 
 def _nudge_came(name: str, now: datetime) -> None:
     with transaction():
-        Setting.update(changed_at=_NEVER).where(Setting.name == name, Setting.changed_at <= now).execute()
+        _NUDGE_CAME.run({"changed_at": _NEVER}, name, now)
 
 
-def _claim(key: Any, until: datetime, rows: Sequence[tuple[Any]]) -> list[Any]:
+def _claim(table: Any, until: datetime, rows: Sequence[tuple[Any]]) -> list[Any]:
     ids = [row[0] for row in rows]
     if ids:
-        key.model.update(due_at=until).where(key.in_(ids)).execute()
+        keys = _padded(ids)
+        _by_keys(table, len(keys)).run({"due_at": until}, *keys)
     return ids
+
+
+def _padded(ids: Sequence[Any]) -> list[Any]:
+    """With the last one repeated up to a power of two, so that few statements serve all lengths."""
+    return [*ids, *[ids[-1]] * ((1 << (len(ids) - 1).bit_length()) - len(ids))]
+
+
+@cache
+def _by_keys(table: Any, count: int) -> PreparedUpdate:
+    key = table._meta.primary_key
+    return PreparedUpdate(table, lambda *keys: key.in_(keys), *[key] * count)
 
 
 def _due(key: Any, *only: Any) -> Prepared[tuple[Any]]:
@@ -221,11 +245,9 @@ def _oldest(key: Any, limit: Any, *which: Any) -> Any:
     return found.for_update(skip_locked=True) if is_postgres() else found
 
 
-_ANY_WAITING: Final[Prepared[Job]] = Prepared(
-    lambda now: Job.select(Job.job_id).where(_WAITS, Job.due_at <= now).limit(1), Job.due_at
-)
+_FIRST_WAITING: Final[Prepared[tuple[datetime | None]]] = Prepared(lambda: _first(Job, _WAITS).tuples())
 _ASKING: Final[Prepared[Job]] = Prepared(
-    lambda now, enough: Job.select(Job.job_id).where(_ASKS, Job.due_at <= now).limit(enough),
+    lambda now, enough: Job.select(Job.job_id).where(_ASKS, Job.due_at <= now).order_by(Job.due_at).limit(enough),
     Job.due_at,
     IntegerField(),
 )
@@ -240,16 +262,31 @@ _DUE_ERASURES: Final = _due(Erasure.document)
 
 
 def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, str, bool]]:
-    rows: Any = Job.select(Job.job_id, Job.state, Document.raw_sha256).join(Document).where(Job.job_id.in_(job_ids))
-    uploaded = {row.job_id for row in Attempt.select(Attempt.job).where(_is_uploaded(job_ids))}
-    return [
-        (job_id, state, job_id in uploaded if state == JobState.RESERVED else raw_sha256 is not None)
-        for job_id, state, raw_sha256 in rows.tuples()
-    ]
+    if not job_ids:
+        return []
+    keys = _padded(job_ids)
+    found = {job_id: (job_id, state, bool(has_file)) for job_id, state, has_file in _states_of(len(keys)).rows(*keys)}
+    return [found[job_id] for job_id in job_ids]
 
 
-def _is_uploaded(job_ids: Sequence[UUID]) -> Any:
-    return Attempt.job.in_(job_ids) & (Attempt.state == AttemptState.OPEN) & Attempt.file_id.is_null(False)
+@cache
+def _states_of(count: int) -> Prepared[tuple[UUID, str, bool | None]]:
+    its = Attempt.job == Job.job_id, Attempt.state == AttemptState.OPEN
+    uploaded = Attempt.select(Attempt.file_id.is_null(False)).where(*its)
+    fetched = Document.select(Document.raw_sha256.is_null(False)).where(Document.document_id == Job.document)
+    has_file = Case(None, [(Job.state == JobState.RESERVED, uploaded), (Job.state == JobState.RECEIVED, fetched)], True)
+    found = Job.select(Job.job_id, Job.state, has_file).tuples()
+    return Prepared(lambda *keys: found.where(Job.job_id.in_(keys)), *[Job.job_id] * count)
+
+
+def _jobs_of(attempt_ids: Sequence[UUID], drift_ids: Sequence[Any]) -> list[UUID]:
+    """Whose these attempts and drifts are, each job once."""
+    # In two steps: with OR between them every attempt would be looked at.
+    doubted = Drift.select(Drift.attempt).where(Drift.drift_id.in_(drift_ids)) if drift_ids else ()
+    ids = [*attempt_ids, *(drift.attempt_id for drift in doubted)]
+    if not ids:
+        return []
+    return [row.job_id for row in Attempt.select(Attempt.job).where(Attempt.attempt_id.in_(ids)).distinct()]
 
 
 def next_due() -> datetime | None:
@@ -258,17 +295,24 @@ def next_due() -> datetime | None:
     Raises:
         StoreUnavailable: the database is away.
     """
+    return min(_first_due().values(), default=None)
+
+
+def _first_due() -> dict[Any, datetime]:
+    """The same for each table that has something, in one statement."""
     with reading():
-        found = [first_due.first() for first_due in _FIRST_DUE]
-    return min((row.due_at for row in found if row is not None), default=None)
+        [row] = _FIRST_DUE.rows()
+    return {table: Job.due_at.python_value(first) for table, first in zip(_TABLES, row, strict=True) if first}
 
 
-def _first_due(table: Any, *only: Any) -> Prepared[Any]:
-    due_at = table.due_at
-    return Prepared(lambda: table.select(due_at).where(due_at.is_null(False), *only).order_by(due_at).limit(1))
+def _first(table: Any, *only: Any) -> Any:
+    # Without a parameter: with one, PostgreSQL plans it anew each time once the table is large.
+    return table.select(fn.MIN(table.due_at)).where(table.due_at.is_null(False), *only)
 
 
-_FIRST_DUE: Final = (_first_due(Job, _WAITS_NOT), *map(_first_due, (Attempt, Drift, Delivery, Erasure)))
+_FIRST_DUE: Final[Prepared[tuple[Any, ...]]] = Prepared(
+    lambda: Select(columns=[_first(Job, _WAITS_NOT), *map(_first, _TABLES[1:])]).bind(database).tuples()
+)
 
 
 def wake(job_id: UUID, now: datetime) -> bool:
@@ -281,7 +325,14 @@ def wake(job_id: UUID, now: datetime) -> bool:
 def wake_all(now: datetime) -> int:
     """Make all that is unfinished due now: for the only process when it starts, and for a clock that was set back."""
     woken = 0
-    for table in (Job, Attempt, Delivery, Drift, Erasure):
+    for later in _LATER:
         with transaction():
-            woken += int(table.update(due_at=now).where(table.due_at > now).execute())
+            woken += later.run({"due_at": now}, now)
     return woken
+
+
+def _later(table: Any) -> PreparedUpdate:
+    return PreparedUpdate(table, lambda now: table.due_at > now, Job.due_at)
+
+
+_LATER: Final = tuple(map(_later, _TABLES))

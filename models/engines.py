@@ -11,6 +11,8 @@ from typing import Any, Final
 from peewee import PostgresqlDatabase, SqliteDatabase
 
 BUSY_TIMEOUT_S: Final = 30
+COMPILED_STATEMENTS: Final = 512
+"""How many a connection to SQLite keeps. Python's 128 are fewer than a worker uses."""
 
 
 class EmbeddedDatabase(SqliteDatabase):
@@ -18,7 +20,9 @@ class EmbeddedDatabase(SqliteDatabase):
 
     def __init__(self, path: str) -> None:
         pragmas = {"journal_mode": "wal", "synchronous": "full", "foreign_keys": 1}
-        super().__init__(path, pragmas=pragmas, timeout=BUSY_TIMEOUT_S, lock_type="IMMEDIATE")
+        super().__init__(
+            path, pragmas=pragmas, timeout=BUSY_TIMEOUT_S, lock_type="IMMEDIATE", cached_statements=COMPILED_STATEMENTS
+        )
         self.writer = threading.RLock()
 
     def connect(self, reuse_if_open: bool = False) -> bool:

@@ -160,14 +160,15 @@ def get_job(job_id: UUID) -> Job:
 def latest_job_of(document_id: UUID) -> Job | None:
     """The newest job of a document, or None."""
     with reading():
-        found: Job | None = (
-            Job.select(Job, Document)
-            .join(Document)
-            .where(Job.document == document_id)
-            .order_by(Job.created_at.desc(), Job.job_id.desc())
-            .first()
-        )
-    return found
+        return _LATEST.first(document_id)
+
+
+def _latest(document_id: Any) -> Any:
+    its = Job.select(Job, Document).join(Document).where(Job.document == document_id)
+    return its.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(1)
+
+
+_LATEST: Final[Prepared[Job]] = Prepared(_latest, Document.document_id)
 
 
 def first_job_of(document_id: UUID) -> UUID:

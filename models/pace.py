@@ -25,14 +25,14 @@ from models import breakers
 from models.breakers import Change
 from models.database import is_postgres, reading, transaction, writing
 from models.limits import in_force
-from models.prepared import Prepared, create
+from models.past_calls import forget
+from models.prepared import Prepared, PreparedUpdate, create
 from models.service_tables import Pace, Slot
 from models.slots import (
     GRACE,
     StoredCalls,
     abandon,
     clamp,
-    forget,
     gate_of,
     learned_of,
     most_went_through,
@@ -164,7 +164,7 @@ class Pacer:
                 return
             slot.outcome = outcome if outcome in {Outcome.OK, Outcome.BUSY, Outcome.FAILED} else "lost"
             slot.done_at = max(now, slot.used_at)
-            Slot.update(outcome=slot.outcome, done_at=slot.done_at).where(Slot.slot_id == slot_id).execute()
+            _SLOT.run({"outcome": slot.outcome, "done_at": slot.done_at}, slot_id)
             slow = self._slow[Route(slot.route)]
             changes = breakers.judge(rows, slot, outcome, said=said, key_id=key_id, slow=slow, now=now)
             if outcome is Outcome.BUSY:
@@ -259,12 +259,12 @@ class Pacer:
                     moment = getattr(row, field)
                     if moment is not None:
                         changes[field] = moment - (seen - now)
-                Pace.update(**changes).where(Pace.name == name).execute()
+                _ROW.run(changes, name)
             rows.update(_rows())
             for route in routes_waited_for():
                 self._replan(route, rows, now)
         elif now - seen > timedelta(seconds=1) or rows[Route.CREATE].seen_at is None:
-            Pace.update(seen_at=now).where(Pace.name == Route.CREATE).execute()
+            _ROW.run({"seen_at": now}, Route.CREATE)
             abandon(now)
             forget(now - max(KEPT, self._longest(rows)))
 
@@ -313,7 +313,7 @@ class Pacer:
             opening = opens_at(gate, now)
             times.append(opening.at)
             if abs(opening.at - slot.at) > WORTH_MOVING:
-                Slot.update(at=opening.at, why=opening.why).where(Slot.slot_id == slot.slot_id).execute()
+                _SLOT.run({"at": opening.at, "why": opening.why}, slot.slot_id)
                 make_due(route, slot.job_id, opening.at, message=_wait_for(route, opening))
 
 
@@ -336,6 +336,8 @@ def _all_rows() -> Any:
 
 
 _LOCKED: Final[Prepared[Pace]] = Prepared(_all_rows)
+_ROW: Final = PreparedUpdate(Pace, lambda name: Pace.name == name, Pace.name)
+_SLOT: Final = PreparedUpdate(Slot, lambda slot_id: Slot.slot_id == slot_id, Slot.slot_id)
 
 
 def _rows() -> dict[str, Pace]:
@@ -344,7 +346,7 @@ def _rows() -> dict[str, Pace]:
 
 
 def _change(route: Route, rows: dict[str, Pace], columns: dict[str, Any]) -> None:
-    Pace.update(**columns).where(Pace.name == route).execute()
+    _ROW.run(columns, route)
     rows.update(_rows())
 
 
@@ -374,7 +376,7 @@ def _put_off(route: Route, job_id: UUID | None, now: datetime) -> Promised:
 def _use(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | None, now: datetime) -> Taken:
     if slot_id is None:
         return Taken(create(Slot, route=route, holder=holder, job_id=job_id, at=now, used_at=now).slot_id)
-    Slot.update(used_at=now, at=now).where(Slot.slot_id == slot_id).execute()
+    _SLOT.run({"used_at": now, "at": now}, slot_id)
     if job_id is not None:
         Job.update(message=None).where(Job.job_id == job_id, Job.message.startswith(WAITS)).execute()
     return Taken(slot_id)
@@ -384,7 +386,7 @@ def _promise(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | Non
     if slot_id is None:
         Slot.insert(route=route, holder=holder, job_id=job_id, at=opening.at, why=opening.why).execute()
     else:
-        Slot.update(at=opening.at, why=opening.why).where(Slot.slot_id == slot_id).execute()
+        _SLOT.run({"at": opening.at, "why": opening.why}, slot_id)
     make_due(route, job_id, opening.at, message=_wait_for(route, opening))
     return Promised(opening.at, opening.why)
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
 from typing import Any, Final, Generic, TypeVar
 
 from peewee import Field, FieldAlias, ModelCursorWrapper, ModelObjectCursorWrapper, Node, Value
@@ -23,16 +25,14 @@ class Prepared(Generic[_Row]):
 
     def __init__(self, make: Callable[..., Any], *fields: Field) -> None:
         self._make, self._fields = make, tuple[Any, ...](fields)
-        self._made: dict[bool, tuple[Any, str, list[Any]]] = {}
-        self._readers: dict[bool, Callable[[Any], _Row]] = {}
+        self._made: dict[bool, _Statement] = {}
 
     def rows(self, *values: object) -> list[_Row]:
         """What matches these values."""
-        query, cursor = self._execute(values)
-        read = self._readers.get(is_postgres())
-        if read is None:
-            read = self._readers[is_postgres()] = _reader(query, cursor)
-        return [read(row) for row in cursor.fetchall()]
+        made, cursor = self._execute(values)
+        if made.read is None:
+            made.read = _reader(made.query, cursor)
+        return list(map(made.read, cursor.fetchall()))
 
     def run(self, *values: object) -> int:
         """Write with these values; answers how many rows that changed.
@@ -41,27 +41,53 @@ class Prepared(Generic[_Row]):
         """
         return int(self._execute(values)[1].rowcount)
 
-    def _execute(self, values: tuple[object, ...]) -> tuple[Any, Any]:
-        kind = is_postgres()
-        if kind not in self._made:
-            self._made[kind] = self._prepare()
-        query, sql, parameters = self._made[kind]
-        given = [field.db_value(value) for field, value in zip(self._fields, values, strict=True)]
-        said = [given[part.number] if isinstance(part, _Place) else part for part in parameters]
-        return query, database.ask(sql, said)
-
     def first(self, *values: object) -> _Row | None:
         """The first row that matches."""
         found = self.rows(*values)
         return found[0] if found else None
 
-    def _prepare(self) -> tuple[Any, str, list[Any]]:
+    def _execute(self, values: tuple[object, ...]) -> tuple[_Statement, Any]:
+        kind = is_postgres()
+        made = self._made.get(kind) or self._made.setdefault(kind, self._prepare())
+        given = [field.db_value(value) for field, value in zip(self._fields, values, strict=True)]
+        said = [given[part.number] if type(part) is _Place else part for part in made.parameters]
+        return made, database.obj.ask(made.sql, said)
+
+    def _prepare(self) -> _Statement:
         places = [Value(_Place(number), converter=False) for number in range(len(self._fields))]
         query = self._make(*places)
         sql, parameters = query.sql()
         used = {part.number for part in parameters if isinstance(part, _Place)}
         assert used == set(range(len(self._fields))), "every value must be a part of the query"
-        return query, sql, list(parameters)
+        if not is_postgres():
+            sql, parameters = _with_constants(sql, parameters)
+        return _Statement(query, sql, parameters)
+
+
+@dataclass
+class _Statement:
+    query: Any
+    sql: str
+    parameters: Sequence[Any]
+    read: Callable[[Any], Any] | None = None
+
+
+def _with_constants(sql: str, parameters: Sequence[Any]) -> tuple[str, Sequence[Any]]:
+    """SQLite's statement with our own numbers and states written into it, and the parameters that are left.
+
+    SQLite compiles a statement anew each time if a parameter could decide its plan, as a state does with a partial
+    index (https://sqlite.org/c3ref/prepare.html).
+    """
+    (written, *pieces), left = sql.split("?"), []
+    for part, piece in zip(parameters, pieces, strict=True):
+        if type(part) is int:
+            written += f"{part}{piece}"
+        elif isinstance(part, StrEnum) and part.isidentifier():
+            written += f"'{part}'{piece}"
+        else:
+            written += f"?{piece}"
+            left.append(part)
+    return written, left
 
 
 def _reader(query: Any, cursor: Any) -> Callable[[Any], Any]:

@@ -26,9 +26,9 @@ from domain.pace import (
 )
 from domain.settings import Rate
 from models.breakers import next_try
-from models.database import reading, transaction
+from models.database import reading
 from models.prepared import Prepared
-from models.service_tables import Pace, PastCall, Slot
+from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
 
 BLOCK: Final = 64
@@ -37,10 +37,6 @@ GRACE: Final = timedelta(seconds=2)
 USUAL_CALL: Final = timedelta(milliseconds=50)
 LONGEST_CALL: Final = timedelta(seconds=5)
 LONGEST_PARSE: Final = timedelta(days=1)
-LATE: Final = "webhook"
-"""The route of a `PastCall` that was the provider's, to us."""
-MOST_LATE: Final = 100
-"""Of one job."""
 AT_PROVIDER: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT)
 
 
@@ -323,43 +319,6 @@ _LOST: Final[Prepared[Any]] = Prepared(
 )
 
 
-def calls_for(job_id: UUID) -> list[Slot]:
-    """Every call for a job that was made, oldest first: what its story tells of them.
-
-    Late webhooks are among them; their route is `LATE`.
-    """
-
-    def made(table: Any) -> Any:
-        used = table.select(table.route, table.used_at, table.done_at, table.outcome)
-        return used.where(table.job_id == job_id, table.used_at.is_null(False))
-
-    with reading():
-        # One statement: a call that is moved meanwhile is seen once.
-        return sorted(made(Slot) + made(PastCall), key=lambda call: call.used_at)
-
-
-def keep_late(job_id: UUID, event_type: str, body_sha256: str, now: datetime) -> None:
-    """Put an event that told what was known already on its job's record: once, however often it comes.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
-    call = {"job_id": job_id, "route": LATE, "used_at": now, "done_at": now, "outcome": event_type}
-    with transaction():
-        # No slot has a negative number; and whoever signs event after event fills no page.
-        number = -1 - int(body_sha256, 16) % MOST_LATE
-        PastCall.insert(slot_id=number, **call).on_conflict_ignore().execute()
-
-
-def forget(before: datetime) -> None:
-    """Take calls that ended until then out of the limiter's sight; those for a job stay on its record."""
-    ended, kept = Slot.done_at <= before, list(PastCall._meta.fields)
-    PastCall.insert_from(
-        Slot.select(*(getattr(Slot, name) for name in kept)).where(ended, Slot.job_id.is_null(False)), kept
-    ).execute()
-    Slot.delete().where(ended).execute()
-
-
 def clamp(now: datetime) -> None:
     """A clock was set back: what it put into the future has happened by now."""
     Slot.update(used_at=now).where(Slot.used_at > now).execute()
@@ -372,25 +331,36 @@ def return_orphans(local: bool, now: datetime) -> bool:
     Args:
         local: documents are parsed here: who waits to send is due now, unless its order asked for a mode of its own.
     """
-    sending = Slot.used_at.is_null() & Slot.route.in_([Route.UPLOAD, Route.CREATE])
-    ready = (
-        Attempt.select(Attempt.attempt_id)
-        .join(Job)
-        .where(Attempt.state == AttemptState.OPEN, Job.state == JobState.RESERVED)
-    )
     if local:
-        waiting = Slot.select(Slot.job_id).where(sending)
+        waiting = Slot.select(Slot.job_id).where(_SENDING)
         goes_along = Job.job_id.in_(waiting) & Job.mode.is_null()
         Job.update(due_at=now).where(goes_along, Job.state == JobState.RESERVED).execute()
-        gone = Slot.delete().where(sending, Slot.job_id.in_(Job.select(Job.job_id).where(Job.mode.is_null()))).execute()
+        gone = (
+            Slot.delete().where(_SENDING, Slot.job_id.in_(Job.select(Job.job_id).where(Job.mode.is_null()))).execute()
+        )
     else:
-        gone = Slot.delete().where(sending, Slot.holder.not_in(ready)).execute()
-    asking = Slot.used_at.is_null() & (Slot.route == Route.READ)
+        gone = _NOT_READY.run()
+    return bool(gone + _NOTHING_TO_ASK.run() + _NOBODYS.run(now - timedelta(minutes=1)))
+
+
+def _not_ready() -> Any:
+    ready = Attempt.state == AttemptState.OPEN, Job.state == JobState.RESERVED
+    return Slot.delete().where(_SENDING, Slot.holder.not_in(Attempt.select(Attempt.attempt_id).join(Job).where(*ready)))
+
+
+def _nothing_to_ask() -> Any:
     open_jobs = Job.select(Job.job_id).where(Job.due_at.is_null(False))
     unsettled = Attempt.select(Attempt.job).where(Attempt.due_at.is_null(False))
-    gone += Slot.delete().where(asking, Slot.job_id.not_in(open_jobs), Slot.job_id.not_in(unsettled)).execute()
-    gone += Slot.delete().where(asking, Slot.job_id.is_null(), Slot.at < now - timedelta(minutes=1)).execute()
-    return bool(gone)
+    return Slot.delete().where(_ASKING, Slot.job_id.not_in(open_jobs), Slot.job_id.not_in(unsettled))
+
+
+_SENDING: Final[Any] = Slot.used_at.is_null() & Slot.route.in_([Route.UPLOAD, Route.CREATE])
+_ASKING: Final[Any] = Slot.used_at.is_null() & (Slot.route == Route.READ)
+_NOT_READY: Final[Prepared[Any]] = Prepared(_not_ready)
+_NOTHING_TO_ASK: Final[Prepared[Any]] = Prepared(_nothing_to_ask)
+_NOBODYS: Final[Prepared[Any]] = Prepared(
+    lambda before: Slot.delete().where(_ASKING, Slot.job_id.is_null(), Slot.at < before), Slot.at
+)
 
 
 def wake_senders(now: datetime) -> None:
@@ -403,7 +373,15 @@ def wake_senders(now: datetime) -> None:
 
 def waiting_slots(route: Route, limit: int) -> list[Slot]:
     """The first slots that are still to be used, in order."""
-    return list(Slot.select().where(Slot.route == route, Slot.used_at.is_null()).order_by(Slot.slot_id).limit(limit))
+    return _WAITING.rows(route, limit)
+
+
+_WAITING: Final[Prepared[Slot]] = Prepared(
+    lambda route, most: (
+        Slot.select().where(Slot.route == route, Slot.used_at.is_null()).order_by(Slot.slot_id).limit(most)
+    ),
+    *(Slot.route, Slot.slot_id),
+)
 
 
 def routes_waited_for() -> list[Route]:

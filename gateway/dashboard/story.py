@@ -18,9 +18,9 @@ from models.deliveries import EVENTS, events_of_job
 from models.job_webhooks import urls_of
 from models.jobs import history
 from models.ledger import entries
+from models.past_calls import LATE, calls_for
 from models.past_messages import Fate, messages_of
 from models.rejections import rejected_for
-from models.slots import LATE, calls_for
 from models.tables import Attempt, Delivery, LedgerEntry
 
 

@@ -13,8 +13,9 @@ from domain.pace import Limits, Outcome, Route
 from domain.settings import Rate
 from models.database import transaction
 from models.pace import TWICE, UNDER_WAY, Pacer, Promised, Taken
+from models.past_calls import calls_for
 from models.service_tables import Slot
-from models.slots import StoredCalls, calls_for, most_went_through
+from models.slots import StoredCalls, most_went_through
 from models.tables import Attempt
 from tests.gateway_harness import end
 from tests.money import a_job, attempt_of

@@ -232,7 +232,7 @@ class Ledger(RuleBasedStateMachine):
     def take_over(self, key: BudgetKey) -> None:
         window = window_at(key.period, self.now, ZONE)
         place = str(key), window.name
-        for attempt in attempts.find_attempts(Attempt.attempt_id.in_(list(self.held))):
+        for attempt in attempts.by_ids(list(self.held)).values():
             job, held = jobs.get_job(attempt.job_id), self.held[attempt.attempt_id]
             if key not in applicable(job.tenant, job.document.user_id, job.token):
                 continue

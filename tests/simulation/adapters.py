@@ -17,12 +17,23 @@ from domain.messages import Message
 from llamaparse.local_parser import parse_locally
 from llamaparse.page_count import count_pages
 from models.database import database
+from models.engines import COMPILED_STATEMENTS
 from models.store import Store
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
 
 PAUSE_AT_QUERY: Final = 0.15
 """How often others may go on before a query outside of transactions: each pause costs as much as the query."""
+_NO_BOOKING: Final = (
+    "SELECT",
+    *(
+        f'{verb} "{table}" '
+        for verb in ("INSERT INTO", "UPDATE", "DELETE FROM")
+        for table in ("slot", "pace", "setting")
+    ),
+    *(f'UPDATE "{table}" SET "due_at" = ? WHERE' for table in ("job", "attempt", "delivery")),
+)
+"""How statements begin that change nothing of what the invariants read: neither history nor money."""
 
 
 class Faults:
@@ -55,11 +66,19 @@ class SimDatabase(SqliteDatabase):
     """
 
     def __init__(self, empty: sqlite3.Connection, fibers: Fibers, faults: Faults) -> None:
-        super().__init__(":memory:", pragmas={"foreign_keys": 1}, lock_type="IMMEDIATE", check_same_thread=False)
+        super().__init__(
+            ":memory:",
+            pragmas={"foreign_keys": 1},
+            lock_type="IMMEDIATE",
+            check_same_thread=False,
+            cached_statements=COMPILED_STATEMENTS,
+        )
         self._fibers, self._faults = fibers, faults
         self._shared: sqlite3.Connection = super()._connect()  # type: ignore[misc]
         empty.backup(self._shared)
         self._changes_before = 0
+        self.bookings = 0
+        """How many statements have changed something that an invariant may be about."""
 
     @property
     def changes(self) -> int:
@@ -81,7 +100,12 @@ class SimDatabase(SqliteDatabase):
         """A query."""
         if not self.transaction_depth() and self._faults.happens_anyway(PAUSE_AT_QUERY):
             self._reach("a query")
-        return super().execute_sql(sql, params)  # type: ignore[no-untyped-call]
+        before = self._shared.total_changes
+        cursor = self._execute_cursor(sql, params)  # type: ignore[attr-defined]
+        # What answers with rows is counted by SQLite only when those were read.
+        if not sql.startswith(_NO_BOOKING) and (self._shared.total_changes != before or cursor.description):
+            self.bookings += 1
+        return cursor
 
     def ask(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
         """See `models.engines.ServerDatabase.ask`."""

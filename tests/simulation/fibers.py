@@ -24,6 +24,9 @@ def keep_to_one_core() -> None:
     cores = sorted(os.sched_getaffinity(0))
     number = int(current_process().name.rpartition("-")[2])  # one that is replaced counts on
     os.sched_setaffinity(0, {cores[number % len(cores)]})
+    if os.sched_getscheduler(0) == os.SCHED_OTHER:
+        # Else a thread that is woken runs at once, only to find that who woke it still holds the interpreter's lock.
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
 def closed_gate() -> threading.Lock:

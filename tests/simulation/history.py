@@ -154,9 +154,9 @@ class History:
             if self.fibers.failure is not None:
                 raise self.fibers.failure
             self.invariants.entered.clear()
-            if self.database.changes != self._checked:
-                self._checked = self.database.changes
+            if self.database.bookings != self._checked:
                 self.invariants.after_commit()
+                self._checked = self.database.bookings
             self._strike()
         # What was cut off stays for a day at most; files have the machine's time, not the history's.
         Store(str(self.folder / "store")).tidy(datetime.now(UTC) + timedelta(hours=25))

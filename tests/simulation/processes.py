@@ -33,12 +33,10 @@ from llamaparse.parser_pool import ParserPool
 from models.breakers import view_breakers
 from models.control import Cached, CachedMode, read_account
 from models.database import database, reading
-from models.due import next_due
+from models.due import next_due, next_waiting_due
 from models.pace import Pacer
-from models.prepared import Prepared
 from models.rounds import read_restored
 from models.service_events import ServiceEvents
-from models.tables import Job
 from tests.simulation.adapters import Faults, Letter, Network, Parsers, SimStore
 from tests.simulation.fibers import Fiber, Fibers, Process
 from tests.simulation.provider import BASE_URL, Provider
@@ -135,15 +133,8 @@ class Stop:
 
 def next_look() -> datetime | None:
     """When a clock has something to do next; None while nothing is due at any time."""
-    with reading():
-        waiting = _FIRST_WAITING.first()
-    moments = (next_due(), None if waiting is None else waiting.due_at)
+    moments = (next_due(), next_waiting_due())
     return min((moment - AHEAD for moment in moments if moment is not None), default=None)
-
-
-_FIRST_WAITING: Final[Prepared[Job]] = Prepared(
-    lambda: Job.select(Job.due_at).where(Job.turn.is_null(False)).order_by(Job.due_at).limit(1)
-)
 
 
 @dataclass
