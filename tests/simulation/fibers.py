@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from contextvars import Context
 from datetime import UTC, datetime, timedelta
 from multiprocessing import current_process
@@ -139,6 +140,15 @@ class Fibers:
         """One more fiber."""
         self.all.append(Fiber(self, name))
         return self.all[-1]
+
+    @contextmanager
+    def outside(self) -> Iterator[None]:
+        """For the judge, when a fiber calls it: no pause and no fault strikes what it reads."""
+        fiber, self.current = self.current, None
+        try:
+            yield
+        finally:
+            self.current = fiber
 
     def pause(self, at: str, seconds: float = 0.0) -> None:
         """A point between two steps: others may go on, and the process may be killed or frozen.

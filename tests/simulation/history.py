@@ -114,7 +114,8 @@ class History:
     def _made(self, made: ProviderJob) -> None:
         self.say(f"the provider makes {made.job_id} ({made.outcome}) for {made.parsegate_job}")
         try:
-            self.invariants.after_made(made, self.fibers.now)
+            with self.fibers.outside():
+                self.invariants.after_made(made, self.fibers.now)
         except Broken as broken:
             # It may be raised in a fiber, whose program would take it for its own.
             self.fibers.failure = broken
