@@ -21,7 +21,7 @@ from pydantic import ValidationError
 
 from domain.errors import NotFound
 from domain.json_text import parse_json
-from domain.messages import MAX_BODY, QUEUES, Message, MessageRefused, admit
+from domain.messages import QUEUES, Message, MessageRefused, admit
 from domain.orders import Order
 from domain.setting_sources import without_password
 
@@ -71,6 +71,11 @@ class DeadLetter:
         digest = sha256(self.reason.encode("utf-8", "replace") + b"\0" + self.body).hexdigest()
         return f"{self.queue}-{digest[:24]}"
 
+    @property
+    def stand_in_id(self) -> UUID:
+        """The document of a malformed order's failed job. The one that it names stays free for the mended order."""
+        return uuid5(NAMESPACE_OID, f"{self.queue} {sha256(self.body).hexdigest()}")
+
     def message(self) -> Message | None:
         """What it says; None if it would not be let in."""
         try:
@@ -103,34 +108,33 @@ class MalformedOrder:
     words: str
 
 
-def stand_in_id(letter_id: str) -> UUID:
-    """The document of a malformed order's failed job. The one that it names stays free for the mended order."""
-    return uuid5(NAMESPACE_OID, letter_id)
-
-
 def read_malformed(letter: DeadLetter, refusal: MessageRefused) -> MalformedOrder:
     """Whose a malformed order is, and who is to be told, by those of its fields that are valid."""
-    own: dict[str, Any] = {"document_id": stand_in_id(letter.letter_id), "filename": "malformed order"}
-    said, valid = _kwargs_of(letter.body), dict[str, Any]()
+    own: dict[str, Any] = {"document_id": letter.stand_in_id, "filename": "malformed order"}
+    said, valid = _texts_in(letter.body), dict[str, Any]()
     for name in said.keys() & _WHOSE:
         with suppress(ValidationError):
             valid[name] = getattr(Order.model_validate(own | {name: said[name]}), name)
     named = valid.get("document_id")
     valid["correlation_id"] = valid.get("correlation_id") or named
     which = "an order" if named is None else f"the order for document {named}"
-    wrong = without_secrets(str(refusal))[:MOST_TEXT]
+    # A URL in it may be cut before its "@", and then nothing tells its password from a port.
+    wrong = re.sub(r"://[^']*", "://...", str(refusal)[:MOST_TEXT])
     return MalformedOrder(
         Order.model_validate(valid | own), named, f"{which} is malformed (dead letter {letter.letter_id}): {wrong}"
     )
 
 
-def _kwargs_of(body: bytes) -> dict[str, Any]:
+def _texts_in(body: bytes) -> dict[str, str]:
+    """An order's fields that are plain texts. Read leniently: what `parse_json` refuses has a sender too."""
     try:
-        fields = parse_json(body) if len(body) <= MAX_BODY else None
-    except ValueError:
+        fields = json.loads(body.decode("utf-8-sig", "replace"), strict=False)
+    except (ValueError, RecursionError):
         return {}
-    kwargs = fields.get("kwargs") if isinstance(fields, dict) else None
-    return kwargs if isinstance(kwargs, dict) else {}
+    match fields:
+        case {"args": [dict(said)]} | {"kwargs": dict(said)} | dict(said):
+            return {name: value for name, value in said.items() if isinstance(value, str) and value.isprintable()}
+    return {}
 
 
 def read_dead_letter(

@@ -12,7 +12,7 @@ from uuid import UUID
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.dead_letters import DEAD_ORDER, DeadLetter, stand_in_id
+from domain.dead_letters import DEAD_ORDER, DeadLetter
 from domain.errors import NotFound
 from domain.job_state import FINAL, JobState
 from domain.messages import QUEUES, Message
@@ -79,11 +79,12 @@ class Seen:
     reason: str
     at: datetime | None
     message: Message | None
+    stand_in_id: UUID
 
     @classmethod
     def of(cls, letter: DeadLetter) -> Seen:
         """What is kept of one."""
-        return cls(letter.letter_id, letter.queue, letter.reason, letter.at, letter.message())
+        return cls(letter.letter_id, letter.queue, letter.reason, letter.at, letter.message(), letter.stand_in_id)
 
 
 @dataclass(frozen=True)
@@ -177,7 +178,7 @@ def replay_of(seen: Seen) -> Replay:
     """What a dead letter is about, and what it can cost if it is sent again now."""
     message = seen.message
     if message is None:
-        failed = latest_job_of(stand_in_id(seen.letter_id))
+        failed = latest_job_of(seen.stand_in_id)
         return Replay(ZERO, "it is refused again", job_id=None if failed is None else failed.job_id)
     if message.actor_name == "submit_document":
         return _replay_of_order(Order.model_validate(message.kwargs))

@@ -14,6 +14,7 @@ from uuid import UUID, uuid4
 import falcon
 import falcon.asgi
 
+from domain.dead_letters import MALFORMED_ORDER
 from domain.errors import OrderConflict, OrderRefused
 from domain.job_state import FINAL, JobState
 from domain.json_text import check_text
@@ -37,6 +38,7 @@ from gateway.uploads import Upload, UploadDesk
 from gateway.visibility import visible_job
 from models.jobs import Accepted
 from models.listing import Wanted, list_jobs
+from models.redo import WITHOUT_RESULT
 from models.standing import queue_place_of
 from models.tables import Job
 from models.tokens import Bearer, Scope
@@ -185,7 +187,7 @@ class JobPage(Page):
                 "before": waits.before,
                 "starts": None if waits.starts_at is None else writer.time(waits.starts_at),
                 "may_cancel": may_change and is_own and state not in FINAL,
-                "may_retry": may_change and is_own and state in FINAL - {JobState.COMPLETED},
+                "may_retry": may_change and is_own and state in WITHOUT_RESULT and job.reason != MALFORMED_ORDER,
             }
 
         await self._show(req, resp, "job.html", look)

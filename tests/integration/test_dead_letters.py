@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Event
 from typing import Any
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import httpx
 import pytest
@@ -202,7 +202,7 @@ def test_a_replay_of_an_order_costs_only_what_was_never_taken_in(tmp_path: Path)
 
     def costs(again: Order) -> tuple[int | None, str]:
         kwargs = again.model_dump(mode="json", exclude_unset=True)
-        found = replay_of(Seen("submit-1", "submit", "r", None, Message("submit_document", kwargs, "m", 1)))
+        found = replay_of(Seen("submit-1", "submit", "r", None, Message("submit_document", kwargs, "m", 1), uuid4()))
         assert found.document_id == order.document_id
         return found.most, found.words
 
@@ -290,6 +290,16 @@ def test_a_malformed_order_is_a_failed_job_and_leaves_its_id_to_the_mended_one(w
     assert world.run_until(Job.get(Job.document == document_id)).state == JobState.COMPLETED
 
 
+def test_the_usual_mistakes_leave_an_order_its_tenant(world: World, graves: Graves) -> None:
+    bare = {"document_id": str(uuid4()), "tenant": "acme"}
+    bodies = [json.dumps(said).encode() for said in (bare, {"args": [bare], "kwargs": {}})]
+    bodies += [malformed(uuid4(), tenant="acme", filename=odd) for odd in (float("nan"), "\ud800", "\0")]
+    for body in bodies:
+        graves.bury("submit", body, "r")
+    DeadOrders(world.services).look(Event())
+    assert [job.tenant for job in Job.select()] == ["acme"] * len(bodies)
+
+
 def test_whatever_lies_among_the_dead_orders_is_seen_without_its_secrets(world: World, graves: Graves) -> None:
     odd: list[dict[str, Any]] = [
         {"tenant": 7, "user_id": "nobody", "callback_url": "ftp://me:secret@example.org", "correlation_id": []},
@@ -299,8 +309,10 @@ def test_whatever_lies_among_the_dead_orders_is_seen_without_its_secrets(world: 
     ]
     bodies = [b"", b"\xff\0 secret", b"[]", b'{"kwargs": 1}']
     bodies += [malformed(uuid4(), **said) for said in odd]
+    bodies += [json.dumps({"actor_name": f"amqp://me:{'secret' * 20}@example.org"}).encode(), b"[" * 100_000]
     for body in bodies:
         graves.bury("submit", body, "r")
+        graves.bury("submit", body, "replayed, and refused in other words")
     DeadOrders(world.services).look(Event())
     assert [(job.tenant, job.reason) for job in Job.select()] == [("default", MALFORMED_ORDER)] * len(bodies)
     assert all(job.message and "secret" not in job.message and len(job.message) < 500 for job in Job.select())
