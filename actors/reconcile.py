@@ -28,6 +28,7 @@ from llamaparse.schemas import JobStatus
 from models import attempts, jobs, rounds
 from models.due import asking_nudge_came, claim_asking, claim_round, release_round, renew_round
 from models.rounds import Round
+from models.sent import newest_sent, were_sent_since
 from models.tables import Attempt, Job
 
 MOST: Final = 1000
@@ -102,7 +103,7 @@ def _is_worth_it(asked: Sequence[Asked]) -> bool:
     if not asked:
         return False
     doubtful = sum(one.attempt.state == AttemptState.IN_DOUBT for one in asked)
-    rows = attempts.were_sent_since(min(listed_since(one.attempt) for one in asked))
+    rows = were_sent_since(min(listed_since(one.attempt) for one in asked))
     return doubtful > 1 or len(asked) > 1 + rows / ROWS_A_PAGE
 
 
@@ -152,7 +153,7 @@ def _has_the_gap(provider: LlamaParseClient, listed: Mapping[str, ProviderJob], 
         listed: the jobs with our mark that nobody asked about.
         restored_at: since when the database is an older copy.
     """
-    newest = attempts.newest_sent(restored_at)
+    newest = newest_sent(restored_at)
     if newest is None:
         return True
     if newest.base_url != provider.base_url:

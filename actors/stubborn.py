@@ -13,6 +13,7 @@ from actors.reuse import find_twin
 from actors.services import Services
 from domain.errors import DocumentRefused, OddAnswer, ParsegateError, ProviderUnavailable
 from models import attempts
+from models.sent import were_made
 from models.tables import Job
 
 NEVER_TAKEN: Final = "never_taken"
@@ -48,7 +49,7 @@ def judged_attempts(services: Services, job: Job) -> DocumentRefused | None:
 
 
 def _takes_others(at: datetime) -> bool:
-    return attempts.were_made(at - LATELY, at)
+    return were_made(at - LATELY, at)
 
 
 def _refusal(words: str) -> DocumentRefused:

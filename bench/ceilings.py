@@ -28,7 +28,7 @@ from models.admission import enqueue
 from models.budgets import set_budget
 from models.database import close_connection, database, open_database, transaction
 from models.jobs import get_job
-from models.ledger import reserve
+from models.ledger import reserve, settle
 from models.migrations import migrate
 from models.pace import Pacer, Taken
 from models.service_tables import Slot
@@ -57,6 +57,24 @@ def hold(keys: Sequence[BudgetKey], attempt_id: UUID) -> None:
     with transaction():
         key = keys[attempt_id.int % len(keys)]
         assert reserve(attempt_id, ONE, [key], now=datetime.now(UTC), zone=ZONE, why="bench") is None
+
+
+def settle_all(count: int, together: int) -> Mapping[str, float]:
+    """Settlements in the budget that all share, so many in each commit."""
+    now = datetime.now(UTC)
+    held = attempts(count, now)
+    with transaction():
+        for attempt_id in held:
+            hold([GLOBAL_DAY], attempt_id)
+    batches = {held[first]: held[first : first + together] for first in range(0, count, together)}
+
+    def settle_batch(first: UUID) -> None:
+        with transaction():
+            for attempt_id in batches[first]:
+                assert settle(attempt_id, ONE, now=now, why="bench")
+
+    done = race(THREADS, list(batches), settle_batch)
+    return {"rate": count / done.seconds, "p50_ms": median(done.each_ms)}
 
 
 def admit(world: World) -> Mapping[str, float]:
@@ -110,6 +128,8 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
             "commits of one row": partial(measure, commit, count),
             "reservations in one budget": partial(measure, partial(hold, [GLOBAL_DAY]), count),
             f"reservations in {SHARDS} budgets": partial(measure, partial(hold, shards), count),
+            "settlements, one in a commit": partial(settle_all, count, 1),
+            f"settlements, {BLOCK} in a commit (experiment)": partial(settle_all, count, BLOCK),
             "admissions, by one thread": partial(admit, world),
             "slots of the limiter": partial(measure, partial(take, pacer), count),
             f"slots in blocks of {BLOCK} (experiment)": partial(measure, lease, count, BLOCK),

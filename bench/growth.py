@@ -15,16 +15,16 @@ from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from statistics import median
-from typing import Any, Final
+from typing import Final
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
 import psycopg
-from psycopg import sql
 
 from actors.clock import sweep
-from bench.kit import Spread, Table, interleaved, is_full, ratio
-from domain.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
+from bench.copies import APART, EXHAUSTED, grow
+from bench.kit import Spread, Table, is_full, ratio
+from domain.budgets import GLOBAL_DAY
 from domain.job_state import JobState
 from domain.messages import EventMessage
 from domain.money import ZERO
@@ -35,7 +35,7 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models import tokens
 from models.budgets import balances_of, set_budget
 from models.database import close_connection, database, open_database
-from models.due import claim_due
+from models.due import claim_due, next_due
 from models.jobs import accept_order, get_job
 from models.listing import Place, Wanted, list_jobs
 from models.migrations import migrate
@@ -51,58 +51,30 @@ WAITING: Final = 100_000
 QUICK: Final = 100
 """How many times smaller all is in a quick run."""
 MOST_GROWTH: Final = 1.1
-TURNS: Final = 6
-"""How often the databases take turns in a round: the machine's speed changes within seconds."""
-TIMES: Final = 15
-"""How often each is done in a turn; the middle one counts. Documents and the dashboard's pages are fewer."""
-FEW: Final = 3
+TURNS: Final = 90
+"""How often each thing is done in a round, in one database after the other: the machine's speed changes within a
+second. The middle one counts."""
+FEW: Final = 18
+"""The same for documents and the dashboard's pages. As many warm a connection: a plan is kept after ten uses."""
 DUE: Final = 10
 """Jobs that each sweep and each claim finds due."""
 PAGE: Final = 50
-APART: Final = timedelta(seconds=7)
-"""Between the copies' orders."""
 DASHBOARD: Final = "the dashboard's "
 MOST_DASHBOARD_MS: Final = 100
 """Its pages have more to show of a larger database, so they have a limit and no ratio."""
 NOTHING: Final = "a question that asks nothing"
+BARE: Final = "ten jobs changed by their keys, in bare SQL"
+DOCUMENT, CHECK = "a document", "a budget check"
 READ: Final = ", pages read"
 """Ends the names of what PostgreSQL read, which no other load on the machine changes."""
 
-EXHAUSTED: Final = BudgetKey(Scope.TENANT, Period.DAY, "waiting")
-"""The budget that all who wait are waiting for."""
-
 _WHILE_IT_GROWS: Final = {"max_wal_size": "8GB", "wal_level": "minimal", "max_wal_senders": "0"}
 """PostgreSQL's: a million jobs are made with neither checkpoints nor their every row in its log."""
-_KEYS: Final = {"document_id": "d", "job_id": "j", "attempt_id": "a", "delivery_id": "e"}
-_TABLES: Final = ("document", "job", "attempt", "result", "history", "delivery", "ledger_entry")
-_INDEXES: Final = """
-SELECT indexname, indexdef FROM pg_indexes
-WHERE schemaname = current_schema() AND tablename = ANY(%s) AND indexname NOT IN (SELECT conname FROM pg_constraint)"""
-"""Those that can be made again when all rows are there, which is much faster."""
-_OWN: Final = frozenset({"history_id", "entry_id"})
-"""Columns that PostgreSQL counts by itself."""
-OTHERS: Final[Mapping[str, Mapping[str, str]]] = {
-    "job": {
-        "work_key": "NULL",
-        "created_at": f"created_at - n * interval '{APART}'",
-        "correlation_id": "gen_random_uuid()",
-    },
-    "attempt": {
-        "provider_job_id": "'pjb-' || n",
-        "file_id": "NULL",
-        # At the provider's published pace: 432,000 of them today.
-        "settled_at": "settled_at - n * interval '200 milliseconds'",
-    },
-}
-_WAITS: Final = {
-    "state": "'deferred'",
-    "tenant": "'waiting'",
-    "turn": "1000000000 + n",
-    "waits_for": f"'{EXHAUSTED}'",
-    "due_at": "now() + interval '1 day'",
-    "work_key": "NULL",
-    **dict.fromkeys(("finished_at", "provenance", "parsed_path", "parsed_sha256", "parsed_pages"), "NULL"),
-}
+
+Meter = Callable[[Callable[[], object]], float]
+"""Does some work, and answers what that took."""
+Trial = Callable[[Meter], float]
+"""Prepares one piece of work, and has it metered."""
 
 
 @dataclass(frozen=True)
@@ -113,62 +85,6 @@ class Grown:
     folder: Path
     finished: int
     unfinished: Sequence[UUID] = ()
-
-
-def copy_rows(database: psycopg.Connection[Any], table: str, first: int, last: int, others: Mapping[str, str]) -> None:
-    """Copies of all rows of a table that belong to the one job, with ids of their own, numbered `first` to `last`."""
-    found = database.execute(
-        "SELECT column_name FROM information_schema.columns WHERE table_name = %s ORDER BY ordinal_position", (table,)
-    ).fetchall()
-    columns = [name for (name,) in found if name not in _OWN]
-    ids = {name: f"md5('{letter}' || n)::uuid" for name, letter in _KEYS.items()}
-    said = ids | dict(others)
-    # An attempt's id is NULL in the history of its job.
-    values = [
-        f"CASE WHEN {name} IS NULL THEN NULL ELSE {said[name]} END" if name in ids else said.get(name, name)
-        for name in columns
-    ]
-    where = " WHERE kind = 'reserve'" if table == "ledger_entry" else ""
-    database.execute(
-        sql.SQL("INSERT INTO {} ({}) SELECT {} FROM (SELECT * FROM one_{}{}) one, generate_series({}, {}) n").format(
-            sql.Identifier(table),
-            sql.SQL(", ").join(map(sql.Identifier, columns)),
-            sql.SQL(", ").join(map(sql.SQL, values)),
-            sql.SQL(table),
-            sql.SQL(where),
-            first,
-            last,
-        )
-    )
-
-
-def grow(url: str, finished: int, waiting: int) -> None:
-    """Copy the one job that is there."""
-    with psycopg.connect(url) as database:
-        # The copies are what they are copies of: nobody need look at each.
-        database.execute("SET session_replication_role = replica")
-        database.execute("SET maintenance_work_mem = '256MB'")
-        indexes = database.execute(_INDEXES, (list(_TABLES),)).fetchall()
-        for name, _ in indexes:
-            database.execute(sql.SQL("DROP INDEX {}").format(sql.Identifier(name)))
-        for table in _TABLES:
-            database.execute(f"CREATE TEMP TABLE one_{table} AS SELECT * FROM {table}")
-        # Into a table that was emptied in the same transaction rows are written once, and not to the log as well.
-        database.execute(f"TRUNCATE {', '.join(_TABLES)} CASCADE")
-        for table in _TABLES:
-            database.execute(f"INSERT INTO {table} SELECT * FROM one_{table}")
-            copy_rows(database, table, 1, finished, OTHERS.get(table, {}))
-        for table in ("document", "job"):
-            copy_rows(
-                database, table, finished + 1, finished + waiting, _WAITS if table == "job" else {"tenant": "'waiting'"}
-            )
-        database.execute("TRUNCATE settled_sum")
-        database.execute("INSERT INTO settled_sum SELECT * FROM settled_sum_recounted")
-        for _, definition in indexes:
-            database.execute(definition)
-    with psycopg.connect(url, autocommit=True) as database:
-        database.execute("VACUUM ANALYZE")
-        database.execute("CHECKPOINT")
 
 
 def order_one(world: World) -> Job:
@@ -212,76 +128,83 @@ def questions(world: World, finished: int) -> Mapping[str, Callable[[], object]]
         "a page half way back": lambda: list_jobs(ours, PAGE, Place(now - finished // 2 * APART, uuid4())),
         "a search by a rare name": lambda: list_jobs(Wanted(tenant="default", text=rare), PAGE),
         "a budget's balance": lambda: balances_of([GLOBAL_DAY], now, ZoneInfo("UTC")),
+        "what is due next": next_due,
         **dashboard(world),
         NOTHING: lambda: database.execute_sql("SELECT 1").fetchall(),
     }
 
 
-def documents(world: World) -> Mapping[str, float]:
-    """Whole documents, and the budget check on their way: pages counted, a place in the queue, the reservation."""
-    checks = list[float]()
-
-    def parse(meter: Callable[[Callable[[], object]], float]) -> None:
-        job = order_one(world)
-        [message] = world.queue
-        assert message.actor_name == "check_budget"
-        checks.append(meter(partial(world.handle, world.queue.pop())))
-        finish(world, job)
-
-    took = timed(partial(parse, partial(timed, times=1)), FEW), median(checks)
-    read = pages_read(partial(parse, pages_read)), checks[-1]
-    names = "a document", "a budget check"
-    return dict(zip((*names, *(name + READ for name in names)), (*took, *read), strict=True))
+def budget_check(world: World, meter: Meter) -> float:
+    """A document's pages counted, its place in the queue, and its reservation."""
+    job = order_one(world)
+    [message] = world.queue
+    assert message.actor_name == "check_budget"
+    took = meter(partial(world.handle, world.queue.pop()))
+    finish(world, job)
+    return took
 
 
-def clockwork(world: World, jobs: Sequence[UUID]) -> Mapping[str, float]:
-    """A sweep and a claim, each time with these jobs due."""
-    now, found = world.now(), dict[str, float]()
-    works: dict[str, Callable[[], object]] = {
-        "a sweep": partial(sweep, world.services),
-        "a claim": partial(claim_due, now, now, 100),
+def clockwork(world: World, jobs: Sequence[UUID]) -> Mapping[str, Trial]:
+    """A sweep, a claim, and what neither can do without, each time with these jobs due."""
+    now, later = world.now(), world.now() + timedelta(days=1)
+    change = f"UPDATE job SET due_at = %s WHERE job_id IN ({', '.join(['%s'] * len(jobs))})"
+
+    def due_at(moment: datetime) -> int:
+        return int(database.ask(change, (moment, *jobs)).rowcount)
+
+    def trial(work: Callable[[], int], meter: Meter) -> float:
+        found = list[int]()
+        due_at(now)
+        took = meter(lambda: found.append(work()))
+        assert found == [len(jobs)]
+        world.queue.clear()
+        return took
+
+    return {
+        "a sweep": partial(trial, partial(sweep, world.services)),
+        "a claim": partial(trial, lambda: len(claim_due(now, later, 100))),
+        BARE: partial(trial, partial(due_at, later)),
     }
 
-    def due_at(moment: datetime) -> None:
-        Job.update(due_at=moment).where(Job.job_id.in_(jobs)).execute()
 
-    for name, work in works.items():
-        took = []
-        for _ in range(2 * TIMES):
-            due_at(now)
-            took.append(timed(work, 1))
-        due_at(now)
-        found |= {name: median(took[TIMES:]), name + READ: pages_read(work)}
-    assert len(world.queue) > 2 * TIMES * len(jobs), "each sweep has nudged them all"
-    due_at(now + timedelta(days=1))
+def trials(grown: Grown, simulator: RunningSimulator, stack: ExitStack) -> Mapping[str, Trial]:
+    """All that is measured in a database, on a connection that stays open."""
+    opened = open_database(grown.url)
+    stack.callback(opened.close)
+    world = stack.enter_context(world_of(simulator, grown.folder))
+
+    def plain(work: Callable[[], object]) -> Trial:
+        return lambda meter: meter(work)
+
+    def there(trial: Trial, meter: Meter) -> float:
+        database.initialize(opened)
+        return trial(meter)
+
+    found: dict[str, Trial] = {DOCUMENT: plain(partial(parse_one, world)), CHECK: partial(budget_check, world)}
+    found |= clockwork(world, grown.unfinished)
+    found |= {name: plain(work) for name, work in questions(world, grown.finished).items()}
+    return {name: partial(there, trial) for name, trial in found.items()}
+
+
+def measure(sizes: Mapping[str, Mapping[str, Trial]], turns: int) -> Mapping[str, Mapping[str, float]]:
+    """One round: for each database the milliseconds of each thing, and the pages that PostgreSQL reads for it."""
+    found: dict[str, dict[str, float]] = {size: {} for size in sizes}
+    for name in next(iter(sizes.values())):
+        times = min(turns, FEW) if name.startswith((DOCUMENT, CHECK, DASHBOARD)) else turns
+        took: dict[str, list[float]] = {size: [] for size in sizes}
+        for _ in range(times):
+            for size, its in sizes.items():
+                took[size].append(its[name](timed))
+        for size, its in sizes.items():
+            found[size] |= {name: median(took[size]), name + READ: its[name](pages_read)}
     return found
 
 
-def measure(grown: Grown, simulator: RunningSimulator) -> Mapping[str, float]:
-    """Milliseconds that each thing takes, in the middle of several times, and pages that PostgreSQL reads for it."""
-    open_database(grown.url)
-    try:
-        with world_of(simulator, grown.folder) as world:
-            asked = questions(world, grown.finished)
-            found = {**documents(world), **clockwork(world, grown.unfinished)}
-            for name, work in asked.items():
-                times = FEW if name.startswith(DASHBOARD) else TIMES
-                if times == TIMES:
-                    timed(work, times)  # warm: PostgreSQL keeps a plan after ten uses
-                found |= {name: timed(work, times), name + READ: pages_read(work)}
-            return found
-    finally:
-        close_connection()
-
-
-def timed(work: Callable[[], object], times: int) -> float:
-    """Milliseconds, in the middle of so many times."""
-    took = []
-    for _ in range(times):
-        begun = time.perf_counter()
-        work()
-        took.append((time.perf_counter() - begun) * 1000)
-    return median(took)
+def timed(work: Callable[[], object]) -> float:
+    """Milliseconds."""
+    begun = time.perf_counter()
+    work()
+    return (time.perf_counter() - begun) * 1000
 
 
 def pages_read(work: Callable[[], object]) -> int:
@@ -317,9 +240,15 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
             begun, waiting = time.perf_counter(), 0 if size == SIZES[0] else WAITING
             databases[size] = new_database(postgres, simulator, folder, size // scale, waiting // scale)
             say(f"{size // scale:,} finished jobs are there after {time.perf_counter() - begun:.0f} s")
-        subjects = {f"{size:,} jobs": partial(measure, grown, simulator) for size, grown in databases.items()}
-        turns = TURNS * rounds if is_full(seconds) else rounds
-        return table(interleaved(turns, subjects, say), kept_bytes(*list(databases.values())[-2:]))
+        kept = kept_bytes(*list(databases.values())[-2:])
+        sizes = {f"{size:,} jobs": trials(grown, simulator, stack) for size, grown in databases.items()}
+        if is_full(seconds):
+            measure(sizes, FEW)
+        done = []
+        for number in range(rounds):
+            done.append(measure(sizes, TURNS if is_full(seconds) else 1))
+            say(f"round {number + 1} of {rounds}")
+    return table({size: {name: [one[size][name] for one in done] for name in done[0][size]} for size in sizes}, kept)
 
 
 def new_database(postgres: Postgres, simulator: RunningSimulator, folder: Path, finished: int, waiting: int) -> Grown:
@@ -370,14 +299,14 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]], kept: float) -> Ta
         if name.startswith(DASHBOARD):
             longest = max(spread.middle for spread in spreads)
             targets.append((f"{name} within {MOST_DASHBOARD_MS} ms: {longest:.0f} ms", longest <= MOST_DASHBOARD_MS))
-        elif name != NOTHING:
+        elif name not in {NOTHING, BARE}:
             targets.append((f"{name} takes at most {MOST_GROWTH} times as long: {growth:.2f}", growth <= MOST_GROWTH))
     return Table(
         name="growth",
         columns=("milliseconds", *(f"among {size}" for size in sizes), "last / first", "pages read, first and last"),
         rows=rows,
         data={"jobs": found, "kept_bytes": kept},
-        bars=[(f"a document among {size}", Spread.of(found[size]["a document"])) for size in sizes],
+        bars=[(f"a document among {size}", Spread.of(found[size][DOCUMENT])) for size in sizes],
         unit="milliseconds, from its order to its result",
         targets=targets,
     )

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import psycopg
 
-from bench.growth import OTHERS, copy_rows
+from bench.copies import OTHERS, copy_rows
 from bench.kit import Spread, Table, interleaved, is_full, ratio, shared_once_mb, threads
 from bench.path import PROVIDER_LIMITS, Subject, installed, parse_all, rest, starter
 from bench.webhooks import purge, send, start_gateway

@@ -7,8 +7,6 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID, uuid4
 
-from peewee import SQL, fn
-
 from domain.errors import NotFound
 from domain.job_state import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from domain.money import Millicredits
@@ -372,39 +370,6 @@ def by_ids(attempt_ids: Sequence[UUID]) -> dict[UUID, Attempt]:
             some = attempt_ids[start : start + _AT_ONCE]
             found |= {row.attempt_id: row for row in Attempt.select().where(Attempt.attempt_id.in_(some))}
     return found
-
-
-def were_sent_since(moment: datetime) -> int:
-    """How many were sent to the provider since a moment."""
-    with reading():
-        return _SENT_SINCE.rows(moment)[0][0]
-
-
-_SENT_SINCE: Final[Prepared[tuple[int]]] = Prepared(
-    lambda moment: Attempt.select(fn.COUNT(SQL("*"))).where(Attempt.submitted_at >= moment).tuples(),
-    Attempt.submitted_at,
-)
-
-
-def newest_sent(before: datetime) -> Attempt | None:
-    """The one that was sent to the provider last, until a moment."""
-    with reading():
-        query = Attempt.select().where(Attempt.submitted_at < before)
-        found: Attempt | None = query.order_by(Attempt.submitted_at.desc()).first()
-        return found
-
-
-def were_made(since: datetime, until: datetime) -> bool:
-    """True if the provider has made a job of any that was sent between two moments."""
-    made = Attempt.select().where(Attempt.submitted_at.between(since, until), Attempt.provider_job_id.is_null(False))
-    with reading():
-        return bool(made.exists())
-
-
-def count_sent() -> int:
-    """How many are at the provider, not ended."""
-    with reading():
-        return int(Attempt.select().where(Attempt.state == AttemptState.SENT).count())
 
 
 def being_sent() -> Sequence[Attempt]:

@@ -245,12 +245,14 @@ def _oldest(key: Any, limit: Any, *which: Any) -> Any:
     return found.for_update(skip_locked=True) if is_postgres() else found
 
 
+def _asking(now: Any, enough: Any) -> Any:
+    found = Job.select(Job.job_id).where(_ASKS, Job.due_at <= now).limit(enough)
+    # Without an order PostgreSQL may hope to find so few at the table's beginning, and read it to its end.
+    return found.order_by(Job.due_at) if is_postgres() else found
+
+
 _FIRST_WAITING: Final[Prepared[tuple[datetime | None]]] = Prepared(lambda: _first(Job, _WAITS).tuples())
-_ASKING: Final[Prepared[Job]] = Prepared(
-    lambda now, enough: Job.select(Job.job_id).where(_ASKS, Job.due_at <= now).order_by(Job.due_at).limit(enough),
-    Job.due_at,
-    IntegerField(),
-)
+_ASKING: Final[Prepared[Job]] = Prepared(_asking, Job.due_at, IntegerField())
 _SENDABLE: Final = _sendable()
 _SENDABLE_NOT_ASKING: Final = _sendable(~_ASKS)
 _DUE_ASKING: Final = _due(Job.job_id, _ASKS)
@@ -270,9 +272,10 @@ def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, str, bool]]:
 
 
 @cache
-def _states_of(count: int) -> Prepared[tuple[UUID, str, bool | None]]:
-    its = Attempt.job == Job.job_id, Attempt.state == AttemptState.OPEN
-    uploaded = Attempt.select(Attempt.file_id.is_null(False)).where(*its)
+def _states_of(count: int) -> Prepared[tuple[UUID, str, bool]]:
+    # Not in WHERE: SQLite would go through the open attempts of all jobs, for each one.
+    is_there = Case(None, [(Attempt.state == AttemptState.OPEN, Attempt.file_id)])
+    uploaded = Attempt.select(fn.COUNT(is_there) > 0).where(Attempt.job == Job.job_id)
     fetched = Document.select(Document.raw_sha256.is_null(False)).where(Document.document_id == Job.document)
     has_file = Case(None, [(Job.state == JobState.RESERVED, uploaded), (Job.state == JobState.RECEIVED, fetched)], True)
     found = Job.select(Job.job_id, Job.state, has_file).tuples()

@@ -9,10 +9,10 @@ from typing import Final
 from peewee import fn
 
 from domain.clock import format_utc, parse_utc
-from models.attempts import were_sent_since
 from models.changes import OPERATOR, What, record_change
 from models.control import find_setting, put
 from models.database import reading, transaction
+from models.sent import last_sent_at
 from models.service_tables import Setting
 from models.tables import History
 
@@ -115,7 +115,8 @@ def next_round(now: datetime, doubt: timedelta) -> Round | None:
     if last is not None and last.changed_at <= now < last.changed_at + EVERY:
         return None
     since: datetime = (now - FIRST if last is None else min(last.changed_at, now)) - MARGIN
-    return Round(now, since) if were_sent_since(since) else None
+    sent_at = last_sent_at()
+    return Round(now, since) if sent_at is not None and sent_at >= since else None
 
 
 def round_ended(began: datetime, *, all_stopped: bool) -> None:

@@ -24,7 +24,7 @@ class Slot(Base):
 class PastCall(Base):
     """What is kept of a `Slot` for its job's story once no window counts it: the limiter's own table stays small.
 
-    Webhooks that told what was known already are here too (`models.slots.keep_late`).
+    Webhooks that told what was known already are here too (`models.past_calls.keep_late`).
     """
 
     job_id = UUIDField()

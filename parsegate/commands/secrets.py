@@ -16,12 +16,12 @@ from domain.orders import DEFAULT_TENANT
 from domain.setting_sources import SECRET_KEY_FILE
 from domain.settings import Settings, read_settings
 from domain.signatures import callback_secret, event_public_key, job_secret
-from models.attempts import count_sent
 from models.changes import OPERATOR, What, list_changes, record_change
 from models.database import server_now
 from models.deliveries import GIVE_UP_AFTER
 from models.job_webhooks import reseal
 from models.jobs import find_job
+from models.sent import count_sent
 from models.starting import database_url
 from parsegate.commands.parameters import NAME
 from parsegate.commands.state import opened_state

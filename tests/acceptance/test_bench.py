@@ -19,6 +19,7 @@ HOLDS = {
     "ceilings": [
         "| commits of one row |",
         "| reservations in one budget |",
+        "| settlements, 10 in a commit",
         "| slots of the limiter |",
         "| holds in a budget of 8 rows",
     ],
@@ -30,6 +31,7 @@ HOLDS = {
         "| a budget check |",
         "| a budget's balance |",
     ],
+    "splits": ["| 4 queues, by tenant |", "| 4 accounts, whichever is free |"],
     "start": ["| parsegate up, ready |", "| clock |"],
 }
 

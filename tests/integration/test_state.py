@@ -22,6 +22,7 @@ from domain.settings import Mode
 from models import attempts, control, deliveries, jobs, migrations, tokens
 from models.database import Base, close_connection, database, is_postgres, open_database, server_now, transaction
 from models.due import claim_due, wake
+from models.sent import count_sent
 from models.tables import TABLES, Attempt, Document, History, Job
 from tests.state import KINDS, an_order, database_of, state_of
 
@@ -250,9 +251,9 @@ def test_one_job_of_the_provider_belongs_to_one_attempt(state: str) -> None:
     with pytest.raises(IntegrityError):
         attempts.set_attempt(sent(), provider_job_id="pjb-1", base_url="http://p")
     attempts.set_attempt(sent(), provider_job_id="pjb-1", base_url="http://elsewhere")
-    assert attempts.count_sent() == 0
+    assert count_sent() == 0
     Attempt.update(state=AttemptState.SENT).where(Attempt.provider_job_id.is_null(False)).execute()
-    assert attempts.count_sent() == 2
+    assert count_sent() == 2
 
 
 def test_an_account_without_credits_is_known_until_a_person_says_otherwise(state: str) -> None:
