@@ -356,10 +356,18 @@ _STEPS_TO: Final[Prepared[History]] = Prepared(
 
 
 def never_made_at(job_id: UUID) -> Sequence[datetime]:
-    """When those of a job's attempts were sent that are proved never to have been made."""
+    """When those of a job's attempts were sent that were in doubt, and are proved never to have been made."""
     with reading():
-        never = [one.submitted_at for one in _OF_JOB.rows(job_id) if one.state == AttemptState.NEVER_MADE]
-    return [moment for moment in never if moment is not None]
+        return [moment for (moment,) in _NEVER_MADE.rows(job_id)]
+
+
+def _never_made(job_id: Any) -> Any:
+    step = History.before == AttemptState.IN_DOUBT, History.after == AttemptState.NEVER_MADE
+    proved = History.select(History.attempt_id).where(History.job_id == job_id, *step)
+    return Attempt.select(Attempt.submitted_at).where(Attempt.attempt_id.in_(proved)).tuples()
+
+
+_NEVER_MADE: Final[Prepared[tuple[datetime]]] = Prepared(_never_made, History.job_id)
 
 
 def by_ids(attempt_ids: Sequence[UUID]) -> dict[UUID, Attempt]:

@@ -151,6 +151,22 @@ def test_what_is_never_made_again_and_again_fails_while_others_are_taken(
         assert jobs.get_job(job.job_id).state not in FINAL, "the provider may be ill"
 
 
+@pytest.mark.parametrize(("before", "counted"), [(AttemptState.IN_DOUBT, 1), (AttemptState.OPEN, 0)])
+def test_an_attempt_that_was_taken_back_does_not_count_against_its_document(
+    world: World, before: AttemptState, counted: int
+) -> None:
+    """As after a 402: the account had no credits, which says nothing about the document."""
+    job, now = world.order_sample(), world.now()
+    world.handle_until("start_parse")
+    [attempt] = attempts.attempts_of(job.job_id)
+    assert attempts.step_attempt(
+        attempt, AttemptState.OPEN, AttemptState.SUBMITTING, why="t", now=now, submitted_at=now
+    )
+    assert attempts.step_attempt(attempt, AttemptState.SUBMITTING, before, why="t", now=now)
+    assert attempts.never_made(attempt, before, why="t", now=now)
+    assert attempts.never_made_at(job.job_id) == [now] * counted
+
+
 def test_the_cost_is_settled_of_a_result_that_can_not_be_read(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     look = LlamaParseClient.get_job
 

@@ -22,6 +22,9 @@ from tests.simulation.people import People
 from tests.simulation.profile import Profile
 from tests.simulation.provider import Provider, ProviderJob
 
+MOST_DROPPED: Final = 6
+"""After so many paid calls that the provider made nothing of, a document may fail (docs/failure-modes.md)."""
+
 
 class Broken(AssertionError):
     """An invariant does not hold."""
@@ -201,6 +204,7 @@ class Invariants:
             "budget_exhausted": profile.on_exhausted is OnExhausted.REJECT,
             "credits_exhausted": profile.on_exhausted is OnExhausted.REJECT and profile.create_unpaid > 0,
             "http_422": profile.create_rejected > 0,
+            "never_taken": self.provider.dropped.count(str(job.job_id)) >= MOST_DROPPED,
             "stuck": profile.never_ends > 0,
             profile.failure: failed,
         }.get(job.reason, False)

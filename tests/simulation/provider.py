@@ -93,6 +93,8 @@ class Provider(httpx.BaseTransport):
     """Requests that were given up by who sent them, and have their effect later."""
     neighbours: dict[str, ProviderJob] = field(default_factory=dict)
     """Jobs of another installation that uses the same account."""
+    dropped: list[str] = field(default_factory=list)
+    """For each paid call that it left in doubt and made nothing of, whose job that was."""
     bills: int = 0
     """How many answers that tell what a job cost have come to who asked."""
     calm: bool = False
@@ -164,8 +166,10 @@ class Provider(httpx.BaseTransport):
         if self._happens(profile.create_rejected):
             return self._answer(422, {"detail": "no such version"})
         if self._happens(profile.create_refused):
+            self.dropped.append(said["user_metadata"]["parsegate_job"])
             return self._answer(503, {"detail": "try again"})
         if self._happens(profile.create_lost_before):
+            self.dropped.append(said["user_metadata"]["parsegate_job"])
             self.fibers.pause("waiting for an answer that never comes", self.random.uniform(1, 60))
             raise httpx.ReadTimeout("no answer")
         if self._happens(profile.create_lands_late):
