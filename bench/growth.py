@@ -293,7 +293,7 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]], kept: float) -> Ta
         if name.endswith(READ):
             continue
         spreads = [Spread.of(found[size][name]) for size in sizes]
-        growth = ratio(found, sizes[-1], sizes[0], name)
+        growth = max(ratio(found, size, sizes[0], name) for size in sizes[1:])
         first, last = (median(found[size][name + READ]) for size in (sizes[0], sizes[-1]))
         rows.append((name, *(spread.shown(2) for spread in spreads), f"{growth:.2f}", f"{first:,.0f} and {last:,.0f}"))
         if name.startswith(DASHBOARD):
@@ -303,7 +303,7 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]], kept: float) -> Ta
             targets.append((f"{name} takes at most {MOST_GROWTH} times as long: {growth:.2f}", growth <= MOST_GROWTH))
     return Table(
         name="growth",
-        columns=("milliseconds", *(f"among {size}" for size in sizes), "last / first", "pages read, first and last"),
+        columns=("milliseconds", *(f"among {size}" for size in sizes), "slower one / first", "pages read, first and last"),
         rows=rows,
         data={"jobs": found, "kept_bytes": kept},
         bars=[(f"a document among {size}", Spread.of(found[size][DOCUMENT])) for size in sizes],
