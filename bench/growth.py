@@ -303,7 +303,12 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]], kept: float) -> Ta
             targets.append((f"{name} takes at most {MOST_GROWTH} times as long: {growth:.2f}", growth <= MOST_GROWTH))
     return Table(
         name="growth",
-        columns=("milliseconds", *(f"among {size}" for size in sizes), "slower one / first", "pages read, first and last"),
+        columns=(
+            "milliseconds",
+            *(f"among {size}" for size in sizes),
+            "slower one / first",
+            "pages read, first and last",
+        ),
         rows=rows,
         data={"jobs": found, "kept_bytes": kept},
         bars=[(f"a document among {size}", Spread.of(found[size][DOCUMENT])) for size in sizes],

@@ -59,7 +59,8 @@ class Prepared(Generic[_Row]):
         sql, parameters = query.sql()
         used = {part.number for part in parameters if isinstance(part, _Place)}
         assert used == set(range(len(self._fields))), "every value must be a part of the query"
-        if not is_postgres():
+        # With a known LIMIT and an open value, PostgreSQL may keep a plan that hopes for an early row, and reads all.
+        if not (is_postgres() and self._fields):
             sql, parameters = _with_constants(sql, parameters)
         return _Statement(query, sql, parameters)
 
@@ -73,19 +74,19 @@ class _Statement:
 
 
 def _with_constants(sql: str, parameters: Sequence[Any]) -> tuple[str, Sequence[Any]]:
-    """SQLite's statement with our own numbers and states written into it, and the parameters that are left.
+    """A statement with our own numbers and states written into it, and the parameters that are left.
 
     SQLite compiles a statement anew each time if a parameter could decide its plan, as a state does with a partial
-    index (https://sqlite.org/c3ref/prepare.html).
+    index (https://sqlite.org/c3ref/prepare.html). PostgreSQL plans anew while the LIMIT on a large table is one.
     """
-    (written, *pieces), left = sql.split("?"), []
+    (written, *pieces), left = sql.split(database.param), []
     for part, piece in zip(parameters, pieces, strict=True):
         if type(part) is int:
             written += f"{part}{piece}"
         elif isinstance(part, StrEnum) and part.isidentifier():
             written += f"'{part}'{piece}"
         else:
-            written += f"?{piece}"
+            written += database.param + piece
             left.append(part)
     return written, left
 
