@@ -34,12 +34,13 @@ database: Final = DatabaseProxy()
 """Peewee's one binding of models to a database; set by `open_database`."""
 
 CONNECT_TIMEOUT_S: Final = 5
-STANDSTILL_S: Final = 20
+STANDSTILL_S: Final = 12
 """How long a session may do nothing in a transaction before PostgreSQL ends it. A process that is frozen, or whose host
 is gone without a word, would hold up all others with its locks for hours. Only our store is ever waited for in one."""
-LOCK_WAIT_S: Final = 10
+LOCK_WAIT_S: Final = 7
 """How long PostgreSQL lets anybody wait for a lock. Below `STANDSTILL_S`: else a lock that one thread of a frozen
-process leaves would go to its next one, which stands as still, and so on through all of them."""
+process leaves would go to its next one, which stands as still, and so on through all of them. The sum of the
+two is how long such a process can hold up others: a thread that waits may have locks itself, and keep them."""
 _SESSION: Final = {
     "timezone": "UTC",
     "idle_in_transaction_session_timeout": f"{STANDSTILL_S}s",

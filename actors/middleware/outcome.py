@@ -16,6 +16,8 @@ from actors.broker import Delivered
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.messages import DELIVERY_LIMIT
 
+FIRST_PAUSE_S: Final = 1.0
+MOST_PAUSE_S: Final = 60.0
 MOST_WAIT_S: Final = 25 * 60.0
 """Below RabbitMQ's consumer timeout, which is 30 minutes where nobody has set another."""
 MOST_DELIVERIES: Final = DELIVERY_LIMIT - 10
@@ -54,7 +56,9 @@ class Outcome(Middleware):
         self._probe, self._count, self._monotonic = probe, count, monotonic
         self._stopping = threading.Event()
         self._pause = pause or self._stopping.wait
-        self._failures = 0
+        self._pause_s = 0.0
+        """The least that is waited after a failure; 0 while the last message was done."""
+        self._paused_at = 0.0
 
     @property
     def actor_options(self) -> set[str]:
@@ -67,7 +71,7 @@ class Outcome(Middleware):
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
         """Hand back what comes while the store is known to be away and the worker stops; bury what ends workers."""
-        if self._failures and self._stopping.is_set():
+        if self._pause_s and self._stopping.is_set():
             self._give_back(message)
             raise SkipMessage("the worker stops")
         times = _deliveries(message)
@@ -80,10 +84,10 @@ class Outcome(Middleware):
     ) -> None:
         """Sort a failure."""
         if exception is None:
-            self._failures = 0
+            self._pause_s = 0.0
             return
         if isinstance(exception, StoreUnavailable):
-            self._failures += 1
+            least_s = self._back_off()
             # First: whatever fails from here on must not acknowledge it.
             if not _is_order(message) and _deliveries(message) + 1 >= MOST_DELIVERIES:
                 # A disk may have room for a probe, and none for this. Its job stays due: to wait is no failure.
@@ -91,9 +95,17 @@ class Outcome(Middleware):
             else:
                 self._give_back(message)
             log.warning("waiting, nothing is lost", actor=message.actor_name, error=str(exception))
-            self._wait(message, min(2.0 ** min(self._failures - 1, 6), 60.0))
+            self._wait(message, least_s)
             return
         self._bury(message, exception)
+
+    def _back_off(self) -> float:
+        """Seconds to wait at least: twice the last pause, once that is over. Threads fail together, and count once."""
+        now, pause_s = self._monotonic(), self._pause_s
+        if not pause_s or now >= self._paused_at + pause_s:
+            pause_s = min(2 * pause_s or FIRST_PAUSE_S, MOST_PAUSE_S)
+            self._paused_at, self._pause_s = now, pause_s
+        return pause_s
 
     def _bury(self, message: MessageProxy, error: BaseException) -> None:
         _to_dead_letters(message, error)

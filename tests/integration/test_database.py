@@ -9,6 +9,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -74,7 +75,7 @@ def test_who_stands_still_in_a_transaction_holds_up_others_for_seconds_only(
 ) -> None:
     """A frozen process, or a host that is gone without a word, keeps no lock; when it goes on, nothing was done."""
     (told,) = database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone()
-    assert told == "20s"
+    assert told == "12s"
     with pytest.raises(StoreUnavailable), transaction():
         control.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
         (session,) = database.execute_sql("SELECT pg_backend_pid()").fetchone()
@@ -115,6 +116,24 @@ def test_who_waits_long_for_a_lock_gives_up_before_its_holder_is_ended(postgres:
             database.execute_sql("SET LOCAL lock_timeout = '50ms'")
             database.execute_sql("DELETE FROM setting")
     write()
+
+
+def test_two_threads_of_a_frozen_process_hold_up_others_for_less_than_twenty_seconds(postgres: str) -> None:
+    """One has a budget's row. The other admits, and waits for that row in a savepoint: it gives up, but keeps its lock.
+
+    Only then does it begin to stand still for PostgreSQL, so the two limits add up.
+    """
+    options = " ".join(f"-c {name}={value}" for name, value in _SESSION.items())
+    with (
+        closing(psycopg.connect(postgres, options=options)) as settling,
+        closing(psycopg.connect(postgres, options=options)) as admitting,
+        psycopg.connect(postgres, options="-c lock_timeout=20s") as other,
+    ):
+        settling.execute("SELECT pg_advisory_xact_lock(1)")
+        admitting.execute("SELECT pg_advisory_xact_lock(2); SAVEPOINT reserving")
+        admitting.pgconn.send_query(b"SELECT pg_advisory_xact_lock(1)")
+        assert other.execute("SELECT pg_try_advisory_xact_lock(2)").fetchone() == (False,)
+        other.execute("SELECT pg_advisory_xact_lock(2)")
 
 
 def test_who_migrates_waits_for_as_long_as_another_does(postgres: str, monkeypatch: pytest.MonkeyPatch) -> None:

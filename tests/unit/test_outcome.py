@@ -52,6 +52,24 @@ def test_a_message_is_never_held_longer_than_the_broker_allows(held_before_s: fl
     assert time.now - held.taken_at <= max(MOST_WAIT_S, held_before_s) + time.probe_s
 
 
+def test_threads_that_fail_together_pause_no_longer_than_one_would() -> None:
+    """Eight that give up on the same lock are one failure, and not a minute's pause."""
+    time, pauses = Time(), list[float]()
+
+    def pause(seconds: float) -> bool:
+        pauses.append(seconds)
+        return False
+
+    outcome = Outcome(lambda: None, monotonic=lambda: time.now, pause=pause)
+    for _ in range(3):
+        for _ in range(8):
+            outcome.after_process_message(StubBroker(), message(time), exception=AWAY)
+        time.now += pauses[-1]
+    outcome.after_process_message(StubBroker(), message(time))
+    outcome.after_process_message(StubBroker(), message(time), exception=AWAY)
+    assert pauses == [1.0] * 8 + [2.0] * 8 + [4.0] * 8 + [1.0]
+
+
 def test_what_nobody_expected_is_counted_and_buried() -> None:
     time, counted = Time(), list[tuple[Any, BaseException]]()
     outcome = Outcome(time.probe, lambda said, error: counted.append((said, error)))
