@@ -140,6 +140,20 @@ def expect_standstill() -> None:
         database.execute_sql("SELECT set_config('idle_in_transaction_session_timeout', '1h', true)")
 
 
+@contextlib.contextmanager
+def planned_anew() -> Iterator[None]:
+    """Around queries whose best plan depends on their values: PostgreSQL keeps none for them. Use it in `reading`."""
+    if not is_postgres():
+        yield
+        return
+    connection = database.connection()
+    usual, connection.prepare_threshold = connection.prepare_threshold, None
+    try:
+        yield
+    finally:
+        connection.prepare_threshold = usual
+
+
 def is_away(error: PeeweeException) -> bool:
     """True if the database could not be used, rather than refusing what was asked of it.
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.job_state import JobState
-from models.database import reading
+from models.database import planned_anew, reading
 from models.tables import Document, Job
 
 
@@ -57,7 +57,8 @@ def list_jobs(wanted: Wanted, most: int, after: Place | None = None) -> Sequence
     if after is not None:
         older = (Job.created_at < after.created_at) | (Job.job_id < after.job_id)
         query = query.where(Job.created_at <= after.created_at, older)
-    with reading():
+    # A plan for any name or tenant goes along all jobs by their age, and for a rare one to the end.
+    with reading(), planned_anew():
         return list(query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(most))
 
 

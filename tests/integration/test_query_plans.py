@@ -13,13 +13,13 @@ import psycopg
 import pytest
 
 from actors.clock import run_clock, sweep
-from bench.copies import EXHAUSTED, grow
+from bench.copies import EXHAUSTED, copy_rows, grow
 from bench.growth import dashboard, parse_one
 from domain.budgets import GLOBAL_DAY
 from domain.money import ZERO
 from llamaparse.simulator import RunningSimulator
 from models.budgets import balances_of, set_budget
-from models.database import database
+from models.database import database, transaction
 from models.listing import Wanted, list_jobs
 from models.tables import Attempt
 from tests.noon import noon_zone
@@ -97,6 +97,31 @@ def test_no_plan_reads_a_growing_table_from_end_to_end(simulator: RunningSimulat
                         found[sql] = tables
     assert len(asked) > 50
     assert found == {}, json.dumps({sql: sorted(tables) for sql, tables in found.items()}, indent=1)
+
+
+def test_a_search_that_is_repeated_reads_no_more_than_at_first(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """After ten times PostgreSQL would keep a plan for any name, which among some thousands reads every job."""
+    with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
+        parse_one(world)
+        grow(url, MOST_ROWS, 0)
+        wanted = Wanted(tenant="default", text=parse_one(world))
+        counted = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'job'"
+        with transaction():
+            [(before,)] = database.execute_sql(counted)
+            assert {len(list_jobs(wanted, 50)) for _ in range(20)} == {1}
+            [(after,)] = database.execute_sql(counted)
+    assert after - before < MOST_ROWS
+
+
+def test_new_names_do_not_pile_up_beside_their_index(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """Each search reads all of those."""
+    with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
+        parse_one(world)
+        with psycopg.connect(url) as connection:
+            connection.execute("CREATE TEMP TABLE one_document AS SELECT * FROM document")
+            copy_rows(connection, "document", 1, 1000, {})
+            [(pages,)] = connection.execute("SELECT gin_clean_pending_list('document_filename')")
+    assert pages <= 10
 
 
 def test_a_settlement_has_no_commit_of_its_own(simulator: RunningSimulator, tmp_path: Path) -> None:
