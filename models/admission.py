@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import cache
 from typing import Any, Final
 from uuid import UUID
 
@@ -320,11 +321,15 @@ def is_anyone_waiting_for(keys: Sequence[BudgetKey]) -> bool:
 
     Whoever is refused at this very moment is not seen; the clock looks at those who wait every minute.
     """
-    names = [str(key) for key in keys]
-    # In order, or PostgreSQL reads the finished ones from the start until it meets one that waits.
-    held_up = Job.select(Job.job_id).where(Job.turn.is_null(False), Job.waits_for.in_(names)).order_by(Job.waits_for)
     with reading():
-        return held_up.first() is not None
+        return _held_up_by(len(keys)).first(*map(str, keys)) is not None
+
+
+@cache
+def _held_up_by(budgets: int) -> Prepared[Job]:
+    # In order, or PostgreSQL reads the finished ones from the start until it meets one that waits.
+    first = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.waits_for).limit(1)
+    return Prepared(lambda *names: first.where(Job.waits_for.in_(names)), *[Job.waits_for] * budgets)
 
 
 def admitted_not_sent() -> int:
