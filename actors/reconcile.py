@@ -35,6 +35,8 @@ MOST: Final = 1000
 """How many are asked about with one listing."""
 ROWS_A_PAGE: Final = 20
 """What a page of the list may have at least: so many jobs must be asked about before a page is worth its call."""
+SIFTED: Final = 200
+"""So many rows of the list are compared with the record at a time: it may have all that is in flight."""
 _ALONE: Final[Mapping[str, str]] = {
     JobState.IN_DOUBT: "search_in_doubt",
     JobState.PARSING: "ingest_result",
@@ -150,7 +152,7 @@ def _has_the_gap(provider: LlamaParseClient, listed: Mapping[str, ProviderJob], 
     """False if the list can't have what an older copy lacks: it is of another project than was paid in, or elsewhere.
 
     Args:
-        listed: the jobs with our mark that nobody asked about.
+        listed: of each project, jobs with our mark that nobody asked about.
         restored_at: since when the database is an older copy.
     """
     newest = newest_sent(restored_at)
@@ -167,9 +169,9 @@ def _look_for(
     """List the provider's jobs, and take out of `left` who is among them.
 
     Returns:
-        By their ids, other jobs with our mark.
+        By their ids, other jobs with our mark: at least all unknown ones, and one of each project.
     """
-    strays = dict[str, ProviderJob]()
+    unknown, unsifted, by_project = list[ProviderJob](), list[ProviderJob](), dict[object, ProviderJob]()
     for made in lease.over(made_since(provider, since, services.clock())):
         said = made.user_metadata or {}
         if said.get("parsegate_instance") != services.instance:
@@ -180,8 +182,12 @@ def _look_for(
             with about(one.job.job_id):
                 _listed(services, one, made)
         else:
-            strays[made.id] = made
-    return strays
+            by_project[made.project_id] = made
+            unsifted.append(made)
+        if len(unsifted) >= SIFTED:
+            unknown += _unknown(unsifted)
+            unsifted.clear()
+    return {made.id: made for made in (*unknown, *unsifted, *by_project.values())}
 
 
 def _listed(services: Services, one: Asked, made: ProviderJob) -> None:

@@ -13,7 +13,7 @@ from typing import Final
 
 import structlog
 
-from bench import ceilings, growth, latency, pace, path, scale, splits, start, webhooks
+from bench import ceilings, flight, growth, latency, pace, path, scale, splits, start, webhooks
 from bench.kit import QUICK_S, Table, machine, publish, wait_for_quiet
 
 Comparison = Callable[[Path, int, float, Callable[[str], None]], Table]
@@ -27,7 +27,10 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "ceilings": ceilings.run,
     "splits": splits.run,
     "start": start.run,
+    "flight": flight.run,
 }
+USUAL: Final = tuple(name for name in COMPARISONS if name != "flight")
+"""What fits in half an hour."""
 ROUNDS: Final = 5
 SECONDS: Final = 4.0
 
@@ -42,7 +45,7 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(
         prog="scripts/bench", description="Measure Parsegate beside what people would use instead, in one run."
     )
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"some of {', '.join(COMPARISONS)}; all by default")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"some of {', '.join(COMPARISONS)} (all but flight)")
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
@@ -56,7 +59,7 @@ def main(arguments: Sequence[str]) -> int:
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
     rounds, seconds = (1, QUICK_S) if said.quick else (said.rounds, SECONDS)
     first = time.monotonic()
-    for name in said.names or COMPARISONS:
+    for name in said.names or USUAL:
         if not said.quick:
             wait_for_quiet()
         before, begun = machine(), time.monotonic()

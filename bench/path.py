@@ -161,18 +161,24 @@ def _dramatiq_order(queue: str, actor: str, document_id: UUID, path: Path) -> Me
     return json.dumps(said | rest).encode(), pika.BasicProperties(delivery_mode=2)
 
 
-def parse_all(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> Mapping[str, float]:
-    """Order so many documents at once, and wait until each was told of.
-
-    Raises:
-        SystemExit: one was not, in time.
-    """
+def new_orders(subject: Subject, folder: Path, count: int) -> Sequence[Message]:
+    """Write so many documents that nobody has seen; answers the messages that order them."""
     orders = []
     for _ in range(count):
         document_id = uuid4()
         path = folder / f"{document_id}.txt"
         path.write_text(f"Letter {document_id}\nabout a policy\n")
         orders.append(subject.order(document_id, path))
+    return orders
+
+
+def parse_all(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> Mapping[str, float]:
+    """Order so many documents at once, and wait until each was told of.
+
+    Raises:
+        SystemExit: one was not, in time.
+    """
+    orders = new_orders(subject, folder, count)
     with pika.BlockingConnection(pika.URLParameters(broker.url)) as connection:
         channel = connection.channel()
         queue = str(channel.queue_declare("", exclusive=True).method.queue)

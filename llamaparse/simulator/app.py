@@ -85,6 +85,7 @@ def _application(simulator: Simulator) -> AsgiApp:
     app.add_route("/api/v1/beta/files/{file_id}/content", files_api.FileContent(simulator, links))
     app.add_route("/_sim/stats", control.Stats(simulator))
     app.add_route("/_sim/faults", control.FaultRates(simulator))
+    app.add_route("/_sim/pause", control.Pause(simulator))
     app.add_route("/_sim/reset", control.Reset(simulator))
     app.add_route("/_sim/download/results/{job_id}/{kind}", control.ResultDownload(simulator, links))
     app.add_route("/_sim/download/files/{file_id}", control.FileDownload(simulator, links))

@@ -50,6 +50,21 @@ class FaultRates:
         answer(resp, self._simulator.faults.rates)
 
 
+class Pause:
+    """After PUT new jobs stay pending, as at a provider with a backlog; after DELETE they all begin."""
+
+    def __init__(self, simulator: Simulator) -> None:
+        self._simulator = simulator
+
+    async def on_put(self, _req: Request, resp: Response) -> None:
+        self._simulator.jobs.working.clear()
+        answer(resp, {"paused": True})
+
+    async def on_delete(self, _req: Request, resp: Response) -> None:
+        self._simulator.jobs.working.set()
+        answer(resp, {"paused": False})
+
+
 class Reset:
     def __init__(self, simulator: Simulator) -> None:
         self._simulator = simulator

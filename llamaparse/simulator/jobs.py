@@ -65,6 +65,9 @@ class Jobs:
         self._client: httpx.AsyncClient | None = None
         self._cache: OrderedDict[CacheKey, Cached] = OrderedDict()
         self._jobs: dict[str, Job] = {}
+        self.working = asyncio.Event()
+        """While it is not set, new jobs stay pending."""
+        self.working.set()
 
     def __iter__(self) -> Iterator[Job]:
         """Every job ever made, deleted ones too."""
@@ -165,6 +168,7 @@ class Jobs:
     async def _live(self, job: Job) -> None:
         if job.faults.stuck:
             return
+        await self.working.wait()
         if job.source is not None and not self._is_doomed(job) and (hit := self._cached(job, job.source.sha256)):
             self._complete(job, hit, cache_hit=True)
             return

@@ -31,6 +31,7 @@ HOLDS = {
         "| a budget check |",
         "| a budget's balance |",
     ],
+    "flight": ["| 4 in flight |", "- Reached: all are completed, and none is paid twice: 0"],
     "splits": ["| 4 queues, by tenant |", "| 4 accounts, whichever is free |"],
     "start": ["| parsegate up, ready |", "| clock |"],
 }

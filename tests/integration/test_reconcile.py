@@ -10,6 +10,7 @@ from typing import Any, NoReturn
 from uuid import uuid4
 from zoneinfo import ZoneInfo
 
+import httpx
 import pytest
 
 from actors.clock import TOGETHER, look_round, sweep
@@ -84,6 +85,18 @@ def test_those_that_have_ended_there_are_taken_in(world: World) -> None:
     assert world.stats()["jobs_created"] == MANY
 
 
+def test_those_of_a_paused_provider_are_taken_in_once_it_goes_on(world: World) -> None:
+    pause = f"{world.simulator.base_url}/_sim/pause"
+    httpx.put(pause).raise_for_status()
+    orders = letters(world, MANY)
+    pass_time(world, 30)
+    assert (states(orders), world.stats()["jobs"]["PENDING"]) == ({JobState.PARSING}, MANY)
+    httpx.delete(pause).raise_for_status()
+    world.settle_simulator()
+    pass_time(world, 60)
+    assert states(orders) == {JobState.COMPLETED}
+
+
 def test_a_few_are_asked_for_one_by_one(world: World) -> None:
     world.faults(job_stuck=1)
     letters(world, TOGETHER - 1)
@@ -156,6 +169,17 @@ def test_a_job_that_nobody_knows_is_stopped_and_put_on_record_once(world: World)
     assert world.services.provider is not None
     assert world.services.provider.get_job(stray.id).job.status.value == "CANCELLED"
     assert world.services.provider.get_job(foreign.id).job.status.value == "PENDING"
+
+
+def test_strays_are_found_wherever_they_stand_in_a_long_list(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.reconcile.SIFTED", 3)
+    world.faults(job_stuck=1)
+    for _ in range(4):
+        made_there(world, *letters(world, 1))
+    Job.update(due_at=world.now() + 2 * EVERY).execute()
+    look(world)
+    there = world.stats()["jobs"]
+    assert (there["CANCELLED"], there["PENDING"], Drift.select().count()) == (4, 4, 4)
 
 
 def test_what_a_second_job_has_cost_is_spent(world: World) -> None:
