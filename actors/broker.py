@@ -39,7 +39,7 @@ from models.odd_headers import forgive_odd_headers
 
 PUBLISH_TRIES: Final = 3
 FIRST_WAIT_S: Final = 1.0
-MOST_WAIT_S: Final = 10.0
+MOST_WAIT_S: Final = 5.0
 """A consumer that lost its connection waits so long, and Dramatiq's three seconds, before it connects again."""
 AWAY: Final = (AMQPError, AMQPConnectorException, OSError)
 """What pika raises when RabbitMQ can't be used. The second kind is no `AMQPError`: a server that accepts a connection

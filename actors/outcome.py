@@ -140,12 +140,14 @@ def _end(
             parsed_pages=written.pages if is_paged else None,
             message=None,
         )
+        if moved:
+            row = written.put_in_place(services, markdown_path, pages_path(document.user_id, document.document_id))
+            create(Result, job=job.job_id, attempt=attempt.attempt_id, provenance=provenance, created_at=now, **row)
         if closed:
+            # After the files, which may take long: everybody needs the budget's row.
             settle_or_wait(services, attempt, bill)
         if not moved:
             return False
-        row = written.put_in_place(services, markdown_path, pages_path(document.user_id, document.document_id))
-        create(Result, job=job.job_id, attempt=attempt.attempt_id, provenance=provenance, created_at=now, **row)
         announce(services, jobs.get_job(job.job_id), EventType.PARSED)
     log.info("job completed", job_id=str(job.job_id), provenance=provenance.value, pages=written.pages)
     return True

@@ -50,25 +50,22 @@ class Held:
     used: bool = False
     ended: bool = False
 
+    def let_go(self) -> None:
+        """Its message has been handled: return the slot if no call was made.
+
+        Raises:
+            StoreUnavailable: the database is away; the slot still counts as under way.
+        """
+        if self.ended:
+            return
+        if self.used:
+            self.pacer.finish(self.slot_id, Outcome.UNKNOWN)
+        else:
+            self.pacer.give_back(self.slot_id)
+
 
 held: Final[ContextVar[Held | None]] = ContextVar("held", default=None)
 """What the message in this thread has taken."""
-
-
-def let_go() -> None:
-    """The message has been handled: return its slot if no call was made.
-
-    Raises:
-        StoreUnavailable: the database is away; the slot counts as under way until the client's deadline.
-    """
-    slot = held.get()
-    held.set(None)
-    if slot is None or slot.ended:
-        return
-    if slot.used:
-        slot.pacer.finish(slot.slot_id, Outcome.UNKNOWN)
-    else:
-        slot.pacer.give_back(slot.slot_id)
 
 
 class PacedClient(LlamaParseClient):

@@ -93,10 +93,10 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
 
 def table(found: Mapping[str, Mapping[str, float]], paid_twice: int) -> Table:
     """What it says."""
-    *flying, _ = found.values()
-    first, last = flying[0], flying[-1]
-    more_threads = last["worker's threads"] - first["worker's threads"]
-    growth = max(last[f"{name} MB"] / first[f"{name} MB"] for name in PROCESSES) - 1
+    first, *_ = flying = list(found.values())[:-1]
+    most = {name: max(each[name] for each in flying) for name in FIGURES}
+    more_threads = most["worker's threads"] - first["worker's threads"]
+    growth = max(most[f"{name} MB"] / first[f"{name} MB"] for name in PROCESSES) - 1
     return Table(
         name="flight",
         columns=("documents", *FIGURES),
@@ -106,7 +106,7 @@ def table(found: Mapping[str, Mapping[str, float]], paid_twice: int) -> Table:
         unit="resident MB of the worker and its children",
         targets=[
             (f"ten times as many in flight cost no thread: {more_threads:+.0f}", more_threads <= 0),
-            (f"and no process grows by more than 5 %: {100 * growth:.1f} %", growth <= 0.05),
+            (f"and no process grows by more than 5 % with them: {100 * growth:.1f} %", growth <= 0.05),
             (f"all are completed, and none is paid twice: {paid_twice}", not paid_twice),
         ],
     )

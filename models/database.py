@@ -34,13 +34,13 @@ database: Final = DatabaseProxy()
 """Peewee's one binding of models to a database; set by `open_database`."""
 
 CONNECT_TIMEOUT_S: Final = 5
-STANDSTILL_S: Final = 12
+STANDSTILL_S: Final = 11
 """How long a session may do nothing in a transaction before PostgreSQL ends it. A process that is frozen, or whose host
 is gone without a word, would hold up all others with its locks for hours. Only our store is ever waited for in one."""
-LOCK_WAIT_S: Final = 7
-"""How long PostgreSQL lets anybody wait for a lock. Below `STANDSTILL_S`: else a lock that one thread of a frozen
-process leaves would go to its next one, which stands as still, and so on through all of them. The sum of the
-two is how long such a process can hold up others: a thread that waits may have locks itself, and keep them."""
+LOCK_WAIT_S: Final = 5
+"""How long PostgreSQL lets anybody wait for a lock; for a row twice, first for the turn and then for its holder. Below
+half of `STANDSTILL_S`: else what one thread of a frozen process leaves would go to its next one, and so on through all.
+Who waits may have locks itself, and keep them: such a process holds up others for two waits and one standstill."""
 _SESSION: Final = {
     "timezone": "UTC",
     "idle_in_transaction_session_timeout": f"{STANDSTILL_S}s",
@@ -134,10 +134,15 @@ def is_postgres() -> bool:
     return isinstance(database.obj, ServerDatabase)
 
 
-def expect_standstill() -> None:
-    """In a transaction: what comes before its next statement may take longer than `STANDSTILL_S`."""
-    if is_postgres() and database.transaction_depth():
-        database.execute_sql("SELECT set_config('idle_in_transaction_session_timeout', '1h', true)")
+@contextlib.contextmanager
+def long_standstill() -> Iterator[None]:
+    """In a transaction: around what may take longer than `STANDSTILL_S`. Hold no lock that everybody needs."""
+    is_watched = is_postgres() and database.transaction_depth()
+    if is_watched:
+        database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '1h'")
+    yield
+    if is_watched:
+        database.execute_sql("SET LOCAL idle_in_transaction_session_timeout TO DEFAULT")
 
 
 @contextlib.contextmanager

@@ -5,7 +5,7 @@ from __future__ import annotations
 import glob
 import os
 from collections.abc import Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from datetime import datetime
 from hashlib import sha256
 from pathlib import Path
@@ -17,7 +17,7 @@ from fsspec.implementations.local import LocalFileSystem
 
 from domain.errors import BadSetting, NotFound, OrderRefused, ParsegateError, StoreUnavailable
 from domain.orders import size_limit
-from models.database import expect_standstill
+from models.database import long_standstill
 from models.jobs import Content
 
 CHUNK: Final = 256 * 1024
@@ -191,13 +191,13 @@ class Store:
             StoreUnavailable: it can't be moved now.
         """
         old, new = f"{self._root}/{source}", f"{self._root}/{target}"
-        with self._reaching("written"), _there(source):
+        # Elsewhere it is copied, however large it is.
+        with nullcontext() if self._local else long_standstill(), self._reaching("written"), _there(source):
             if self._local:
                 os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
                 os.replace(old, new)
                 _sync_folder(os.path.dirname(new))
             else:
-                expect_standstill()  # it is copied there, however large it is
                 self._files.makedirs(os.path.dirname(new), exist_ok=True)
                 self._files.mv(old, new)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -15,7 +16,7 @@ from dramatiq.middleware import MiddlewareError, SkipMessage
 
 from actors.doubt import PAID_CALL_S
 from actors.erase import may_be_removed_there
-from actors.pacing import LEAST_PAUSE_S, Held, held, let_go
+from actors.pacing import LEAST_PAUSE_S, Held, held
 from actors.refetch import origin_of
 from actors.services import Services, log
 from domain.errors import StoreUnavailable
@@ -53,12 +54,16 @@ class Wanted:
     job_id: UUID | None
 
 
+class LimiterAway(StoreUnavailable, MiddlewareError):
+    """The limiter has no database. Dramatiq takes this kind for a failure of the actor, which it does not run."""
+
+
 class RateLimit(Middleware):
     """Actors opt in with ``@actor(rate_limit="create")``: their message makes one call of that route.
 
     No middleware after it may skip a message, which has taken a slot by then. If its own machinery fails in any way,
     the message is skipped: Dramatiq swallows other exceptions and would run the actor. The job is due again in any
-    case, and no retry is used up.
+    case, and no retry is used up. Only while the database is away does the message go back to its queue (`Outcome`).
 
     Args:
         services: asked for with every message.
@@ -67,6 +72,7 @@ class RateLimit(Middleware):
 
     def __init__(self, services: Callable[[], Services], sleep: Callable[[float], None] = time.sleep) -> None:
         self._services, self._sleep = services, sleep
+        self._unreturned = deque[Held]()
 
     @property
     def actor_options(self) -> set[str]:
@@ -80,7 +86,8 @@ class RateLimit(Middleware):
             self._leave()
             return
         with nothing_goes():
-            let_go()
+            self._leave()
+            self._return_old_slots()
             self._admit(Route(option), message)
 
     def after_process_message(
@@ -94,10 +101,29 @@ class RateLimit(Middleware):
         self._leave()
 
     def _leave(self) -> None:
+        slot = held.get()
+        held.set(None)
+        if slot is not None:
+            self._return(slot)
+
+    def _return_old_slots(self) -> None:
+        """Each would count until the client's deadline, and a few stop all calls where the limit is low."""
+        while True:
+            try:
+                slot = self._unreturned.popleft()
+            except IndexError:
+                return
+            if not self._return(slot):
+                raise StoreUnavailable("the limiter's database is still away")
+
+    def _return(self, slot: Held) -> bool:
         try:
-            let_go()
+            slot.let_go()
         except StoreUnavailable as error:
-            log.warning("a slot could not be returned; it counts until the client's deadline", error=str(error))
+            self._unreturned.append(slot)
+            log.warning("a slot could not be returned; it will be before the next call", error=str(error))
+            return False
+        return True
 
     def _admit(self, route: Route, message: MessageProxy) -> None:
         services = self._services()
@@ -131,7 +157,7 @@ class RateLimit(Middleware):
 
 @contextmanager
 def nothing_goes() -> Iterator[None]:
-    """Whatever is raised inside, the message is skipped.
+    """Whatever is raised inside, the actor does not run.
 
     This is no handler, so nothing is hidden: the failure is logged, and is the cause of what is raised.
     """
@@ -147,6 +173,8 @@ class _Guard:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: object) -> None:
         if not isinstance(error, Exception) or isinstance(error, MiddlewareError):
             return
+        if isinstance(error, StoreUnavailable):
+            raise LimiterAway(str(error)) from error
         log.error("no slot, so nothing goes", error=str(error) or type(error).__name__, exc_info=error)
         raise SkipMessage(f"the limiter failed: {error}") from error
 

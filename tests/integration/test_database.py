@@ -9,7 +9,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -75,7 +75,7 @@ def test_who_stands_still_in_a_transaction_holds_up_others_for_seconds_only(
 ) -> None:
     """A frozen process, or a host that is gone without a word, keeps no lock; when it goes on, nothing was done."""
     (told,) = database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone()
-    assert told == "12s"
+    assert told == "11s"
     with pytest.raises(StoreUnavailable), transaction():
         control.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
         (session,) = database.execute_sql("SELECT pg_backend_pid()").fetchone()
@@ -102,6 +102,7 @@ def test_a_store_elsewhere_may_take_long_to_put_a_file_in_its_place(monkeypatch:
     with transaction():
         database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '500ms'")
         store.move("staging/one", "files/one")
+        assert database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone() == ("11s",)
         control.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
     assert (store.read("files/one"), control.read_mode(Mode.REAL).mode) == (b"a document", Mode.MOCK)
 
@@ -109,7 +110,7 @@ def test_a_store_elsewhere_may_take_long_to_put_a_file_in_its_place(monkeypatch:
 def test_who_waits_long_for_a_lock_gives_up_before_its_holder_is_ended(postgres: str) -> None:
     """Else the threads of a frozen process would be handed the lock one after the other, each for as long again."""
     told = dict(database.execute_sql("SELECT name, setting::int FROM pg_settings WHERE name LIKE '%%_timeout'"))
-    assert 0 < told["lock_timeout"] < told["idle_in_transaction_session_timeout"]
+    assert 0 < 2 * told["lock_timeout"] < told["idle_in_transaction_session_timeout"]
     with psycopg.connect(postgres) as holder:
         holder.execute("LOCK TABLE setting")
         with pytest.raises(StoreUnavailable, match="lock timeout"), transaction():
@@ -118,22 +119,27 @@ def test_who_waits_long_for_a_lock_gives_up_before_its_holder_is_ended(postgres:
     write()
 
 
-def test_two_threads_of_a_frozen_process_hold_up_others_for_less_than_twenty_seconds(postgres: str) -> None:
-    """One has a budget's row. The other admits, and waits for that row in a savepoint: it gives up, but keeps its lock.
+def test_the_threads_of_a_frozen_process_hold_up_others_for_one_standstill_only(postgres: str) -> None:
+    """One has a budget's row, and two wait for it. The last one admits: in a savepoint it gives up, but keeps its lock.
 
-    Only then does it begin to stand still for PostgreSQL, so the two limits add up.
+    Only then does it begin to stand still for PostgreSQL, so the limits add up. Of 30 seconds five must be left.
     """
     options = " ".join(f"-c {name}={value}" for name, value in _SESSION.items())
-    with (
-        closing(psycopg.connect(postgres, options=options)) as settling,
-        closing(psycopg.connect(postgres, options=options)) as admitting,
-        psycopg.connect(postgres, options="-c lock_timeout=20s") as other,
-    ):
-        settling.execute("SELECT pg_advisory_xact_lock(1)")
-        admitting.execute("SELECT pg_advisory_xact_lock(2); SAVEPOINT reserving")
-        admitting.pgconn.send_query(b"SELECT pg_advisory_xact_lock(1)")
-        assert other.execute("SELECT pg_try_advisory_xact_lock(2)").fetchone() == (False,)
-        other.execute("SELECT pg_advisory_xact_lock(2)")
+    row, waiters = b"SELECT FROM shared FOR UPDATE", "SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = %s"
+    database.execute_sql("CREATE TABLE shared AS SELECT 1")
+    with ExitStack() as stack, psycopg.connect(postgres, options="-c lock_timeout=25s") as other:
+        first, *waiting = (stack.enter_context(closing(psycopg.connect(postgres, options=options))) for _ in range(3))
+        first.execute(row)
+        for number, session in enumerate(waiting):
+            session.execute(f"SELECT pg_advisory_xact_lock({number}); SAVEPOINT reserving")
+            session.pgconn.send_query(row)
+            while other.execute(waiters, (session.info.backend_pid,)).fetchone() == (0,):
+                pass
+        other.execute("SELECT pg_advisory_xact_lock(1)")
+        for session in waiting:
+            answer = session.pgconn.get_result()
+            assert answer is not None
+            assert b"lock timeout" in answer.error_message, "the row went to one that stands still"
 
 
 def test_who_migrates_waits_for_as_long_as_another_does(postgres: str, monkeypatch: pytest.MonkeyPatch) -> None:

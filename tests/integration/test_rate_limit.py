@@ -13,7 +13,6 @@ from uuid import UUID, uuid4
 
 import pytest
 from dramatiq import MessageProxy
-from dramatiq.middleware import SkipMessage
 
 from actors.broker import EmbeddedBroker
 from actors.declare import RATE_LIMITS, declare_actors
@@ -384,16 +383,16 @@ class _AwayPacer(Pacer):
         raise StoreUnavailable("the database is away")
 
 
-@pytest.mark.parametrize(("actor", "is_skipped"), [("submit_document", False), ("start_parse", True)])
-def test_a_slot_that_can_not_be_returned_skips_no_order(world: World, actor: str, is_skipped: bool) -> None:
-    """A message that was skipped is acknowledged: an order would be lost, where a job is only due again."""
+@pytest.mark.parametrize(("actor", "waits"), [("submit_document", False), ("start_parse", True)])
+def test_a_slot_that_can_not_be_returned_skips_no_order(world: World, actor: str, waits: bool) -> None:
+    """An order makes no call: nothing about the limiter stands in its way."""
     limiter = RateLimit(lambda: world.services)
     broker = EmbeddedBroker(middleware=[Outcome(lambda: None), limiter])
     declare_actors(broker, lambda: world.services)
     message = MessageProxy(broker.get_actor(actor).message())
     token = held.set(Held(_AwayPacer(world.services.pacer.limits, world.now), Route.CREATE, 1))
     try:
-        with pytest.raises(SkipMessage) if is_skipped else nullcontext():
+        with pytest.raises(StoreUnavailable) if waits else nullcontext():
             limiter.before_process_message(broker, message)
     finally:
         held.reset(token)
