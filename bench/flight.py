@@ -25,7 +25,7 @@ from tests.servers import Postgres, RabbitMQ
 
 STEPS: Final = 10
 LOOK_S: Final = 1.0
-STILL_S: Final = 600.0
+STILL_S: Final = 300.0
 """If no job moves for so long, none will."""
 FREE_PACE: Final = dict.fromkeys(("PARSEGATE_PARSE_LIMIT", "PARSEGATE_UPLOAD_LIMIT", "PARSEGATE_READ_LIMIT"), "200/1")
 PROCESSES: Final = ("gateway", "worker", "clock")

@@ -24,6 +24,8 @@ from llamaparse.simulator.orders import Event, WebhookConfiguration
 from llamaparse.simulator.settings import SimulatorSettings
 
 USER_AGENT: Final = "llamaindex-webhook-service/1.0"
+AT_ONCE: Final = 32
+"""Requests under way. The others wait outside httpx, whose pool goes through all that wait whenever one ends."""
 COUNTS: Final = (
     "events",
     "sent",
@@ -72,6 +74,7 @@ class Webhooks:
         self._faults = faults
         self._background = background
         self._client: httpx.AsyncClient | None = None
+        self._senders = asyncio.Semaphore(AT_ONCE)
         self.counts: Counter[str] = Counter(dict.fromkeys(COUNTS, 0))
 
     def channel(self, configuration: WebhookConfiguration) -> Channel:
@@ -144,7 +147,7 @@ class Webhooks:
             # The deadline is below.
             self._client = httpx.AsyncClient(verify=httpx.create_ssl_context(), trust_env=False, timeout=None)  # noqa: S113
         try:
-            async with asyncio.timeout(self._settings.webhook_timeout_s):
+            async with self._senders, asyncio.timeout(self._settings.webhook_timeout_s):
                 answer = await self._client.post(url, headers=headers, content=body)
         except (httpx.HTTPError, httpx.InvalidURL, UnicodeError, TimeoutError):
             return False
