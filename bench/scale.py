@@ -3,7 +3,7 @@
 Gateway, clock, RabbitMQ, PostgreSQL and simulator stay; the workers are started for each round. "In flight" are jobs
 that the provider has in hand: ten thousand of them lie in the database, as they do then, while others are parsed. If
 each were there for 30 seconds, 333 new ones would have to come a second: more than anything here can do. That nobody
-waits for so slow a provider is seen with the documents of one round.
+waits for so slow a provider is seen with the documents of one round; `bench.flight` has ten thousand real ones.
 """
 
 from __future__ import annotations
