@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from actors.notify import notify_soon
@@ -98,6 +99,12 @@ def whole_text(parsed: ParsedDocument, *, is_paged: bool) -> str:
     return parsed.markdown if is_paged else parsed.pages[0].markdown or parsed.pages[0].text
 
 
+def _begin_ingest(job: Job, attempt: Attempt, told_by: str | None, now: datetime) -> None:
+    how = "as was found by asking" if told_by is None else f"as webhook {told_by} told"
+    why = f"{attempt.provider_job_id} is completed, {how}"
+    jobs.step(job.job_id, JobState.PARSING, JobState.INGESTING, who="ingest_result", why=why, now=now, due_at=now)
+
+
 def _end(
     services: Services,
     job: Job,
@@ -120,11 +127,7 @@ def _end(
             attempt, AttemptState(attempt.state), AttemptState.COMPLETED, why="result stored", now=now
         )
         if closed and owned.state == JobState.PARSING:
-            how = "as was found by asking" if told_by is None else f"as webhook {told_by} told"
-            why = f"{attempt.provider_job_id} is completed, {how}"
-            jobs.step(
-                job.job_id, JobState.PARSING, JobState.INGESTING, who="ingest_result", why=why, now=now, due_at=now
-            )
+            _begin_ingest(job, attempt, told_by, now)
         moved = closed and jobs.step(
             job.job_id,
             JobState.INGESTING,
