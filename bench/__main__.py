@@ -45,7 +45,7 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(
         prog="scripts/bench", description="Measure Parsegate beside what people would use instead, in one run."
     )
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"some of {', '.join(COMPARISONS)} (all but flight)")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight")
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
