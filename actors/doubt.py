@@ -25,6 +25,7 @@ from models import attempts, jobs, reuse
 from models.admission import enqueue_again
 from models.database import after_commit, savepoint
 from models.due import wake_all
+from models.slot_leases import end_all_calls
 from models.tables import Attempt, Job
 
 PAID_CALL_S: Final = 150.0
@@ -147,6 +148,7 @@ def recover(services: Services) -> None:
     """
     for attempt in attempts.being_sent():
         into_doubt(services, attempt.job_id, attempt.attempt_id, why="the process ended during the paid call")
+    end_all_calls(services.clock())
     wake_all(services.clock())
 
 

@@ -140,7 +140,11 @@ def _call(route: Route, client: PacedClient, wait_s: float = FURTHER_WAIT_S) -> 
     except ParsegateError as error:
         _finish(slot, outcome_of(error), error, client.key_id)
         raise
-    _finish(slot, Outcome.OK, None, client.key_id)
+    else:
+        _finish(slot, Outcome.OK, None, client.key_id)
+    finally:
+        # Nobody else knows of a further call's slot.
+        slot.pacer.leases.release(slot.slot_id)
 
 
 def outcome_of(error: ParsegateError) -> Outcome:
@@ -164,7 +168,7 @@ def _finish(slot: Held, outcome: Outcome, error: ParsegateError | None, key_id: 
         slot.pacer.finish(slot.slot_id, outcome, retry_after_s=retry_after_s, said=str(error or ""), key_id=key_id)
         slot.ended = True
     except StoreUnavailable as error:
-        # What the call itself did must not be lost over this; the slot is let go with the message.
+        # What the call itself did must not be lost over this; the slot is let go with the message, or runs out.
         log.warning("the end of a call is not on record yet", route=slot.route.value, error=str(error))
 
 

@@ -2,7 +2,8 @@
 
 A call is at the provider at some unknown moment between its start here and the end of its answer. So a window of
 `count` calls in `seconds` has room only while the calls under way, and those that ended less than `seconds` ago, are
-fewer than `count`: whatever the network's delays, no window at the provider ever holds more.
+fewer than `count`: whatever the network's delays, no window at the provider ever holds more. Only a process that
+is silent for longer than `SLOT_LEASE`, and not dead, can add to that.
 """
 
 from __future__ import annotations
@@ -69,6 +70,9 @@ ABANDONED_AFTER: Final = {
     Route.READ: timedelta(seconds=330),
 }
 """When a call whose end was never told has ended for certain: the client's deadline, and some."""
+SLOT_LEASE: Final = timedelta(seconds=15)
+"""How long a call counts as under way after its process was last heard of."""
+RENEW_EVERY_S: Final = 3.0
 
 
 @dataclass(frozen=True)
@@ -99,7 +103,7 @@ class Calls(Protocol):
 
     Attributes:
         under_way: how many have started and not ended.
-        stalled: how many of those have for longer than `STALLED_AFTER`: slow ones, and those whose process was killed.
+        stalled: how many of those have for longer than `STALLED_AFTER`.
         ahead: how many slots were promised before this one and are still to be used.
         usual: how long a call takes, for the times that are promised; a gate never opens on the strength of it.
     """

@@ -19,7 +19,19 @@ from peewee import Case, fn
 from domain.breaker import WINDOW
 from domain.clock import Clock
 from domain.job_state import JobState
-from domain.pace import PUBLISHED, Gate, Learned, Limits, Opening, Outcome, Route, hold_s, is_trusted, opens_at
+from domain.pace import (
+    PUBLISHED,
+    SLOT_LEASE,
+    Gate,
+    Learned,
+    Limits,
+    Opening,
+    Outcome,
+    Route,
+    hold_s,
+    is_trusted,
+    opens_at,
+)
 from domain.settings import Rate
 from models import breakers
 from models.breakers import Change
@@ -28,13 +40,14 @@ from models.limits import in_force
 from models.past_calls import forget
 from models.prepared import Prepared, PreparedUpdate, create
 from models.service_tables import Pace, Slot
+from models.slot_leases import SlotLeases
 from models.slots import (
     GRACE,
     StoredCalls,
-    abandon,
     clamp,
     gate_of,
     learned_of,
+    make_due,
     most_went_through,
     return_orphans,
     routes_waited_for,
@@ -43,7 +56,7 @@ from models.slots import (
     wake_senders,
     went_through_last,
 )
-from models.tables import Attempt, Job
+from models.tables import Job
 
 MOVED_AT_ONCE: Final = 200
 """How many slots are promised new times at once; the later ones follow, since the clock looks again."""
@@ -53,14 +66,12 @@ KEPT: Final = timedelta(hours=1)
 TWICE: Final = timedelta(seconds=1)
 """How long a second question about a job waits while the first is being asked."""
 HELD_UP: Final = timedelta(seconds=60)
-"""After so long, who has a call under way may make another: the process that made the first has probably gone."""
+"""After so long, who has a call under way may make another: the first probably hangs."""
 WAITS: Final = "waits for its "
 UNDER_WAY: Final = "the call that is under way"
 SLOW_S: Final = 20.0
 """A call that takes longer is slow, seconds; an upload may take `SLOW_UPLOAD` times as long."""
 SLOW_UPLOAD: Final = 6
-
-_ASKING: Final = (JobState.IN_DOUBT, JobState.PARSING, JobState.INGESTING)
 
 
 @dataclass(frozen=True)
@@ -99,6 +110,7 @@ class Pacer:
         on_change: Callable[[Change], None] | None = None,
     ) -> None:
         self.limits = limits
+        self.leases = SlotLeases(clock)
         self._clock = clock
         self._published = PUBLISHED if published is None else published
         self._slow = {route: timedelta(seconds=slow_s) for route in Route}
@@ -124,12 +136,13 @@ class Pacer:
                 route, now, before=mine.slot_id, times=None if mine.waits else [], under_way=mine.under_way
             )
             opening = opens_at(self._gate(route, rows, calls, now), now)
-            if opening.at <= now:
-                taken = _use(route, holder, job_id, mine.slot_id, now)
-                if rows[route].broken_at is not None:
-                    breakers.begin_probe(rows[route], taken.slot_id)
-                return taken
-            return _promise(route, holder, job_id, mine.slot_id, opening)
+            if opening.at > now:
+                return _promise(route, holder, job_id, mine.slot_id, opening)
+            taken = _use(route, holder, job_id, mine.slot_id, now)
+            if rows[route].broken_at is not None:
+                breakers.begin_probe(rows[route], taken.slot_id)
+        self.leases.hold(taken.slot_id)
+        return taken
 
     def finish(
         self,
@@ -148,8 +161,9 @@ class Pacer:
             key_id: which key the call was made with.
 
         Raises:
-            StoreUnavailable: the database is away; the call counts as under way until the client's deadline.
+            StoreUnavailable: the database is away; the call counts as under way until its lease runs out.
         """
+        self.leases.release(slot_id)
         now = self._clock()
         if outcome is Outcome.OK:
             # No lock is needed where this says nothing to a breaker: whoever does not see this end yet counts the call
@@ -210,6 +224,7 @@ class Pacer:
 
     def give_back(self, slot_id: int) -> None:
         """No call was made: the slot returns."""
+        self.leases.release(slot_id)
         with transaction():
             Slot.delete().where(Slot.slot_id == slot_id, Slot.done_at.is_null()).execute()
 
@@ -265,7 +280,7 @@ class Pacer:
                 self._replan(route, rows, now)
         elif now - seen > timedelta(seconds=1) or rows[Route.CREATE].seen_at is None:
             _ROW.run({"seen_at": now}, Route.CREATE)
-            abandon(now)
+            self.leases.expire(now)
             forget(now - max(KEPT, self._longest(rows)))
 
     def _gate(self, route: Route, rows: dict[str, Pace], calls: StoredCalls, now: datetime) -> Gate:
@@ -364,10 +379,9 @@ def _put_off(route: Route, job_id: UUID | None, now: datetime) -> Promised:
     if route is not Route.READ:
         # Whoever sends has its own time to be looked at again. But in an upload that is a quarter of an hour away, and
         # this message may be the first one, handed out again because its worker died.
-        Job.update(due_at=now + HELD_UP).where(
-            Job.job_id == job_id, Job.state == JobState.RESERVED, Job.due_at > now + HELD_UP
-        ).execute()
-        return Promised(now + HELD_UP, UNDER_WAY)
+        at = now + SLOT_LEASE + TWICE
+        Job.update(due_at=at).where(Job.job_id == job_id, Job.state == JobState.RESERVED, Job.due_at > at).execute()
+        return Promised(at, UNDER_WAY)
     # A question could be the one that brings the result. It is no wait for a slot: nothing is said of it.
     make_due(route, job_id, now + TWICE)
     return Promised(now + TWICE, UNDER_WAY)
@@ -393,14 +407,3 @@ def _promise(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | Non
 
 def _wait_for(route: Route, opening: Opening) -> str:
     return f"{WAITS}{route} slot at {opening.at:%H:%M:%S} UTC ({opening.why})"
-
-
-def make_due(route: Route, job_id: UUID | None, at: datetime, **said: str) -> None:
-    """The job is due at `at`, and says why it waits if there is something to say. Call it in a transaction."""
-    if job_id is None:
-        return
-    states = _ASKING if route is Route.READ else (JobState.RESERVED,)
-    moved = Job.update(due_at=at, **said).where(Job.job_id == job_id, Job.state.in_(states)).execute()
-    if not moved and route is Route.READ:
-        # The job has ended; what waits is the question what it cost.
-        Attempt.update(due_at=at).where(Attempt.job == job_id, Attempt.due_at.is_null(False)).execute()

@@ -8,7 +8,10 @@ from models.database import Base, OptionalUtcField, UtcField
 
 
 class Slot(Base):
-    """One call to the provider: promised for `at`, then used, then ended. `holder` is whoever the slot belongs to."""
+    """One call to the provider: promised for `at`, then used, then ended. `holder` is whoever the slot belongs to.
+
+    Once it is used, `at` is when its lease was last renewed (`models.slot_leases`).
+    """
 
     slot_id = BigAutoField()
     route = TextField()

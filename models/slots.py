@@ -14,7 +14,6 @@ from peewee import Case, fn
 
 from domain.job_state import AttemptState, JobState, Provenance
 from domain.pace import (
-    ABANDONED_AFTER,
     STALLED_AFTER,
     Gate,
     Learned,
@@ -37,6 +36,7 @@ GRACE: Final = timedelta(seconds=2)
 USUAL_CALL: Final = timedelta(milliseconds=50)
 LONGEST_CALL: Final = timedelta(seconds=5)
 LONGEST_PARSE: Final = timedelta(days=1)
+ASKED_ABOUT: Final = (JobState.IN_DOUBT, JobState.PARSING, JobState.INGESTING)
 AT_PROVIDER: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT)
 
 
@@ -303,25 +303,10 @@ def most_went_through(route: Route, window: timedelta, now: datetime) -> int:
     return most
 
 
-def abandon(now: datetime) -> None:
-    """A call whose end was never told has ended by the client's own deadline."""
-    for route, after in ABANDONED_AFTER.items():
-        for slot in _LOST.rows(route, now - after):
-            Slot.update(done_at=slot.used_at + after, outcome="lost").where(Slot.slot_id == slot.slot_id).execute()
-
-
-_LOST: Final[Prepared[Any]] = Prepared(
-    lambda route, before: Slot.select(Slot.slot_id, Slot.used_at).where(
-        Slot.route == route, Slot.used_at <= before, Slot.done_at.is_null()
-    ),
-    Slot.route,
-    Slot.used_at,
-)
-
-
 def clamp(now: datetime) -> None:
     """A clock was set back: what it put into the future has happened by now."""
     Slot.update(used_at=now).where(Slot.used_at > now).execute()
+    Slot.update(at=now).where(Slot.used_at.is_null(False), Slot.at > now).execute()
     Slot.update(done_at=now).where(Slot.done_at > now).execute()
 
 
@@ -361,6 +346,17 @@ _NOTHING_TO_ASK: Final[Prepared[Any]] = Prepared(_nothing_to_ask)
 _NOBODYS: Final[Prepared[Any]] = Prepared(
     lambda before: Slot.delete().where(_ASKING, Slot.job_id.is_null(), Slot.at < before), Slot.at
 )
+
+
+def make_due(route: Route, job_id: UUID | None, at: datetime, **said: str) -> None:
+    """The job is due at `at`, and says why it waits if there is something to say. Call it in a transaction."""
+    if job_id is None:
+        return
+    states = ASKED_ABOUT if route is Route.READ else (JobState.RESERVED,)
+    moved = Job.update(due_at=at, **said).where(Job.job_id == job_id, Job.state.in_(states)).execute()
+    if not moved and route is Route.READ:
+        # The job has ended; what waits is the question what it cost.
+        Attempt.update(due_at=at).where(Attempt.job == job_id, Attempt.due_at.is_null(False)).execute()
 
 
 def wake_senders(now: datetime) -> None:

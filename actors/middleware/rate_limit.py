@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import threading
 import time
-from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Any, Final
 from uuid import UUID, uuid5
 
-from dramatiq import Broker, MessageProxy, Middleware
+from dramatiq import Broker, MessageProxy, Middleware, Worker
 from dramatiq.middleware import MiddlewareError, SkipMessage
 
 from actors.doubt import PAID_CALL_S
@@ -21,13 +21,13 @@ from actors.refetch import origin_of
 from actors.services import Services, log
 from domain.errors import StoreUnavailable
 from domain.job_state import AttemptState, JobState, Provenance
-from domain.pace import Route
+from domain.pace import RENEW_EVERY_S, Route
 from llamaparse.router import Way
 from models import attempts, drifts, jobs
-from models.database import transaction
-from models.pace import Promised, Taken, make_due
+from models.database import close_connection, transaction
+from models.pace import Promised, Taken
 from models.redo import with_result
-from models.slots import was_answered
+from models.slots import make_due, was_answered
 from models.tables import Attempt, Job
 
 SHORT_WAIT_S: Final = 0.25
@@ -72,12 +72,21 @@ class RateLimit(Middleware):
 
     def __init__(self, services: Callable[[], Services], sleep: Callable[[float], None] = time.sleep) -> None:
         self._services, self._sleep = services, sleep
-        self._unreturned = deque[Held]()
+        self._stopping = threading.Event()
 
     @property
     def actor_options(self) -> set[str]:
         """`rate_limit`: the route of the actor's call: ``upload``, ``create`` or ``read``."""
         return {"rate_limit"}
+
+    def before_worker_boot(self, broker: Broker, worker: Worker) -> None:
+        """Begin to renew the leases of this process's slots."""
+        self._stopping.clear()
+        threading.Thread(target=self._keep_renewing, name="slot leases", daemon=True).start()
+
+    def after_worker_shutdown(self, broker: Broker, worker: Worker) -> None:
+        """Let those run out that are left."""
+        self._stopping.set()
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
         """Take the message's slot, or skip it. What makes no call is not skipped: an order may be known to it alone."""
@@ -87,7 +96,6 @@ class RateLimit(Middleware):
             return
         with nothing_goes():
             self._leave()
-            self._return_old_slots()
             self._admit(Route(option), message)
 
     def after_process_message(
@@ -103,27 +111,21 @@ class RateLimit(Middleware):
     def _leave(self) -> None:
         slot = held.get()
         held.set(None)
-        if slot is not None:
-            self._return(slot)
-
-    def _return_old_slots(self) -> None:
-        """Each would count until the client's deadline, and a few stop all calls where the limit is low."""
-        while True:
-            try:
-                slot = self._unreturned.popleft()
-            except IndexError:
-                return
-            if not self._return(slot):
-                raise StoreUnavailable("the limiter's database is still away")
-
-    def _return(self, slot: Held) -> bool:
+        if slot is None:
+            return
         try:
             slot.let_go()
         except StoreUnavailable as error:
-            self._unreturned.append(slot)
-            log.warning("a slot could not be returned; it will be before the next call", error=str(error))
-            return False
-        return True
+            log.warning("a slot could not be returned; its lease will run out", error=str(error))
+
+    def _keep_renewing(self) -> None:
+        while not self._stopping.wait(RENEW_EVERY_S):
+            try:
+                self._services().pacer.leases.renew()
+            except StoreUnavailable as error:
+                log.warning("the slots of slow calls could not be renewed", error=str(error))
+            # It is seldom needed, and one that is kept is stale after a restart of the database.
+            close_connection()
 
     def _admit(self, route: Route, message: MessageProxy) -> None:
         services = self._services()

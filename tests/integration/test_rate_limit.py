@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator
-from contextlib import nullcontext
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -260,7 +259,7 @@ def test_a_429_teaches_and_holds_everybody(world: World) -> None:
     assert isinstance(world.services.pacer.take(Route.UPLOAD, uuid4()), Taken)
 
 
-def test_a_worker_that_dies_keeps_its_place_until_the_clients_deadline(world: World) -> None:
+def test_a_call_that_hangs_keeps_its_place_until_the_clients_deadline(world: World) -> None:
     taken = world.services.pacer.take(Route.CREATE, uuid4())
     assert isinstance(taken, Taken)
     after = uuid4()
@@ -276,13 +275,14 @@ def test_a_worker_that_dies_keeps_its_place_until_the_clients_deadline(world: Wo
     assert isinstance(world.services.pacer.take(Route.CREATE, after), Taken)
 
 
-def test_an_upload_whose_worker_died_begins_again_after_a_minute(world: World) -> None:
+def test_an_upload_whose_worker_died_begins_again_after_its_lease(world: World) -> None:
     """Its message is handed out again while the call still counts as under way; no second message will follow."""
     job, attempt = reserved(world)
     jobs.postpone(job, world.now() + timedelta(seconds=UPLOAD_S), counts=False)
-    assert isinstance(world.services.pacer.take(Route.UPLOAD, attempt.attempt_id, job.job_id), Taken)
+    dead = Pacer(world.services.pacer.limits, world.now)
+    assert isinstance(dead.take(Route.UPLOAD, attempt.attempt_id, job.job_id), Taken)
     assert isinstance(world.services.pacer.take(Route.UPLOAD, attempt.attempt_id, job.job_id), Promised)
-    world.ahead += timedelta(seconds=61)
+    world.ahead += timedelta(seconds=17)
     due_at = jobs.get_job(job.job_id).due_at
     assert due_at is not None
     assert due_at <= world.now()
@@ -383,16 +383,15 @@ class _AwayPacer(Pacer):
         raise StoreUnavailable("the database is away")
 
 
-@pytest.mark.parametrize(("actor", "waits"), [("submit_document", False), ("start_parse", True)])
-def test_a_slot_that_can_not_be_returned_skips_no_order(world: World, actor: str, waits: bool) -> None:
+def test_a_slot_that_can_not_be_returned_skips_no_order(world: World) -> None:
     """An order makes no call: nothing about the limiter stands in its way."""
     limiter = RateLimit(lambda: world.services)
     broker = EmbeddedBroker(middleware=[Outcome(lambda: None), limiter])
     declare_actors(broker, lambda: world.services)
-    message = MessageProxy(broker.get_actor(actor).message())
+    message = MessageProxy(broker.get_actor("submit_document").message())
     token = held.set(Held(_AwayPacer(world.services.pacer.limits, world.now), Route.CREATE, 1))
     try:
-        with pytest.raises(StoreUnavailable) if waits else nullcontext():
-            limiter.before_process_message(broker, message)
+        limiter.before_process_message(broker, message)
+        assert held.get() is None
     finally:
         held.reset(token)

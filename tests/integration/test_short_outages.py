@@ -19,7 +19,6 @@ from domain.money import Millicredits
 from llamaparse.simulator import RunningSimulator
 from models.budgets import set_budget
 from models.pace import Pacer
-from models.service_tables import Slot
 from models.store import Store
 from tests.state import state_of
 from tests.world import World, world_of
@@ -50,19 +49,6 @@ def test_a_message_goes_back_if_the_limiter_has_no_database(simulator: RunningSi
             broker.emit_before("process_message", message)
         broker.emit_after("process_message", message, exception=raised.value)
     assert message.requeue
-
-
-def test_a_slot_that_could_not_be_returned_is_before_the_next_call(simulator: RunningSimulator, tmp_path: Path) -> None:
-    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world:
-        broker, message = about_to_upload(world)
-        broker.emit_before("process_message", message)
-        with pytest.MonkeyPatch.context() as patched:
-            patched.setattr(Pacer, "give_back", away)
-            broker.emit_after("process_message", message)
-        assert Slot.select().count() == 1
-        broker.emit_before("process_message", message)
-        broker.emit_after("process_message", message)
-        assert Slot.select().count() == 0
 
 
 def test_no_budget_is_locked_while_a_result_is_put_in_place(

@@ -69,8 +69,8 @@ def test_the_most_that_went_through_is_a_whole_window_that_ended_not_long_ago(ki
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_three_calls_of_killed_processes_hold_the_others_up_for_seconds(kind: str, tmp_path: Path) -> None:
-    """A 429 was learned from, so that few calls go at once: those whose answer nobody waits for are not among them."""
+def test_three_calls_that_hang_hold_the_others_up_for_seconds(kind: str, tmp_path: Path) -> None:
+    """A 429 was learned from, so that few calls go at once: those whose answer may never come are not among them."""
     now = NOW
     limits = Limits({route: (Rate(50, 10),) for route in Route})
     with state_of(kind, tmp_path):
