@@ -96,21 +96,28 @@ def is_dispensable(node: RabbitMQ) -> bool:
 
 
 def kill_nodes(site: Clustered, seconds: float, random: Random) -> Struck:
-    """One node after the other; while it is away the others go on, and it is back before the next one goes."""
-    nodes, failovers_s = cycle(site.nodes), list[float]()
+    """One node after the other; while it is away the others go on, and it is back before the next one goes.
+
+    The last one stays away until the flow is going without it.
+    """
+    nodes, failovers_s, away = cycle(site.nodes), list[float](), list[RabbitMQ]()
+
+    def bring_back() -> None:
+        if away:
+            away.pop().launch()
 
     def strike() -> datetime:
+        bring_back()
         node = next(nodes)
         until(lambda: is_dispensable(node), RESTARTED_S)
         node.kill()
         killed_at = now()
         until(lambda: event_is_answered(site, 204), USUAL_S)
-        healed_at = now()
-        failovers_s.append((healed_at - killed_at).total_seconds())
-        node.launch()
-        return healed_at
+        failovers_s.append((now() - killed_at).total_seconds())
+        away.append(node)
+        return killed_at
 
-    return replace(again_and_again(strike, seconds, random, 1, 3), failover_s=max(failovers_s))
+    return replace(again_and_again(strike, seconds, random, 1, 3), failover_s=max(failovers_s), finish=bring_back)
 
 
 CLUSTER: Final = (Scenario("cluster, a node killed", kill_nodes),)

@@ -54,6 +54,11 @@ def make_orders(count: int, folder: Path, seed: int) -> list[Order]:
     ]
 
 
+def by_way(orders: Sequence[Order], amqp_url: str | None) -> tuple[Sequence[Order], Sequence[Order]]:
+    """Those that go over HTTP, and those that go by message."""
+    return (orders, []) if amqp_url is None else (orders[::2], orders[1::2])
+
+
 class UploadService:
     """Sends every other order over HTTP, the rest by message where there is a RabbitMQ.
 
@@ -78,8 +83,7 @@ class UploadService:
 
     def send(self, orders: Sequence[Order]) -> list[Future[None]]:
         """Begin to send these, after those that were given before."""
-        by_message = orders[1::2] if self._amqp_url is not None else []
-        by_http = orders[::2] if self._amqp_url is not None else orders
+        by_http, by_message = by_way(orders, self._amqp_url)
         return [
             self._senders.submit(self._send_all, by_http, self._by_http),
             self._senders.submit(self._send_all, by_message, self._by_message),

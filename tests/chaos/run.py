@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -16,10 +16,10 @@ from zlib import crc32
 import httpx
 
 from tests.chaos.forgeries import Forgeries, forging
-from tests.chaos.orders import Order, UploadService, make_orders
+from tests.chaos.orders import Order, UploadService, by_way, make_orders
 from tests.chaos.scenarios import Scenario, Struck, now
-from tests.chaos.site import PACE, Site
-from tests.chaos.truth import Job, Row, has_ended, jobs_since, payments, wrongs
+from tests.chaos.site import BUDGET_S, PACE, Site
+from tests.chaos.truth import Job, Row, going_at, has_ended, jobs_since, payments, wrongs
 
 AFTERWARDS: Final = 4
 """One document in so many is ordered when the faults are over."""
@@ -31,6 +31,23 @@ LOOK_S: Final = 0.2
 
 
 @dataclass(frozen=True)
+class Admitted:
+    """The jobs that were let in while a budget was binding. An outage may put their billing off until it is raised.
+
+    Args:
+        room: credits that the budget had left for them.
+    """
+
+    job_ids: Set[str]
+    room: float
+
+    def over_budget(self, stats: Mapping[str, Any]) -> float:
+        """Credits that the provider has billed for them beyond that."""
+        billed: float = sum(stats["credits_by_job"].get(job_id, 0) for job_id in self.job_ids)
+        return max(0, billed - self.room)
+
+
+@dataclass(frozen=True)
 class Broken:
     """A scenario whose faults are over."""
 
@@ -39,7 +56,7 @@ class Broken:
     begun_at: datetime
     struck: Struck
     recovery_s: float
-    over_budget: float
+    admitted: Admitted
     forgeries: Forgeries
 
 
@@ -79,33 +96,46 @@ def break_things(site: Site, scenario: Scenario[Any], documents: int) -> Broken:
     site.limit(site.taken() + int(ALLOWED * most))
     # What earlier scenarios left may have taken more of the old limit meanwhile.
     allowed = max(site.limited_to, site.taken())
-    first = documents - documents // AFTERWARDS
+    first = (documents - documents // AFTERWARDS) // 2 * 2  # even: both parts begin with the same way in
     with (
         UploadService(site.http, site.amqp_url) as service,
         forging(str(site.http.base_url), service.job_ids, Random(seed)) as forgeries,
     ):
         sending = service.send(orders[:first])
         struck = scenario.strike(site, first / PACE, Random(seed))
-        over_budget = max(0, site.stats()["credits_billed"] - allowed)
+        admitted = admitted_by(site, allowed, begun_at)
+        paid = set(site.stats()["by_parsegate_job"])
         site.limit(site.ordered)
         sending += service.send(orders[first:])
-        recovery_s = max(struck.failover_s, recovery_of(site, begun_at, struck.healed_at))
+        recovery_s = max(struck.failover_s, recovery_of(site, orders, paid, begun_at, struck.healed_at))
         struck.finish()
         for sent in sending:
             sent.result()
     assert forgeries.refused, "no forged webhook was answered"
-    return Broken(scenario, orders, begun_at, struck, recovery_s, over_budget, forgeries)
+    return Broken(scenario, orders, begun_at, struck, recovery_s, admitted, forgeries)
 
 
-def recovery_of(site: Site, begun_at: datetime, healed_at: datetime) -> float:
-    """Seconds from the end of the faults to the first document that was completed after it; infinite if none is."""
-    limit = time.monotonic() + LIMIT_S
+def admitted_by(site: Site, allowed: float, begun_at: datetime) -> Admitted:
+    """What a limit of so many credits has let in since then, as soon as the gateway is there to say it."""
+    limit = time.monotonic() + BUDGET_S
     while time.monotonic() < limit:
         with suppress(httpx.HTTPError):
-            completed = [job for job in jobs_since(site.http, begun_at) if job["state"] == "completed"]
-            moments = [datetime.fromisoformat(job["finished_at"]) for job in completed]
-            if later := [moment for moment in moments if moment > healed_at]:
-                return (min(later) - healed_at).total_seconds()
+            stats, jobs = site.stats(), list(jobs_since(site.http, begun_at))
+            job_ids = {job["job_id"] for job in jobs if job["state"] not in {"received", "deferred"}}
+            of_others = stats["credits_billed"] - sum(stats["credits_by_job"].get(job_id, 0) for job_id in job_ids)
+            return Admitted(job_ids, allowed - of_others)
+        time.sleep(LOOK_S)
+    raise AssertionError("the gateway does not list the jobs")
+
+
+def recovery_of(site: Site, orders: Sequence[Order], paid: Set[str], begun_at: datetime, healed_at: datetime) -> float:
+    """Seconds from the end of the faults until the flow is going again (`going_at`); infinite if it never is."""
+    limit = time.monotonic() + LIMIT_S
+    ways = [{str(order.document_id) for order in way} for way in by_way(orders, site.amqp_url) if way]
+    while time.monotonic() < limit:
+        with suppress(httpx.HTTPError):
+            if moment := going_at(list(jobs_since(site.http, begun_at)), ways, paid, healed_at):
+                return (moment - healed_at).total_seconds()
         time.sleep(LOOK_S)
     return math.inf
 
@@ -126,7 +156,7 @@ def judged(site: Site, broken: Sequence[Broken]) -> list[Row]:
     """A row for each scenario.
 
     Raises:
-        AssertionError: the provider made jobs that nobody here knows.
+        AssertionError: the provider made jobs that nobody here knows, or a message became a dead letter.
     """
     stats, jobs = site.stats(), defaultdict[str, list[Job]](list)
     for job in jobs_since(site.http, broken[0].begun_at):
@@ -134,6 +164,8 @@ def judged(site: Site, broken: Sequence[Broken]) -> list[Row]:
     known = {job["job_id"] for made in jobs.values() for job in made}
     strays = set(stats["by_parsegate_job"]) - known
     assert not strays, f"paid for, and known to nobody: {strays}"
+    dead = site.http.get("/v1/dead-letters").raise_for_status().json()["items"]
+    assert not dead, f"innocent messages among the dead letters: {dead}"
     return [_row(site, each, jobs, stats) for each in broken]
 
 
@@ -146,7 +178,7 @@ def _row(site: Site, broken: Broken, jobs: dict[str, list[Job]], stats: dict[str
         faults=broken.struck.faults,
         lost=len(wrong),
         paid_twice=sum(payments(order, jobs, stats) > 1 for order in orders),
-        over_budget=broken.over_budget,
+        over_budget=broken.admitted.over_budget(stats),
         forged=broken.forgeries.accepted,
         recovery_s=broken.recovery_s,
         most_recovery_s=broken.scenario.most_recovery_s,

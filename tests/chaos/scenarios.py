@@ -19,7 +19,7 @@ import psycopg
 from actors.doubt import PAID_CALL_S
 from actors.services import LEASE
 from tests.acceptance.system import SECRET_KEY
-from tests.chaos.site import Distributed, Site
+from tests.chaos.site import SETTINGS, Distributed, Site
 from tests.gateway_harness import sign
 from tests.load_kit import until
 from tests.processes import Program
@@ -34,7 +34,8 @@ STILL_S: Final = 0.3
 """Nobody who runs holds a lock for so long, or waits for the provider's answer."""
 TEN_MINUTES_S: Final = 600.0
 BEYOND_LEASE_S: Final = LEASE.total_seconds() + 5
-BEYOND_CALL_S: Final = PAID_CALL_S + 5
+BEYOND_CALL_S: Final = PAID_CALL_S + 2 * float(SETTINGS["PARSEGATE_DOUBT_SECONDS"]) + 5
+"""Time for another worker to give the attempt up, and to pay in its place."""
 WITH_A_LOCK: Final = (
     "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND clock_timestamp() - state_change > %s"
 )
@@ -66,7 +67,7 @@ class Scenario(Generic[_S]):
 
     Args:
         strike: breaks it for about so many seconds, with dice of its own.
-        most_recovery_s: how long after the end of the faults the first document may take.
+        most_recovery_s: how long after the end of the faults the flow may take to be going again.
     """
 
     name: str
@@ -198,7 +199,8 @@ def freeze_worker(caught_in: str, frozen_s: float) -> Callable[[Distributed, flo
         end = time.monotonic() + seconds
         while True:
             time.sleep(random.uniform(0.05, 0.3))
-            group = random.choice(site.supervisor.running("worker")).process.pid
+            worker = random.choice(site.supervisor.running("worker"))
+            group = worker.process.pid
             os.killpg(group, signal.SIGSTOP)
             time.sleep(2 * STILL_S)
             is_caught = finds(site.postgres.url, caught_in)
@@ -210,6 +212,9 @@ def freeze_worker(caught_in: str, frozen_s: float) -> Callable[[Distributed, flo
         def thaw() -> None:
             time.sleep(max(0, frozen_at + frozen_s - time.monotonic()))
             os.killpg(group, signal.SIGCONT)
+            if caught_in == IN_A_PAID_CALL:
+                # It finishes what it has in hand first: whatever it would pay is paid before anybody counts.
+                worker.stop()
 
         return Struck(1, now(), thaw, remark=" (caught in the act)" if is_caught else " (NOT caught in the act)")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -25,7 +25,7 @@ class Row:
         paid_twice: documents for which the provider made more than one job.
         over_budget: credits billed above what was allowed.
         forged: webhooks that were let in though not signed rightly.
-        recovery_s: from the end of the faults to the first document that was completed after it.
+        recovery_s: from the end of the faults until the flow is going again (`going_at`).
         most_recovery_s: how long that may take.
         remarks: what was wrong, a sentence each.
     """
@@ -59,6 +59,19 @@ def jobs_since(http: httpx.Client, begun_at: datetime) -> Iterator[Job]:
                 return
             yield job
         cursor = page["next_cursor"]
+
+
+def going_at(jobs: Sequence[Job], ways: Sequence[Set[str]], paid: Set[str], healed_at: datetime) -> datetime | None:
+    """When, after the faults, each way in had taken an order, and a document was both paid for and completed.
+
+    Args:
+        ways: for each, the ids of the documents that come by it.
+        paid: the ids of the jobs that the provider had already: their results show nothing of the steps before.
+    """
+    steps = [[job["created_at"] for job in jobs if job["document_id"] in way] for way in ways]
+    steps.append([job["finished_at"] for job in jobs if job["state"] == "completed" and job["job_id"] not in paid])
+    later = [[moment for moment in map(datetime.fromisoformat, step) if moment > healed_at] for step in steps]
+    return max(min(step) for step in later) if all(later) else None
 
 
 def has_ended(job: Job, stats: Mapping[str, Any]) -> bool:

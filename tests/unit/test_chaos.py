@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from uuid import uuid4
 
@@ -12,7 +13,8 @@ import pytest
 
 from tests.chaos.__main__ import markdown
 from tests.chaos.orders import Order
-from tests.chaos.truth import Job, Row, payments, wrongs
+from tests.chaos.run import Admitted
+from tests.chaos.truth import Job, Row, going_at, payments, wrongs
 from tests.documents import TestDocument
 
 CLEAN = Row("a scenario", 40, 3, 0, 0, 0, 0, 1.25, 30.0)
@@ -84,3 +86,22 @@ def test_the_table_is_as_it_stands_in_the_documentation() -> None:
     head, _, row = markdown([CLEAN]).splitlines()
     assert head in page
     assert row == "| a scenario | 40 | 3 | 0 | 0 | 0 | 0 | 1.2 s |"
+
+
+def test_the_flow_is_going_when_its_slowest_part_is() -> None:
+    def at(second: int) -> datetime:
+        return datetime(2026, 11, 24, 12, 0, second, tzinfo=UTC)
+
+    def completed(name: str, created: int, finished: int) -> Job:
+        times = {"created_at": at(created).isoformat(), "finished_at": at(finished).isoformat()}
+        return {"job_id": name, "document_id": name, "state": "completed", **times}
+
+    jobs = [completed("old", 0, 11), completed("http", 12, 15), completed("message", 50, 55)]
+    assert going_at(jobs, [{"old", "http"}], {"old"}, at(10)) == at(15)
+    assert going_at(jobs, [{"http"}, {"old", "message"}], {"old"}, at(10)) == at(50)
+    assert going_at(jobs[:2], [{"http"}, {"old", "message"}], {"old"}, at(10)) is None
+
+
+def test_what_was_admitted_counts_whenever_it_is_billed() -> None:
+    stats = {"credits_by_job": {"a": 6, "b": 6, "later": 100}}
+    assert [Admitted({"a", "b", "failed"}, room).over_budget(stats) for room in (10, 12)] == [2, 0]
