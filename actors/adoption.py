@@ -6,6 +6,7 @@ There are some after a copy of the database was restored, and where an answer th
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
@@ -27,6 +28,7 @@ from llamaparse.schemas import JobStatus, ParseResult
 from models import attempts, jobs
 from models.changes import What, find_strays, is_on_record, record_change
 from models.database import savepoint, transaction
+from models.erasures import reopen_erasure
 from models.ledger import release
 from models.tables import Attempt, Job
 
@@ -293,8 +295,12 @@ def _report(services: Services, made: ProviderJob) -> None:
     with transaction():
         is_new = not is_on_record(What.STRAY_JOB, made.id)
         if is_new:
-            said = {"status": made.status.value, **(made.user_metadata or {})}
+            base_url = "" if services.provider is None else services.provider.base_url
+            said = {**(made.user_metadata or {}), "status": made.status.value, "base_url": base_url}
             record_change(What.STRAY_JOB, made.id, who=WHO, now=services.clock(), after=said)
+            with suppress(ValueError):
+                # If its document was deleted meanwhile, this is to be removed as well.
+                reopen_erasure(UUID(said.get("parsegate_document", "")), services.clock())
     if is_new:
         log.error(
             "the provider has a job of ours that is not known here", provider_job_id=made.id, status=made.status.value

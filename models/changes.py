@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
 from typing import Any, Final
@@ -53,16 +53,20 @@ def is_on_record(what: What, subject: str) -> bool:
         return bool(Change.select().where(Change.what == what, Change.subject == subject).limit(1).exists())
 
 
-def find_strays(document_id: UUID) -> Sequence[str]:
-    """The ids of the provider's jobs that were made for a document and that nobody here waited for."""
+def find_strays(document_id: UUID) -> Mapping[str, Mapping[str, str]]:
+    """The provider's jobs that were made for a document and that nobody here waited for, oldest first.
+
+    Returns:
+        By each one's id: its `user_metadata`, its `status`, and the `base_url` at which it was seen.
+    """
     with reading():
-        return [str(subject) for (subject,) in _STRAYS.rows(f"%{document_id}%")]
+        return dict(_STRAYS.rows(f"%{document_id}%"))
 
 
-_STRAYS: Final[Prepared[tuple[str]]] = Prepared(
+_STRAYS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
     # There are few: after a copy of the database was restored, if at all.
     lambda about: (
-        Change.select(Change.subject)
+        Change.select(Change.subject, Change.after)
         .where(Change.what == What.STRAY_JOB, Change.after.cast("TEXT") ** about)
         .order_by(Change.change_id)
         .tuples()

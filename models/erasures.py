@@ -6,7 +6,7 @@ stays as a tombstone, so that no late message orders it again.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -18,7 +18,7 @@ from peewee import fn
 from domain.job_state import FINAL
 from domain.orders import pages_path, parsed_path
 from models.cancel import cancel_job
-from models.changes import What, record_change
+from models.changes import What, find_strays, record_change
 from models.database import is_postgres, reading, transaction
 from models.deliveries import EVENTS
 from models.jobs import lock_document
@@ -211,7 +211,17 @@ def left_at_provider(document_id: UUID) -> Sequence[AtProvider]:
         uploads.append(
             AtProvider(Thing.PROVIDER_FILE, attempt.base_url, sought, is_sought=True, may_still_come=may_still_come)
         )
-    return [thing for thing in dict.fromkeys([*jobs, *files, *uploads]) if (thing.what, thing.place) not in known]
+    things = dict.fromkeys([*jobs, *_left_by_strays(document_id), *files, *uploads])
+    return [thing for thing in things if (thing.what, thing.place) not in known]
+
+
+def _left_by_strays(document_id: UUID) -> Iterator[AtProvider]:
+    """What attempts have left of which a restored copy of the database knows nothing."""
+    for provider_job_id, said in find_strays(document_id).items():
+        if said.get("parsegate_document") == str(document_id) and said.get("base_url"):
+            yield AtProvider(Thing.PROVIDER_JOB, said["base_url"], provider_job_id)
+            if said.get("parsegate_attempt"):
+                yield AtProvider(Thing.PROVIDER_FILE, said["base_url"], said["parsegate_attempt"], is_sought=True)
 
 
 def money_is_open(document_id: UUID) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
@@ -22,6 +22,7 @@ from models.control import ModeNow, mode_in_force
 from models.database import close_connection, is_postgres, open_database, server_now, server_version
 from models.gauges import overdue_s
 from models.migrations import check_schema
+from models.rounds import read_restored
 from models.starting import check_start, database_url, store_url
 from models.store import Store
 from parsegate.api import connect
@@ -75,6 +76,7 @@ def examine(settings: Settings, faults: list[str], management: str | None = None
         mode = mode_in_force(mode.mode, mode.source)
         yield from _ledger()
         yield _clocks()
+        yield from _restored(settings)
         yield _guarded("documents", _moving, "start 'parsegate clock' and 'parsegate worker', or 'parsegate up'")
         close_connection()
     running = None
@@ -207,6 +209,17 @@ def _clocks() -> Finding:
     apart_s = abs((server_now() - datetime.now(UTC)).total_seconds())
     words = f"this host and the database are {apart_s:.1f} s apart"
     return Finding("clocks", apart_s < MOST_APART_S, words, "" if apart_s < MOST_APART_S else "let NTP set both")
+
+
+def _restored(settings: Settings) -> Iterator[Finding]:
+    copy = read_restored()
+    if copy is None:
+        return
+    due_at = copy.at + timedelta(seconds=settings.doubt_seconds)
+    is_well = (server_now() - due_at).total_seconds() <= MOST_OVERDUE_S
+    words = f"nothing is paid until this copy is compared with the provider's list, due {due_at:%Y-%m-%d %H:%M:%S} UTC"
+    mend = "see that a clock and a worker run, with a key of the same project; the worker's log says what it waits for"
+    yield Finding("restore", is_well, words, "" if is_well else mend)
 
 
 def _moving() -> str:

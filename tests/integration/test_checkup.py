@@ -10,6 +10,7 @@ import pytest
 from domain.settings import Mode, read_settings
 from models.control import configure_mode
 from models.jobs import accept_order
+from models.rounds import mark_restored
 from parsegate import broker_checkup, checkup
 from parsegate.checkup import Finding, examine
 from tests.state import an_order, state_of
@@ -37,6 +38,15 @@ def test_the_mode_is_that_of_the_workers_whatever_this_host_is_told(tmp_path: Pa
         configure_mode(Mode.REAL, now=datetime.now(UTC))
         assert found("mode", url).words == "real (the workers' setting)"
         assert found("provider", url).words == "not looked at: this host has no key"
+
+
+@pytest.mark.parametrize(("minutes_ago", "well"), [(14, True), (20, False)])
+def test_a_restored_copy_that_pays_nothing_yet(tmp_path: Path, minutes_ago: int, well: bool) -> None:
+    with state_of("sqlite", tmp_path) as url:
+        copy = mark_restored(datetime.now(UTC) - timedelta(minutes=minutes_ago))
+        restore = found("restore", url)
+    assert restore.well is well
+    assert f"{copy.at + timedelta(minutes=15):%H:%M:%S} UTC" in restore.words
 
 
 def test_documents_at_which_nobody_looks(tmp_path: Path) -> None:

@@ -24,6 +24,7 @@ from llamaparse.simulator import RunningSimulator
 from models import audit
 from models.changes import What, find_strays, list_changes
 from models.database import close_connection, open_database
+from models.erasures import open_erasure
 from models.redo import open_retry
 from models.rounds import mark_restored, read_restored, unmark_restored
 from models.tables import Attempt, Document, Job, Result
@@ -167,6 +168,31 @@ def test_an_older_copy_goes_on_without_paying_twice(kind: str, tmp_path: Path, s
             close_connection()
 
 
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_deletion_reaches_what_was_paid_since(kind: str, tmp_path: Path, simulator: RunningSimulator) -> None:
+    """The deletion seems complete before the provider's list shows the job."""
+    with state_of(kind, tmp_path) as url, world_of(simulator, tmp_path) as world:
+        provider, document_id = world.services.provider, order(world, uuid4()).document_id
+        assert provider is not None
+        with copy_of(kind, url, tmp_path) as copy:
+            shutil.copytree(tmp_path / "store", tmp_path / "store-copy")
+            go_on(world)
+            upload = str(Attempt.get().attempt_id)
+            put_back(world, copy)
+            open_erasure(document_id, who="test", why="asked", now=world.now(), instance="test", exchange=False)
+            world.ahead += HOUR
+            sweep(world.services)
+            world.drain()
+            assert len(provider.list_jobs().items) == len(provider.list_files(external_file_id=upload).items) == 1
+            look_round(world.services)
+            world.drain()
+            sweep(world.services)
+            world.drain()
+            assert not provider.list_jobs().items
+            assert not provider.list_files(external_file_id=upload).items
+            close_connection()
+
+
 @contextmanager
 def losing(
     kind: str, folder: Path, simulator: RunningSimulator, content: bytes | None = None, tries: int = 1
@@ -247,7 +273,7 @@ def test_another_document_under_the_same_id_gets_its_own_text(lost: tuple[World,
 def test_what_is_gone_at_the_provider_is_paid_again(lost: tuple[World, UUID]) -> None:
     world, document_id = lost
     assert world.services.provider is not None
-    world.services.provider.delete_job(find_strays(document_id)[0])
+    world.services.provider.delete_job(*find_strays(document_id))
     order(world, document_id)
     go_on(world)
     assert Job.get().state == JobState.COMPLETED
