@@ -25,6 +25,7 @@ from models import attempts, jobs, reuse
 from models.admission import enqueue_again
 from models.database import after_commit, savepoint
 from models.due import wake_all
+from models.erasures import reopen_erasure
 from models.slot_leases import end_all_calls
 from models.tables import Attempt, Job
 
@@ -98,7 +99,9 @@ def record_surplus(services: Services, attempt: Attempt, made: ProviderJob) -> N
     services.events.report_drift(attempt, DriftKind.SURPLUS, None, now=now, explanation=words)
     base_url = attempt.base_url if services.provider is None else services.provider.base_url
     surplus = attempts.add_surplus(attempt, made.id, base_url, made.project_id, why=words, now=now)
-    hold(services, surplus, jobs.get_job(attempt.job_id))
+    job = jobs.get_job(attempt.job_id)
+    hold(services, surplus, job)
+    reopen_erasure(job.document_id, now)
 
 
 def cancel_at_provider(services: Services, attempt: Attempt, provider_job_id: str) -> None:

@@ -69,6 +69,9 @@ def add_surplus(
 
     Call it in a transaction that owns the job.
     """
+    if attempt.base_url is None:
+        # A restored copy does not know of its upload; a deletion looks for that where the attempt went.
+        Attempt.update(base_url=base_url).where(Attempt.attempt_id == attempt.attempt_id).execute()
     surplus = create(
         Attempt,
         attempt_id=uuid4(),

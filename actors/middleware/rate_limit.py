@@ -13,6 +13,7 @@ from uuid import UUID, uuid5
 
 from dramatiq import Broker, MessageProxy, Middleware, Worker
 from dramatiq.middleware import MiddlewareError, SkipMessage
+from peewee import DatabaseError
 
 from actors.doubt import PAID_CALL_S
 from actors.erase import may_be_removed_there
@@ -122,7 +123,7 @@ class RateLimit(Middleware):
         while not self._stopping.wait(RENEW_EVERY_S):
             try:
                 self._services().pacer.leases.renew()
-            except StoreUnavailable as error:
+            except (StoreUnavailable, DatabaseError) as error:
                 log.warning("the slots of slow calls could not be renewed", error=str(error))
             # It is seldom needed, and one that is kept is stale after a restart of the database.
             close_connection()

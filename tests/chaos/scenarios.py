@@ -36,6 +36,8 @@ TEN_MINUTES_S: Final = 600.0
 BEYOND_LEASE_S: Final = LEASE.total_seconds() + 5
 BEYOND_CALL_S: Final = PAID_CALL_S + 2 * float(SETTINGS["PARSEGATE_DOUBT_SECONDS"]) + 5
 """Time for another worker to give the attempt up, and to pay in its place."""
+THAWED_S: Final = 5.0
+"""How long a worker goes on with what it had in hand before it is asked to finish."""
 WITH_A_LOCK: Final = (
     "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND clock_timestamp() - state_change > %s"
 )
@@ -213,7 +215,8 @@ def freeze_worker(caught_in: str, frozen_s: float) -> Callable[[Distributed, flo
             time.sleep(max(0, frozen_at + frozen_s - time.monotonic()))
             os.killpg(group, signal.SIGCONT)
             if caught_in == IN_A_PAID_CALL:
-                # It finishes what it has in hand first: whatever it would pay is paid before anybody counts.
+                time.sleep(THAWED_S)
+                # So that it can do nothing after the count.
                 worker.stop()
 
         return Struck(1, now(), thaw, remark=" (caught in the act)" if is_caught else " (NOT caught in the act)")

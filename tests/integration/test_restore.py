@@ -169,11 +169,15 @@ def test_an_older_copy_goes_on_without_paying_twice(kind: str, tmp_path: Path, s
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_deletion_reaches_what_was_paid_since(kind: str, tmp_path: Path, simulator: RunningSimulator) -> None:
+@pytest.mark.parametrize("next_step", ["check_budget", "upload_file", "start_parse"])
+def test_a_deletion_reaches_what_was_paid_since(
+    next_step: str, kind: str, tmp_path: Path, simulator: RunningSimulator
+) -> None:
     """The deletion seems complete before the provider's list shows the job."""
     with state_of(kind, tmp_path) as url, world_of(simulator, tmp_path) as world:
         provider, document_id = world.services.provider, order(world, uuid4()).document_id
         assert provider is not None
+        go_as_far_as(world, next_step)
         with copy_of(kind, url, tmp_path) as copy:
             shutil.copytree(tmp_path / "store", tmp_path / "store-copy")
             go_on(world)
@@ -183,11 +187,14 @@ def test_a_deletion_reaches_what_was_paid_since(kind: str, tmp_path: Path, simul
             world.ahead += HOUR
             sweep(world.services)
             world.drain()
-            assert len(provider.list_jobs().items) == len(provider.list_files(external_file_id=upload).items) == 1
+            assert len(provider.list_jobs().items) == 1
+            assert bool(provider.list_files(external_file_id=upload).items) is (next_step != "start_parse")
             look_round(world.services)
             world.drain()
-            sweep(world.services)
-            world.drain()
+            for _ in ("its cost", "its removal"):
+                world.ahead += HOUR
+                sweep(world.services)
+                world.drain()
             assert not provider.list_jobs().items
             assert not provider.list_files(external_file_id=upload).items
             close_connection()
@@ -268,6 +275,18 @@ def test_another_document_under_the_same_id_gets_its_own_text(lost: tuple[World,
     go_on(world)
     assert "Another tenant's text." in world.services.store.read(Result.get().markdown_path).decode()
     assert world.stats()["jobs_created"] == 2
+
+
+def test_deleting_another_document_under_the_same_id_leaves_the_lost_one(lost: tuple[World, UUID]) -> None:
+    world, document_id = lost
+    order(world, document_id, b"Somebody else's text.")
+    go_on(world)
+    open_erasure(document_id, who="test", why="asked", now=world.now(), instance="test", exchange=False)
+    world.ahead += HOUR
+    sweep(world.services)
+    world.drain()
+    assert world.services.provider is not None
+    assert [job.id for job in world.services.provider.list_jobs().items] == list(find_strays(document_id))
 
 
 def test_what_is_gone_at_the_provider_is_paid_again(lost: tuple[World, UUID]) -> None:
