@@ -218,7 +218,7 @@ def left_at_provider(document_id: UUID) -> Sequence[AtProvider]:
 def _left_by_strays(document_id: UUID) -> Iterator[AtProvider]:
     """What attempts have left of which a restored copy of the database knows nothing."""
     for provider_job_id, said in find_strays(document_id).items():
-        # Not by the document's id alone: that of a lost one may have been given to another tenant's.
+        # Not by the document's id alone: that of a lost document may have been given to another one.
         if said.get("parsegate_job") in map(str, _job_ids(document_id)) and said.get("base_url"):
             yield AtProvider(Thing.PROVIDER_JOB, said["base_url"], provider_job_id)
             if said.get("parsegate_attempt"):
@@ -261,6 +261,8 @@ def finish_erasure(document_id: UUID, now: datetime) -> bool:
     """Nothing is left; False if something has come after all: whoever reopens it changes the row that is held here."""
     with transaction():
         if is_postgres():
+            # Jobs first, as whoever reopens it: in the other order each would wait for the other.
+            list(Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.job_id).for_update())
             Erasure.select().where(Erasure.document == document_id).for_update().get()
         if left_at_provider(document_id) or money_is_open(document_id):
             return False

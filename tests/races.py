@@ -11,16 +11,20 @@ from models.database import close_connection, database, is_postgres, transaction
 _T = TypeVar("_T")
 
 
-def overtaken(late: Callable[[], _T], change: Callable[[], object]) -> _T:
+def overtaken(late: Callable[[], _T], change: Callable[[], object], then: Callable[[], object] = lambda: None) -> _T:
     """What `late` comes to if it began before `change` was committed, and has to wait for that.
 
     On PostgreSQL it has read what was before. SQLite has one writer: there it may not have begun yet.
+
+    Args:
+        then: more of the same transaction as `change`, done while `late` waits.
     """
     with ThreadPoolExecutor(1) as pool:
         with transaction():
             change()
             other = pool.submit(_and_leave, late)
             _until_it_waits(other)
+            then()
         return other.result()
 
 

@@ -129,3 +129,18 @@ def test_an_erasure_goes_on_while_money_is_open() -> None:
     found = erasures.get_erasure(job.document_id)
     assert found is not None
     assert (found.finished_at, found.due_at) == (None, NOW)
+
+
+def test_who_ends_an_erasure_and_who_reopens_it_do_not_wait_for_each_other() -> None:
+    """Who finds a late upload or a surplus job has locked its job first."""
+    job = a_job(NOW)
+    erase(job)
+
+    def come_after_all() -> None:
+        attempt_of(job, 3000, NOW)
+        erasures.reopen_erasure(job.document_id, NOW)
+
+    def lock_job() -> None:
+        Job.update(due_at=None).where(Job.job_id == job.job_id).execute()
+
+    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lock_job, come_after_all)
