@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
@@ -103,11 +104,12 @@ def kill_nodes(site: Clustered, seconds: float, random: Random) -> Struck:
     nodes, failovers_s, away = cycle(site.nodes), list[float](), list[RabbitMQ]()
 
     def bring_back() -> None:
-        if away:
-            away.pop().launch()
+        away.pop().launch()
 
     def strike() -> datetime:
-        bring_back()
+        if away:
+            bring_back()
+            time.sleep(random.uniform(1, 3))  # all three are at work for a while
         node = next(nodes)
         until(lambda: is_dispensable(node), RESTARTED_S)
         node.kill()

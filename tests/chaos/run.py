@@ -8,13 +8,14 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from random import Random
 from typing import Any, Final
 from zlib import crc32
 
 import httpx
 
+from domain.job_state import JobState
 from tests.chaos.forgeries import Forgeries, forging
 from tests.chaos.orders import Order, UploadService, by_way, make_orders
 from tests.chaos.scenarios import Scenario, Struck, now
@@ -27,15 +28,18 @@ ALLOWED: Final = 0.6
 """Of what the documents can cost: the budget binds while things break, and is raised afterwards."""
 LIMIT_S: Final = 420.0
 """How long documents may take in the end. The longest wait is for a paid call that a killed worker may have made."""
-LOOK_S: Final = 0.2
+AGAIN_S: Final = 0.2
+LOOK_S: Final = 1.0
+"""Between two lists of all jobs, which cost the gateway much. Times are taken from the jobs, not from the looks."""
+EVER: Final = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True)
 class Admitted:
-    """The jobs that were let in while a budget was binding. An outage may put their billing off until it is raised.
+    """The jobs that were let in until a budget was raised. An outage may put their billing off until later.
 
     Args:
-        room: credits that the budget had left for them.
+        room: credits that the budget had for them.
     """
 
     job_ids: Set[str]
@@ -103,7 +107,7 @@ def break_things(site: Site, scenario: Scenario[Any], documents: int) -> Broken:
     ):
         sending = service.send(orders[:first])
         struck = scenario.strike(site, first / PACE, Random(seed))
-        admitted = admitted_by(site, allowed, begun_at)
+        admitted = admitted_within(site, allowed)
         paid = set(site.stats()["by_parsegate_job"])
         site.limit(site.ordered)
         sending += service.send(orders[first:])
@@ -115,16 +119,17 @@ def break_things(site: Site, scenario: Scenario[Any], documents: int) -> Broken:
     return Broken(scenario, orders, begun_at, struck, recovery_s, admitted, forgeries)
 
 
-def admitted_by(site: Site, allowed: float, begun_at: datetime) -> Admitted:
-    """What a limit of so many credits has let in since then, as soon as the gateway is there to say it."""
-    limit = time.monotonic() + BUDGET_S
+def admitted_within(site: Site, allowed: float) -> Admitted:
+    """What a limit of so many credits has let in, as soon as the gateway is there to say it.
+
+    The jobs of earlier scenarios are among them: what those still hold would be room for too many otherwise.
+    """
+    limit, waiting = time.monotonic() + BUDGET_S, {JobState.RECEIVED, JobState.DEFERRED}
     while time.monotonic() < limit:
         with suppress(httpx.HTTPError):
-            stats, jobs = site.stats(), list(jobs_since(site.http, begun_at))
-            job_ids = {job["job_id"] for job in jobs if job["state"] not in {"received", "deferred"}}
-            of_others = stats["credits_billed"] - sum(stats["credits_by_job"].get(job_id, 0) for job_id in job_ids)
-            return Admitted(job_ids, allowed - of_others)
-        time.sleep(LOOK_S)
+            job_ids = {job["job_id"] for job in jobs_since(site.http, EVER) if job["state"] not in waiting}
+            return Admitted(job_ids, allowed)
+        time.sleep(AGAIN_S)
     raise AssertionError("the gateway does not list the jobs")
 
 

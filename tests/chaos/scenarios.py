@@ -36,8 +36,6 @@ TEN_MINUTES_S: Final = 600.0
 BEYOND_LEASE_S: Final = LEASE.total_seconds() + 5
 BEYOND_CALL_S: Final = PAID_CALL_S + 2 * float(SETTINGS["PARSEGATE_DOUBT_SECONDS"]) + 5
 """Time for another worker to give the attempt up, and to pay in its place."""
-THAWED_S: Final = 5.0
-"""How long a worker goes on with what it had in hand before it is asked to finish."""
 WITH_A_LOCK: Final = (
     "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND clock_timestamp() - state_change > %s"
 )
@@ -50,7 +48,7 @@ class Struck:
 
     Args:
         faults: how many.
-        healed_at: when the last of them was put right, or began to be, where that takes time.
+        healed_at: when the last of them was put right, or began to be; where others must stand in, when it struck.
         finish: puts right what the flow must go on without.
         failover_s: the longest that others took to stand in for what was struck; it counts as recovery time.
         remark: what else its line in the log says.
@@ -187,7 +185,9 @@ def alarm(raised: tuple[str, str], cleared: tuple[str, str]) -> Callable[[Distri
     return strike
 
 
-def freeze_worker(caught_in: str, frozen_s: float) -> Callable[[Distributed, float, Random], Struck]:
+def freeze_worker(
+    caught_in: str, frozen_s: float, *, then_ends: bool = False
+) -> Callable[[Distributed, float, Random], Struck]:
     """A worker stands still, where somebody is to be caught if that can be had: the others go on.
 
     When its lease is long over it goes on too, with what it was about to do.
@@ -195,6 +195,7 @@ def freeze_worker(caught_in: str, frozen_s: float) -> Callable[[Distributed, flo
     Args:
         caught_in: a query that finds a row if the one that stands still is just there.
         frozen_s: for how long.
+        then_ends: it finishes what it had in hand and ends, so that it can do nothing after the count.
     """
 
     def strike(site: Distributed, seconds: float, random: Random) -> Struck:
@@ -214,9 +215,7 @@ def freeze_worker(caught_in: str, frozen_s: float) -> Callable[[Distributed, flo
         def thaw() -> None:
             time.sleep(max(0, frozen_at + frozen_s - time.monotonic()))
             os.killpg(group, signal.SIGCONT)
-            if caught_in == IN_A_PAID_CALL:
-                time.sleep(THAWED_S)
-                # So that it can do nothing after the count.
+            if then_ends:
                 worker.stop()
 
         return Struck(1, now(), thaw, remark=" (caught in the act)" if is_caught else " (NOT caught in the act)")
@@ -292,7 +291,7 @@ DISTRIBUTED: Final = (
             webhook_before_answer=0.1,
         ),
     ),
-    Scenario("worker frozen while it pays", freeze_worker(IN_A_PAID_CALL, BEYOND_CALL_S)),
+    Scenario("worker frozen while it pays", freeze_worker(IN_A_PAID_CALL, BEYOND_CALL_S, then_ends=True)),
 )
 LONG: Final = (Scenario("RabbitMQ away for ten minutes", leave_without_broker),)
 """For `scripts/chaos` alone; "RabbitMQ stopped" is the same for seconds."""

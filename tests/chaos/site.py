@@ -15,6 +15,7 @@ from tests.acceptance.system import SECRET_KEY, start_processes
 from tests.chaos.supervisor import Supervisor
 from tests.line import Line, line_to
 from tests.load_kit import until
+from tests.noon import noon_zone
 from tests.servers import Postgres, RabbitMQ, Server, free_port
 
 DAILY: Final = "global/day"
@@ -24,6 +25,7 @@ PACE: Final = 5
 """Documents a second that go to the provider: its published limit, but without its bursts."""
 SETTINGS: Final = {
     "PARSEGATE_DAILY_BUDGET_USD": "0.00125",
+    "PARSEGATE_BUDGET_TIMEZONE": noon_zone(),
     "PARSEGATE_PARSE_LIMIT": f"{PACE}/1",
     "PARSEGATE_UPLOAD_LIMIT": "100/1",
     # Above the simulator's 3 s after which a job is made whose creation seemed to fail, and the 5 s that its list lags.
