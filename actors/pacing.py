@@ -54,7 +54,7 @@ class Held:
         """Its message has been handled: return the slot if no call was made.
 
         Raises:
-            StoreUnavailable: the database is away; the slot still counts as under way.
+            StoreUnavailable: the database is away; the slot counts as under way until its lease runs out.
         """
         if self.ended:
             return

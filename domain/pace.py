@@ -73,6 +73,7 @@ ABANDONED_AFTER: Final = {
 SLOT_LEASE: Final = timedelta(seconds=15)
 """How long a call counts as under way after its process was last heard of."""
 RENEW_EVERY_S: Final = 3.0
+"""A fifth of the lease: several renewals may fail before it runs out."""
 
 
 @dataclass(frozen=True)

@@ -67,7 +67,7 @@ def add_surplus(
 ) -> Attempt:
     """An attempt for what the provider has made beside the one that is known: it has ended, but for its cost.
 
-    Call it in a transaction that owns the job.
+    Call it in a transaction that owns the job. If `attempt` does not know where it went, it is told.
     """
     if attempt.base_url is None:
         # A restored copy does not know of its upload; a deletion looks for that where the attempt went.

@@ -50,6 +50,7 @@ class SlotLeases:
         """End the calls whose lease has run out, or that are beyond the client's deadline. Under the limiter's lock."""
         for slot in _BEGUN.rows(now - SLOT_LEASE):
             ends_at = slot.used_at + ABANDONED_AFTER[Route(slot.route)]
+            # Of its own calls a process knows that they go on, also if it could not renew them.
             if slot.slot_id not in self._held:
                 ends_at = min(ends_at, slot.at + SLOT_LEASE)
             if ends_at <= now:

@@ -86,7 +86,7 @@ class RateLimit(Middleware):
         threading.Thread(target=self._keep_renewing, name="slot leases", daemon=True).start()
 
     def after_worker_shutdown(self, broker: Broker, worker: Worker) -> None:
-        """Let those run out that are left."""
+        """Renew no more: leases that are left run out."""
         self._stopping.set()
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
@@ -125,7 +125,7 @@ class RateLimit(Middleware):
                 self._services().pacer.leases.renew()
             except (StoreUnavailable, DatabaseError) as error:
                 log.warning("the slots of slow calls could not be renewed", error=str(error))
-            # It is seldom needed, and one that is kept is stale after a restart of the database.
+            # This thread seldom needs a connection, and a kept one is stale after a restart of the database.
             close_connection()
 
     def _admit(self, route: Route, message: MessageProxy) -> None:

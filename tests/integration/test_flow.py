@@ -147,6 +147,23 @@ def test_within_the_doubt_time_a_clean_listing_proves_nothing(world: World) -> N
     assert jobs.get_job(job.job_id).state == JobState.IN_DOUBT
 
 
+def test_a_job_that_is_made_five_seconds_after_its_504_is_paid_once(tmp_path: Path) -> None:
+    slow = serve(SimulatorSettings(latency_s=0.01, late_create_s=5))
+    try:
+        with state_of("sqlite", tmp_path), world_of(slow, tmp_path) as world:
+            world.faults(create_504_late_job=1.0)
+            job = world.run_until(world.order_file(put(world)), JobState.IN_DOUBT)
+            world.faults(create_504_late_job=0.0)
+            while not world.stats()["jobs_created"]:
+                world.services.nudge("search_in_doubt", job_id=job.job_id)
+                world.drain()
+            assert world.run_until(job).state == JobState.COMPLETED
+            assert [attempt.number for attempt in Attempt.select()] == [1]
+            assert world.stats()["jobs_created"] == 1
+    finally:
+        slow.stop()
+
+
 def test_a_retry_has_the_result_that_came_too_late(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """The provider had completed the job when it was cancelled here: it was billed, and nobody has taken it in."""
     job = world.run_until(world.order_file(put(world)), JobState.PARSING)

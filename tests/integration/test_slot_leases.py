@@ -18,7 +18,8 @@ from domain.errors import StoreUnavailable
 from domain.pace import RENEW_EVERY_S, Limits, Route
 from domain.settings import Rate
 from llamaparse.simulator import RunningSimulator
-from models import pace
+from models import pace, slot_leases
+from models.database import writing
 from models.pace import Pacer, Taken
 from models.service_tables import Slot
 from tests.load_kit import until
@@ -93,7 +94,14 @@ def test_a_slot_whose_end_could_not_be_recorded_runs_out(processes: Processes, e
     assert processes.may_call_after(6)
 
 
-def test_a_running_worker_renews_its_slots(simulator: RunningSimulator, tmp_path: Path) -> None:
+def test_a_running_worker_renews_its_slots_also_after_an_outage(
+    simulator: RunningSimulator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def away_once() -> None:
+        monkeypatch.setattr(slot_leases, "writing", writing)
+        raise StoreUnavailable("the database is away")
+
+    monkeypatch.setattr(slot_leases, "writing", away_once)
     with state_of("postgresql", tmp_path), world_of(simulator, tmp_path) as world:
         worker = dramatiq.Worker(EmbeddedBroker(middleware=around_actors(lambda: world.services)), worker_threads=1)
         begin_call(world.services.pacer)
