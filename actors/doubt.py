@@ -11,6 +11,7 @@ from uuid import UUID
 from actors.admission import NoRoom, defer, hold, page_price, price_now
 from actors.admission_round import Shortage
 from actors.leases import Lease
+from actors.list_turn import Turn, next_try, turn_at_list
 from actors.outcome import fail_job, tell_webhooks
 from actors.services import LEASE, Services, log
 from actors.settlement import provider_for, settle_or_wait
@@ -24,7 +25,7 @@ from llamaparse.schemas import Job as ProviderJob
 from models import attempts, jobs, reuse
 from models.admission import enqueue_again
 from models.database import after_commit, savepoint
-from models.due import wake_all
+from models.due import release_list, wake_all
 from models.erasures import reopen_erasure
 from models.slot_leases import end_all_calls
 from models.tables import Attempt, Job
@@ -152,6 +153,7 @@ def recover(services: Services) -> None:
     for attempt in attempts.being_sent():
         into_doubt(services, attempt.job_id, attempt.attempt_id, why="the process ended during the paid call")
     end_all_calls(services.clock())
+    release_list(services.clock())
     wake_all(services.clock())
 
 
@@ -173,17 +175,21 @@ def search_in_doubt(services: Services, job_id: UUID) -> None:
         into_doubt(services, job_id, attempt.attempt_id, why="the worker that made the call was not heard of again")
         job, attempt = jobs.get_job(job_id), attempts.get_attempt(attempt.attempt_id)
     if attempt.state == AttemptState.IN_DOUBT and (job.state == JobState.IN_DOUBT or job.state in FINAL):
-        _search(services, job, attempt)
+        with turn_at_list(services, listed_since(attempt)) as turn:
+            if turn is Turn.WAIT:
+                _put_off(job, attempt, next_try(services.clock()))
+            else:
+                _search(services, job, attempt, turn)
 
 
-def _search(services: Services, job: Job, attempt: Attempt) -> None:
+def _search(services: Services, job: Job, attempt: Attempt, turn: Turn) -> None:
     assert attempt.submitted_at is not None
     provider, began = services.provider, services.clock()
     if provider is None or attempt.base_url != provider.base_url:
         look_later(services, job, attempt, f"in doubt at {attempt.base_url}, which this process does not use now")
         return
-    _claim_search(job, attempt, began + LEASE)
-    lease = Lease(services.clock, partial(_claim_search, job, attempt))
+    _put_off(job, attempt, began + LEASE)
+    lease = Lease(services.clock, partial(_put_off, job, attempt), turn.extend)
     try:
         # What the list has of the time in which it was most likely made: that grows with no further document.
         likely = provider.iterate_jobs(
@@ -271,8 +277,8 @@ def made_since(provider: LlamaParseClient, since: datetime, now: datetime) -> It
     yield from provider.iterate_jobs(created_on_or_after=since)
 
 
-def _claim_search(job: Job, attempt: Attempt, due_at: datetime) -> None:
-    """Let the clock leave it alone while it is searched for."""
+def _put_off(job: Job, attempt: Attempt, due_at: datetime) -> None:
+    """Let the clock leave it alone until then, while it is searched for or waits for that; it is no try."""
     if job.state in FINAL:
         attempts.set_attempt(attempt, due_at=due_at)
     else:

@@ -13,20 +13,21 @@ T = TypeVar("T")
 
 
 class Lease:
-    """A claim that was just taken for `LEASE`. It runs out by itself if its holder dies or gets no further.
+    """Claims that were just taken for `LEASE`. They run out by themselves if their holder dies or gets no further.
 
     Args:
-        extend: lets it last until the moment that it is given.
+        claims: each lets one last until the moment that it is given.
     """
 
-    def __init__(self, clock: Clock, extend: Callable[[datetime], None]) -> None:
-        self._clock, self._extend, self._renewed_at = clock, extend, clock()
+    def __init__(self, clock: Clock, *claims: Callable[[datetime], None]) -> None:
+        self._clock, self._claims, self._renewed_at = clock, claims, clock()
 
     def over(self, rows: Iterable[T]) -> Iterator[T]:
-        """The rows; while they come, the claim is renewed whenever a quarter of it has passed."""
+        """The rows; while they come, the claims are renewed whenever a quarter of their time has passed."""
         for row in rows:
             now = self._clock()
             if now - self._renewed_at >= LEASE / 4:
-                self._extend(now + LEASE)
+                for extend in self._claims:
+                    extend(now + LEASE)
                 self._renewed_at = now
             yield row

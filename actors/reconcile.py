@@ -17,6 +17,7 @@ from uuid import UUID
 from actors.adoption import look_at_stray
 from actors.doubt import bind, hold_on, is_our_project, is_proof, listed_since, look_later, made_since, not_listed
 from actors.leases import Lease
+from actors.list_turn import Turn, next_try, turn_at_list
 from actors.poison import about
 from actors.result_ingest import ask_later, is_overdue
 from actors.services import LEASE, Services, log
@@ -52,6 +53,11 @@ class Asked:
     job: Job
     attempt: Attempt
 
+    @property
+    def is_in_doubt(self) -> bool:
+        """Whether only the list can tell of it; the others have an id to be asked for by."""
+        return self.attempt.state == AttemptState.IN_DOUBT
+
 
 def reconcile(services: Services) -> None:
     """List the provider's jobs once, for everybody who is due, and for what we don't know of. Repeating it is harmless.
@@ -66,8 +72,12 @@ def reconcile(services: Services) -> None:
         return
     coming = rounds.next_round(began, timedelta(seconds=services.settings.doubt_seconds))
     this = coming if coming is not None and coming.at <= began and claim_round(services.clock(), LEASE) else None
-    if asked or this is not None:
-        _list(services, provider, asked, this, began)
+    since = min((listed_since(one.attempt) for one in asked if one.is_in_doubt), default=None)
+    with turn_at_list(services, since) as turn:
+        if turn is Turn.WAIT:
+            asked = _without_doubtful(services, asked)
+        if asked or this is not None:
+            _list(services, provider, asked, this, began, turn)
     if this is not None:
         release_round(services.clock())
 
@@ -81,13 +91,31 @@ def _take_those_due(services: Services, provider: LlamaParseClient | None, now: 
             shared.append(Asked(job, attempt))
         else:
             alone.append(job)
-    if not _is_worth_it(shared):
-        alone += [one.job for one in shared]
-        shared = []
+    _ask_alone(services, alone)
+    return _together(services, shared)
+
+
+def _without_doubtful(services: Services, asked: Sequence[Asked]) -> list[Asked]:
+    """Those in doubt wait for the next turn at the list; the others need none."""
+    due_at = next_try(services.clock())
+    for one in asked:
+        if one.is_in_doubt:
+            jobs.postpone(one.job, due_at, counts=False)
+    return _together(services, [one for one in asked if not one.is_in_doubt])
+
+
+def _together(services: Services, asked: list[Asked]) -> list[Asked]:
+    """All of them if a listing is worth it; otherwise each is looked at alone."""
+    if _is_worth_it(asked):
+        return asked
+    _ask_alone(services, [one.job for one in asked])
+    return []
+
+
+def _ask_alone(services: Services, alone: Sequence[Job]) -> None:
     for job in alone:
         if job.state in _ALONE:
             services.nudge(_ALONE[job.state], job_id=job.job_id)
-    return shared
 
 
 def _is_listed(services: Services, provider: LlamaParseClient, attempt: Attempt) -> bool:
@@ -104,20 +132,25 @@ def _is_worth_it(asked: Sequence[Asked]) -> bool:
     """Each that is in doubt would need a listing of its own; the others one call each."""
     if not asked:
         return False
-    doubtful = sum(one.attempt.state == AttemptState.IN_DOUBT for one in asked)
+    doubtful = sum(one.is_in_doubt for one in asked)
     rows = were_sent_since(min(listed_since(one.attempt) for one in asked))
     return doubtful > 1 or len(asked) > 1 + rows / ROWS_A_PAGE
 
 
 def _list(
-    services: Services, provider: LlamaParseClient, asked: Sequence[Asked], this: Round | None, began: datetime
+    services: Services,
+    provider: LlamaParseClient,
+    asked: Sequence[Asked],
+    this: Round | None,
+    began: datetime,
+    turn: Turn,
 ) -> None:
     left = {str(one.attempt.attempt_id): one for one in asked}
     starts = [listed_since(one.attempt) for one in asked] + ([] if this is None else [this.since])
-    lease = Lease(services.clock, partial(_extend, left, this))
+    lease = Lease(services.clock, partial(_extend, left, this), turn.extend)
     try:
         strays = _look_for(services, provider, left, min(starts), lease)
-        doubtful = [one.attempt for one in left.values() if one.attempt.state == AttemptState.IN_DOUBT]
+        doubtful = [one.attempt for one in left.values() if one.is_in_doubt]
         is_proved = any(is_proof(services, attempt, began) for attempt in doubtful)
         proving = list(map(listed_since, doubtful)) if is_proved else []
         proving += [this.since] if this is not None and this.restored_at is not None else []
@@ -191,7 +224,7 @@ def _look_for(
 
 
 def _listed(services: Services, one: Asked, made: ProviderJob) -> None:
-    if one.attempt.state == AttemptState.IN_DOUBT:
+    if one.is_in_doubt:
         bind(services, one.job.job_id, one.attempt.attempt_id, made)
     if made.status.is_final:
         services.nudge("ingest_result", job_id=one.job.job_id)
@@ -200,7 +233,7 @@ def _listed(services: Services, one: Asked, made: ProviderJob) -> None:
 
 
 def _not_answered(services: Services, one: Asked, error: ParsegateError) -> None:
-    if one.attempt.state == AttemptState.IN_DOUBT:
+    if one.is_in_doubt:
         look_later(services, one.job, one.attempt, f"in doubt, and the list can't be had: {error}")
     elif isinstance(error, OddAnswer):
         # It may be another one's row that can't be read, each time anew.
@@ -212,7 +245,7 @@ def _not_answered(services: Services, one: Asked, error: ParsegateError) -> None
 
 def _missing(services: Services, provider: LlamaParseClient, one: Asked, began: datetime) -> None:
     """Complete listings do not have it."""
-    if one.attempt.state != AttemptState.IN_DOUBT:
+    if not one.is_in_doubt:
         # Lists lag: whoever has its id asks for it by that.
         services.nudge("ingest_result", job_id=one.job.job_id)
         return

@@ -26,6 +26,7 @@ _ASKS: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING]) & _WAIT
 _WAITING_NUDGED: Final = "waiting_nudged"
 _ASKING_NUDGED: Final = "asking_nudged"
 _ROUND_CLAIMED: Final = "round_claimed"
+_LIST_CLAIMED: Final = "list_claimed"
 _NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -171,8 +172,7 @@ def claim_round(now: datetime, lease: timedelta) -> bool:
 
 def renew_round(now: datetime) -> None:
     """The lease of `claim_round` begins anew."""
-    with transaction():
-        Setting.update(changed_at=now).where(Setting.name == _ROUND_CLAIMED).execute()
+    _renew(_ROUND_CLAIMED, now)
 
 
 def release_round(now: datetime) -> None:
@@ -180,11 +180,37 @@ def release_round(now: datetime) -> None:
     _nudge_came(_ROUND_CLAIMED, now)
 
 
-def _claim_nudge(name: str, now: datetime, lease: timedelta) -> bool:
+def claim_list(now: datetime, lease: timedelta) -> bool:
+    """True if nobody else reads a long list of the provider's for those in doubt (`actors.list_turn`).
+
+    Raises:
+        StoreUnavailable: the database is away.
+    """
+    # Many ask at the same moment: the winner may have read the clock after us.
+    return _claim_nudge(_LIST_CLAIMED, now, lease, ahead=lease)
+
+
+def renew_list(now: datetime) -> None:
+    """The lease of `claim_list` begins anew."""
+    _renew(_LIST_CLAIMED, now)
+
+
+def release_list(now: datetime) -> None:
+    """The next one may read the list."""
+    _nudge_came(_LIST_CLAIMED, now)
+
+
+def _renew(name: str, now: datetime) -> None:
+    with transaction():
+        Setting.update(changed_at=now).where(Setting.name == name).execute()
+
+
+def _claim_nudge(name: str, now: datetime, lease: timedelta, ahead: timedelta = timedelta()) -> bool:
+    """A claim that is older than `lease` has run out; one further in the future than `ahead` is of a clock set back."""
     with transaction():
         if not _KNOWN_NUDGE.rows(name):
             Setting.insert(name=name, value={}, changed_at=_NEVER, changed_by="clock").on_conflict_ignore().execute()
-        return bool(_TAKEN_NUDGE.run(now, name, now - lease, now))
+        return bool(_TAKEN_NUDGE.run(now, name, now - lease, now + ahead))
 
 
 _KNOWN_NUDGE: Final[Prepared[Setting]] = Prepared(

@@ -20,6 +20,7 @@ from uuid import uuid4
 
 import structlog
 
+from actors import list_turn
 from domain.errors import ParsegateError
 from domain.messages import Message
 from domain.settings import Settings, read_settings
@@ -346,7 +347,8 @@ def run_history(seed: int, *, keep_log: bool = False) -> Ended:
     folder = Path(tempfile.mkdtemp(dir=SHARED_MEMORY, prefix="parsegate-simulation-"))
     (folder / "sources").mkdir()
     broken: str | None = None
-    with _chance(seed):
+    # A few documents make no long list: in every other history searches take turns all the same.
+    with _chance(seed), mock.patch.object(list_turn, "LONG_LIST", 1 if seed % 2 else list_turn.LONG_LIST):
         history = History(seed, folder, keep_log=keep_log)
         try:
             history.run()

@@ -1,0 +1,133 @@
+"""A long list is read for those in doubt by one thread at a time: the others go on with documents."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from actors import list_turn
+from actors.clock import TOGETHER, sweep
+from actors.doubt import recover
+from actors.services import LEASE
+from domain.job_state import JobState
+from llamaparse.client import LlamaParseClient
+from llamaparse.simulator import RunningSimulator
+from models import jobs
+from models.due import claim_list
+from models.tables import Job
+from tests.state import KINDS, state_of
+from tests.strays import letters, look, states
+from tests.world import World, world_of
+
+
+@pytest.fixture(params=KINDS)
+def world(
+    request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[World]:
+    monkeypatch.setattr(list_turn, "LONG_LIST", 1)
+    with state_of(request.param, tmp_path), world_of(simulator, tmp_path) as built:
+        built.faults(job_stuck=1)
+        yield built
+
+
+def in_doubt(world: World, count: int) -> list[Job]:
+    """Documents whose jobs were made, and nobody knows that."""
+    world.faults(create_answer_lost=1)
+    orders = letters(world, count)
+    world.faults(create_answer_lost=0)
+    assert states(orders) == {JobState.IN_DOUBT}
+    return orders
+
+
+def pass_time(world: World, seconds: float) -> None:
+    world.ahead += timedelta(seconds=seconds)
+    sweep(world.services)
+    world.drain()
+
+
+def during_first_listing(monkeypatch: pytest.MonkeyPatch, with_each_row: Callable[[], None]) -> list[None]:
+    """Let something happen while the next list is read; answers a list that grows with each listing."""
+    iterate, listings = LlamaParseClient.iterate_jobs, list[None]()
+
+    def slowly(client: LlamaParseClient, **said: Any) -> Iterator[Any]:
+        listings.append(None)
+        is_first = len(listings) == 1
+        for made in iterate(client, **said):
+            if is_first:
+                with_each_row()
+            yield made
+
+    monkeypatch.setattr(LlamaParseClient, "iterate_jobs", slowly)
+    return listings
+
+
+@pytest.mark.parametrize("first", [1, TOGETHER], ids=["read for one", "read for many"])
+def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
+    world: World, monkeypatch: pytest.MonkeyPatch, first: int
+) -> None:
+    """One after the other, so that each alone would begin a listing; and for longer than a lease."""
+    letters(world, 1)
+    look(world)  # the hourly comparison, which would find them as well
+    orders, later = in_doubt(world, first), list[Job]()
+    for _ in range(TOGETHER):
+        assert states(letters(world, 1)) == {JobState.PARSING}  # rows that come before the one that is sought
+    Job.update(due_at=world.now() + timedelta(hours=1)).where(Job.state == JobState.PARSING).execute()
+
+    def one_more() -> None:
+        if len(later) <= TOGETHER:
+            later.extend(in_doubt(world, 1))
+            pass_time(world, LEASE.total_seconds() / 3)
+
+    listings = during_first_listing(monkeypatch, one_more)
+    pass_time(world, 2)
+    assert (len(listings), states(orders), states(later)) == (1, {JobState.PARSING}, {JobState.IN_DOUBT})
+    assert {jobs.get_job(job.job_id).tries for job in later} == {0}, "waiting is not trying"
+    pass_time(world, list_turn.AGAIN_S)
+    assert (len(listings), states(later)) == (2, {JobState.PARSING})
+
+
+def test_the_turn_of_a_killed_process_runs_out(world: World) -> None:
+    orders = in_doubt(world, 1)
+    assert claim_list(world.now(), LEASE)
+    pass_time(world, 2)
+    assert states(orders) == {JobState.IN_DOUBT}
+    pass_time(world, LEASE.total_seconds())
+    assert states(orders) == {JobState.PARSING}
+
+
+def test_the_only_process_does_not_wait_for_the_turn_of_the_last(world: World) -> None:
+    orders = in_doubt(world, 1)
+    assert claim_list(world.now(), LEASE)
+    recover(world.services)
+    pass_time(world, 2)
+    assert states(orders) == {JobState.PARSING}
+
+
+def test_who_read_the_clock_a_moment_earlier_takes_nobodys_turn(world: World) -> None:
+    assert claim_list(world.now(), LEASE)
+    assert not claim_list(world.now() - timedelta(seconds=1), LEASE)
+    assert claim_list(world.now() - timedelta(hours=1), LEASE), "the clock was set back"
+
+
+def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
+    world.faults(job_stuck=0)
+    silent = letters(world, TOGETHER)
+    world.faults(create_500_before=1)
+    doubtful = letters(world, TOGETHER)
+    world.settle_simulator()
+    assert claim_list(world.now(), LEASE)
+    pass_time(world, 30)
+    assert (states(silent), states(doubtful)) == ({JobState.COMPLETED}, {JobState.IN_DOUBT})
+    assert {jobs.get_job(job.job_id).tries for job in doubtful} == {0}, "nobody has looked for them"
+
+
+def test_a_short_list_is_read_by_anybody(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(list_turn, "LONG_LIST", 2)
+    orders = in_doubt(world, 1)
+    assert claim_list(world.now(), LEASE)
+    pass_time(world, 2)
+    assert states(orders) == {JobState.PARSING}
