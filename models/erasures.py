@@ -217,9 +217,11 @@ def left_at_provider(document_id: UUID) -> Sequence[AtProvider]:
 
 def _left_by_strays(document_id: UUID) -> Iterator[AtProvider]:
     """What attempts have left of which a restored copy of the database knows nothing."""
-    for provider_job_id, said in find_strays(document_id).items():
+    strays = find_strays(document_id)
+    job_ids = {str(job_id) for job_id in _job_ids(document_id)} if strays else set()
+    for provider_job_id, said in strays.items():
         # Not by the document's id alone: that of a lost document may have been given to another one.
-        if said.get("parsegate_job") in map(str, _job_ids(document_id)) and said.get("base_url"):
+        if said.get("parsegate_job") in job_ids and said.get("base_url"):
             yield AtProvider(Thing.PROVIDER_JOB, said["base_url"], provider_job_id)
             if said.get("parsegate_attempt"):
                 yield AtProvider(Thing.PROVIDER_FILE, said["base_url"], said["parsegate_attempt"], is_sought=True)
