@@ -24,8 +24,8 @@ from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
 from models import attempts, jobs, reuse
 from models.admission import enqueue_again
-from models.database import after_commit, savepoint
-from models.due import release_list, wake_all
+from models.database import after_commit, savepoint, transaction
+from models.due import Searcher, release_list, wake_all
 from models.erasures import reopen_erasure
 from models.slot_leases import end_all_calls
 from models.tables import Attempt, Job
@@ -153,7 +153,9 @@ def recover(services: Services) -> None:
     for attempt in attempts.being_sent():
         into_doubt(services, attempt.job_id, attempt.attempt_id, why="the process ended during the paid call")
     end_all_calls(services.clock())
-    release_list(services.clock())
+    with transaction():
+        for searcher in Searcher:
+            release_list(searcher, services.clock())
     wake_all(services.clock())
 
 
@@ -175,11 +177,16 @@ def search_in_doubt(services: Services, job_id: UUID) -> None:
         into_doubt(services, job_id, attempt.attempt_id, why="the worker that made the call was not heard of again")
         job, attempt = jobs.get_job(job_id), attempts.get_attempt(attempt.attempt_id)
     if attempt.state == AttemptState.IN_DOUBT and (job.state == JobState.IN_DOUBT or job.state in FINAL):
-        with turn_at_list(services, listed_since(attempt)) as turn:
-            if turn is Turn.WAIT:
+        with turn_at_list(services, _searcher(services, job, attempt), listed_since(attempt)) as turn:
+            if turn.must_wait:
                 _put_off(job, attempt, next_try(services.clock()))
             else:
                 _search(services, job, attempt, turn)
+
+
+def _searcher(services: Services, job: Job, attempt: Attempt) -> Searcher:
+    same_key = services.provider is not None and attempt.key_id in {None, services.provider.key_id}
+    return Searcher.AWAITED if same_key and job.state not in FINAL else Searcher.OTHER
 
 
 def _search(services: Services, job: Job, attempt: Attempt, turn: Turn) -> None:

@@ -1,6 +1,6 @@
 """Taking turns at a long list: searches side by side would fill the workers, and nothing else would be done.
 
-Whoever has to wait is due again at the same moment as all others, so that one listing serves them
+Whoever has to wait is due again at the same moment as all others, so that several can share a listing
 (docs/decisions/0044). No promise rests on it: it only says when a search begins.
 """
 
@@ -8,34 +8,40 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from datetime import UTC, datetime
-from enum import Enum, auto
 from typing import Final
 
 from actors.services import LEASE, Services
-from models.due import claim_list, release_list, renew_list
+from models.due import Searcher, claim_list, release_list, renew_list
 from models.sent import were_sent_since
 
 LONG_LIST: Final = 200
 """Rows from which on a list is long: some pages."""
 AGAIN_S: Final = 2
+ASKING_AT_ONCE: Final = 50
+"""So many may ask for a turn every `AGAIN_S`."""
 
 
-class Turn(Enum):
-    """What comes of asking for a turn."""
+@dataclass(frozen=True)
+class Turn:
+    """What comes of asking for a turn.
 
-    NOT_NEEDED = auto()
-    TAKEN = auto()
-    WAIT = auto()
+    Args:
+        taken: whose turn it is now; None if none was needed, or none was to be had.
+    """
+
+    must_wait: bool = False
+    taken: Searcher | None = None
 
     def extend(self, until: datetime) -> None:
         """Let one that was taken last until then."""
-        if self is Turn.TAKEN:
-            renew_list(until - LEASE)
+        if self.taken is not None:
+            renew_list(self.taken, until - LEASE)
 
 
 @contextmanager
-def turn_at_list(services: Services, since: datetime | None) -> Iterator[Turn]:
+def turn_at_list(services: Services, searcher: Searcher, since: datetime | None) -> Iterator[Turn]:
     """Ask for a turn at the provider's list. It ends with the block, or after `LEASE` unless it is extended.
 
     Args:
@@ -45,16 +51,21 @@ def turn_at_list(services: Services, since: datetime | None) -> Iterator[Turn]:
         StoreUnavailable: our own database can't be used now.
     """
     if since is None or were_sent_since(since) < LONG_LIST:
-        yield Turn.NOT_NEEDED
-    elif not claim_list(services.clock(), LEASE):
-        yield Turn.WAIT
+        yield Turn()
+    elif not claim_list(searcher, services.clock(), LEASE):
+        yield Turn(must_wait=True)
     else:
         try:
-            yield Turn.TAKEN
+            yield Turn(taken=searcher)
         finally:
-            release_list(services.clock())
+            release_list(searcher, services.clock())
 
 
-def next_try(now: datetime) -> datetime:
-    """When to ask for a turn again: the next multiple of `AGAIN_S`, the same moment for all who wait."""
-    return datetime.fromtimestamp((now.timestamp() // AGAIN_S + 1) * AGAIN_S, UTC)
+def next_try(now: datetime, waiting: int = 1) -> datetime:
+    """When to ask for a turn again: at a multiple of `AGAIN_S`, so that those who wait are due together.
+
+    Args:
+        waiting: for how many is asked at once. Each is read and written each time, so many ask seldom.
+    """
+    steps = 1 + waiting // ASKING_AT_ONCE
+    return datetime.fromtimestamp((now.timestamp() // AGAIN_S + steps) * AGAIN_S, UTC)

@@ -27,7 +27,7 @@ from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
 from llamaparse.schemas import JobStatus
 from models import attempts, jobs, rounds
-from models.due import asking_nudge_came, claim_asking, claim_round, release_round, renew_round
+from models.due import Searcher, asking_nudge_came, claim_asking, claim_round, release_round, renew_round
 from models.rounds import Round
 from models.sent import newest_sent, were_sent_since
 from models.tables import Attempt, Job
@@ -73,8 +73,8 @@ def reconcile(services: Services) -> None:
     coming = rounds.next_round(began, timedelta(seconds=services.settings.doubt_seconds))
     this = coming if coming is not None and coming.at <= began and claim_round(services.clock(), LEASE) else None
     since = min((listed_since(one.attempt) for one in asked if one.is_in_doubt), default=None)
-    with turn_at_list(services, since) as turn:
-        if turn is Turn.WAIT:
+    with turn_at_list(services, Searcher.AWAITED, since) as turn:
+        if turn.must_wait:
             asked = _without_doubtful(services, asked)
         if asked or this is not None:
             _list(services, provider, asked, this, began, turn)
@@ -97,10 +97,10 @@ def _take_those_due(services: Services, provider: LlamaParseClient | None, now: 
 
 def _without_doubtful(services: Services, asked: Sequence[Asked]) -> list[Asked]:
     """Those in doubt wait for the next turn at the list; the others need none."""
-    due_at = next_try(services.clock())
-    for one in asked:
-        if one.is_in_doubt:
-            jobs.postpone(one.job, due_at, counts=False)
+    doubtful = [one.job for one in asked if one.is_in_doubt]
+    due_at = next_try(services.clock(), waiting=len(doubtful))
+    for job in doubtful:
+        jobs.postpone(job, due_at, counts=False)
     return _together(services, [one for one in asked if not one.is_in_doubt])
 
 

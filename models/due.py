@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from functools import cache
 from typing import Any, Final
 from uuid import UUID
@@ -26,8 +27,15 @@ _ASKS: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING]) & _WAIT
 _WAITING_NUDGED: Final = "waiting_nudged"
 _ASKING_NUDGED: Final = "asking_nudged"
 _ROUND_CLAIMED: Final = "round_claimed"
-_LIST_CLAIMED: Final = "list_claimed"
 _NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+class Searcher(StrEnum):
+    """For whom a long list is read. Each kind has a turn of its own: the others share no listing, and may be many."""
+
+    AWAITED = "list_claimed"
+    OTHER = "list_claimed_for_others"
+    """Attempts of jobs that have ended, or that were sent with another key."""
 
 
 @dataclass(frozen=True)
@@ -180,24 +188,24 @@ def release_round(now: datetime) -> None:
     _nudge_came(_ROUND_CLAIMED, now)
 
 
-def claim_list(now: datetime, lease: timedelta) -> bool:
-    """True if nobody else reads a long list of the provider's for those in doubt (`actors.list_turn`).
+def claim_list(searcher: Searcher, now: datetime, lease: timedelta) -> bool:
+    """True if nobody else reads a long list of the provider's for this kind (`actors.list_turn`).
 
     Raises:
         StoreUnavailable: the database is away.
     """
     # Many ask at the same moment: the winner may have read the clock after us.
-    return _claim_nudge(_LIST_CLAIMED, now, lease, ahead=lease)
+    return _claim_nudge(searcher.value, now, lease, ahead=lease)
 
 
-def renew_list(now: datetime) -> None:
+def renew_list(searcher: Searcher, now: datetime) -> None:
     """The lease of `claim_list` begins anew."""
-    _renew(_LIST_CLAIMED, now)
+    _renew(searcher.value, now)
 
 
-def release_list(now: datetime) -> None:
+def release_list(searcher: Searcher, now: datetime) -> None:
     """The next one may read the list."""
-    _nudge_came(_LIST_CLAIMED, now)
+    _nudge_came(searcher.value, now)
 
 
 def _renew(name: str, now: datetime) -> None:

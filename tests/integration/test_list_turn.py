@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -13,12 +13,13 @@ from actors import list_turn
 from actors.clock import TOGETHER, sweep
 from actors.doubt import recover
 from actors.services import LEASE
-from domain.job_state import JobState
+from domain.job_state import AttemptState, JobState
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
 from models import jobs
-from models.due import claim_list
-from models.tables import Job
+from models.cancel import cancel_job
+from models.due import Searcher, claim_list
+from models.tables import Attempt, Job
 from tests.state import KINDS, state_of
 from tests.strays import letters, look, states
 from tests.world import World, world_of
@@ -92,7 +93,7 @@ def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
 
 def test_the_turn_of_a_killed_process_runs_out(world: World) -> None:
     orders = in_doubt(world, 1)
-    assert claim_list(world.now(), LEASE)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
     pass_time(world, 2)
     assert states(orders) == {JobState.IN_DOUBT}
     pass_time(world, LEASE.total_seconds())
@@ -101,16 +102,16 @@ def test_the_turn_of_a_killed_process_runs_out(world: World) -> None:
 
 def test_the_only_process_does_not_wait_for_the_turn_of_the_last(world: World) -> None:
     orders = in_doubt(world, 1)
-    assert claim_list(world.now(), LEASE)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
     recover(world.services)
     pass_time(world, 2)
     assert states(orders) == {JobState.PARSING}
 
 
 def test_who_read_the_clock_a_moment_earlier_takes_nobodys_turn(world: World) -> None:
-    assert claim_list(world.now(), LEASE)
-    assert not claim_list(world.now() - timedelta(seconds=1), LEASE)
-    assert claim_list(world.now() - timedelta(hours=1), LEASE), "the clock was set back"
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    assert not claim_list(Searcher.AWAITED, world.now() - timedelta(seconds=1), LEASE)
+    assert claim_list(Searcher.AWAITED, world.now() - timedelta(hours=1), LEASE), "the clock was set back"
 
 
 def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
@@ -119,7 +120,7 @@ def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
     world.faults(create_500_before=1)
     doubtful = letters(world, TOGETHER)
     world.settle_simulator()
-    assert claim_list(world.now(), LEASE)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
     pass_time(world, 30)
     assert (states(silent), states(doubtful)) == ({JobState.COMPLETED}, {JobState.IN_DOUBT})
     assert {jobs.get_job(job.job_id).tries for job in doubtful} == {0}, "nobody has looked for them"
@@ -128,6 +129,25 @@ def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
 def test_a_short_list_is_read_by_anybody(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(list_turn, "LONG_LIST", 2)
     orders = in_doubt(world, 1)
-    assert claim_list(world.now(), LEASE)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
     pass_time(world, 2)
     assert states(orders) == {JobState.PARSING}
+
+
+@pytest.mark.parametrize("taken", Searcher)
+def test_a_cancelled_job_has_a_turn_of_its_own(world: World, taken: Searcher) -> None:
+    """It shares no listing, so a dozen of them would leave no turn to those that somebody waits for."""
+    [job] = in_doubt(world, 1)
+    cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
+    assert claim_list(taken, world.now(), LEASE)
+    pass_time(world, 2)
+    assert (Attempt.get().state == AttemptState.IN_DOUBT) is (taken is Searcher.OTHER)
+    pass_time(world, LEASE.total_seconds())
+    assert Attempt.get().state != AttemptState.IN_DOUBT
+
+
+def test_those_who_wait_ask_again_together_and_many_ask_seldom() -> None:
+    even = datetime(2026, 11, 24, 12, tzinfo=UTC)
+    again = {list_turn.next_try(even + timedelta(seconds=seconds)) for seconds in (0, 0.1, 1.9)}
+    assert again == {even + timedelta(seconds=2)}
+    assert list_turn.next_try(even, waiting=1000) == even + timedelta(seconds=42)
