@@ -86,7 +86,7 @@ def replay_letters(letter_ids: Sequence[str], as_json: bool) -> None:
 @click.argument("letter_ids", nargs=-1, required=True)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def drop_letters(letter_ids: Sequence[str], as_json: bool) -> None:
-    """Remove dead letters for good. A failed job that stands for one stays, and can be retried.
+    """Remove dead letters for good. A failed job that stands for one stays; a well-formed one can be retried.
 
     Example: parsegate dead-letters drop submit-5d41402abc4b2a76b9719d91
     """
