@@ -184,8 +184,13 @@ def search_in_doubt(services: Services, job_id: UUID) -> None:
                 _search(services, job, attempt, turn)
 
 
+def has_its_key(provider: LlamaParseClient, attempt: Attempt) -> bool:
+    """True unless the attempt is known to have been sent with another key."""
+    return attempt.key_id in {None, provider.key_id}
+
+
 def _searcher(services: Services, job: Job, attempt: Attempt) -> Searcher:
-    same_key = services.provider is not None and attempt.key_id in {None, services.provider.key_id}
+    same_key = services.provider is not None and has_its_key(services.provider, attempt)
     return Searcher.AWAITED if same_key and job.state not in FINAL else Searcher.OTHER
 
 
@@ -304,7 +309,7 @@ def is_our_project(provider: LlamaParseClient, attempt: Attempt) -> bool:
 
     With the same key it is the same project. With another one, the file that the attempt was for must be there.
     """
-    if attempt.key_id is None or attempt.key_id == provider.key_id:
+    if has_its_key(provider, attempt):
         return True
     if attempt.file_id is None:
         return False

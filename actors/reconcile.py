@@ -15,7 +15,17 @@ from typing import Final
 from uuid import UUID
 
 from actors.adoption import look_at_stray
-from actors.doubt import bind, hold_on, is_our_project, is_proof, listed_since, look_later, made_since, not_listed
+from actors.doubt import (
+    bind,
+    has_its_key,
+    hold_on,
+    is_our_project,
+    is_proof,
+    listed_since,
+    look_later,
+    made_since,
+    not_listed,
+)
 from actors.leases import Lease
 from actors.list_turn import Turn, next_try, turn_at_list
 from actors.poison import about
@@ -125,7 +135,7 @@ def _is_listed(services: Services, provider: LlamaParseClient, attempt: Attempt)
     if attempt.state == AttemptState.SENT:
         return not is_overdue(services, attempt)
     # Of another key's project the whole list would be read in vain, each time.
-    return attempt.state == AttemptState.IN_DOUBT and attempt.key_id in {None, provider.key_id}
+    return attempt.state == AttemptState.IN_DOUBT and has_its_key(provider, attempt)
 
 
 def _is_worth_it(asked: Sequence[Asked]) -> bool:

@@ -116,16 +116,17 @@ def test_a_document_that_is_ordered_again_is_not_too_old() -> None:
     assert jobs.get_job(job.job_id).document.deleted_at is None
 
 
+def come_after_all(job: Job) -> None:
+    attempt_of(job, 3000, NOW)
+    erasures.reopen_erasure(job.document_id, NOW)
+
+
 def test_an_erasure_goes_on_while_money_is_open() -> None:
     """Such as that of an upload whose answer came after all: its cost is the provider's to tell."""
     job = a_job(NOW)
     erase(job)
 
-    def come_after_all() -> None:
-        attempt_of(job, 3000, NOW)
-        erasures.reopen_erasure(job.document_id, NOW)
-
-    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), come_after_all)
+    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lambda: come_after_all(job))
     found = erasures.get_erasure(job.document_id)
     assert found is not None
     assert (found.finished_at, found.due_at) == (None, NOW)
@@ -136,11 +137,7 @@ def test_who_ends_an_erasure_and_who_reopens_it_do_not_wait_for_each_other() -> 
     job = a_job(NOW)
     erase(job)
 
-    def come_after_all() -> None:
-        attempt_of(job, 3000, NOW)
-        erasures.reopen_erasure(job.document_id, NOW)
-
     def lock_job() -> None:
         Job.update(due_at=None).where(Job.job_id == job.job_id).execute()
 
-    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lock_job, come_after_all)
+    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lock_job, lambda: come_after_all(job))
