@@ -8,6 +8,7 @@ from typing import Any, Final
 import dramatiq
 from dramatiq import Broker
 
+from actors.aging import AgingActor
 from actors.budget_check import check_budget, check_waiting
 from actors.doubt import search_in_doubt
 from actors.erase import erase_document
@@ -37,20 +38,21 @@ _JOB_STEPS: Final[dict[str, _JobStep]] = {
 
 PRIORITIES: Final[dict[str, int]] = {
     "start_parse": 0,
-    "upload_file": 10,
-    "ingest_result": 20,
-    "ingest_003": 20,
-    "search_in_doubt": 20,
-    "reconcile": 20,
-    "notify": 30,
-    "check_budget": 40,
-    "check_waiting": 45,
-    "fetch_source": 50,
-    "submit_document": 50,
-    "refetch_result": 60,
-    "erase_document": 60,
+    "upload_file": 100,
+    "ingest_result": 200,
+    "ingest_003": 200,
+    "search_in_doubt": 200,
+    "reconcile": 200,
+    "notify": 300,
+    "check_budget": 400,
+    "check_waiting": 450,
+    "fetch_source": 500,
+    "submit_document": 500,
+    "refetch_result": 600,
+    "erase_document": 600,
 }
-"""What a busy worker takes first (lower goes first): a slot that has come is used before new orders are taken in."""
+"""What a busy worker takes first: a slot that has come is used before new orders are taken in. Milliseconds for which a
+message that has reached the worker lets those of priority 0 go before it, and no longer (`AgingActor`)."""
 RATE_LIMITS: Final[dict[str, str]] = {
     "upload_file": "upload",
     "start_parse": "create",
@@ -98,6 +100,7 @@ def declare_actors(broker: Broker, services: Callable[[], Services]) -> None:
         shells[name] = _shell(services, step)
     for name, spec in ACTORS.items():
         declared = dramatiq.actor(
+            actor_class=AgingActor,
             actor_name=name,
             queue_name=spec.queue,
             priority=PRIORITIES[name],

@@ -25,6 +25,8 @@ MANY = 10_000
 SETTINGS = {"PARSEGATE_PARSE_LIMIT": "50/10", "PARSEGATE_UPLOAD_LIMIT": "200/1", "PARSEGATE_REUSE_SECONDS": "0"}
 SIMULATOR = ("simulator", "--port", "0", "--parse-limit", "5000/1", "--upload-limit", "5000/1")
 LIMIT_S = 60.0
+POLL_S = 0.05
+"""To ask without a pause would take one of two cores from the workers."""
 
 
 def let_them_wait(count: int, raw: Content, raw_path: str) -> None:
@@ -89,9 +91,10 @@ def test_ten_thousand_of_one_tenant_do_not_starve_another(
             single = order(system.http, "single", "small")
             until, in_line_at = time.monotonic() + LIMIT_S, None
             while (said := system.http.get(f"/v1/documents/{single}").json())["state"] != "completed":
-                assert time.monotonic() < until, said
+                assert time.monotonic() < until, (said["state"], said["pages"], said["message"])
                 if in_line_at is None and said["pages"] is not None:
                     in_line_at = server_now()
+                time.sleep(POLL_S)
             took_s = (server_now() - ordered_at).total_seconds()
             in_broker = system.amqp.channel().queue_declare("budget-check", passive=True).method.message_count
             print(f"completed after {took_s:.1f} s, {Job.select().where(Job.turn.is_null(False)).count()} still wait")
@@ -107,6 +110,7 @@ def until_admitted(count: int) -> None:
     until = time.monotonic() + LIMIT_S
     while len(admitted()) < count:
         assert time.monotonic() < until, len(admitted())
+        time.sleep(POLL_S)
 
 
 def admitted() -> list[str]:
