@@ -11,7 +11,7 @@ from uuid import UUID
 from actors.admission import NoRoom, defer, hold, page_price, price_now
 from actors.admission_round import Shortage
 from actors.leases import Lease
-from actors.list_turn import Turn, next_try, turn_at_list
+from actors.list_turn import Turn, next_try_alone, turn_at_list
 from actors.outcome import fail_job, tell_webhooks
 from actors.services import LEASE, Services, log
 from actors.settlement import provider_for, settle_or_wait
@@ -177,9 +177,10 @@ def search_in_doubt(services: Services, job_id: UUID) -> None:
         into_doubt(services, job_id, attempt.attempt_id, why="the worker that made the call was not heard of again")
         job, attempt = jobs.get_job(job_id), attempts.get_attempt(attempt.attempt_id)
     if attempt.state == AttemptState.IN_DOUBT and (job.state == JobState.IN_DOUBT or job.state in FINAL):
-        with turn_at_list(services, _searcher(services, job, attempt), listed_since(attempt)) as turn:
+        searcher = _searcher(services, job, attempt)
+        with turn_at_list(services, searcher, listed_since(attempt)) as turn:
             if turn.must_wait:
-                _put_off(job, attempt, next_try(services.clock()))
+                _put_off(job, attempt, next_try_alone(services, searcher))
             else:
                 _search(services, job, attempt, turn)
 

@@ -1,6 +1,6 @@
 """Taking turns at a long list: searches side by side would fill the workers, and nothing else would be done.
 
-Whoever has to wait is due again at the same moment as all others, so that several can share a listing
+Whoever has to wait, and could share a listing, is due again at the same moment as all others who could
 (docs/decisions/0044). No promise rests on it: it only says when a search begins.
 """
 
@@ -21,6 +21,8 @@ LONG_LIST: Final = 200
 AGAIN_S: Final = 2
 ASKING_AT_ONCE: Final = 50
 """So many may ask for a turn every `AGAIN_S`."""
+OTHERS_AGAIN_S: Final = 60.0
+"""At most, and at least half of it."""
 
 
 @dataclass(frozen=True)
@@ -69,3 +71,10 @@ def next_try(now: datetime, waiting: int = 1) -> datetime:
     """
     steps = 1 + waiting // ASKING_AT_ONCE
     return datetime.fromtimestamp((now.timestamp() // AGAIN_S + steps) * AGAIN_S, UTC)
+
+
+def next_try_alone(services: Services, searcher: Searcher) -> datetime:
+    """When one attempt asks for a turn again. Those that share no listing are a message each: seldom, and scattered."""
+    if searcher is Searcher.AWAITED:
+        return next_try(services.clock())
+    return services.retry_at(0, first_s=OTHERS_AGAIN_S)

@@ -18,7 +18,7 @@ from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
 from models import jobs
 from models.cancel import cancel_job
-from models.due import Searcher, claim_list
+from models.due import Searcher, claim_list, release_list
 from models.tables import Attempt, Job
 from tests.state import KINDS, state_of
 from tests.strays import letters, look, states
@@ -144,6 +144,47 @@ def test_a_cancelled_job_has_a_turn_of_its_own(world: World, taken: Searcher) ->
     assert (Attempt.get().state == AttemptState.IN_DOUBT) is (taken is Searcher.OTHER)
     pass_time(world, LEASE.total_seconds())
     assert Attempt.get().state != AttemptState.IN_DOUBT
+
+
+def shares_no_listing(world: World, why: str) -> None:
+    """One attempt in doubt that is searched for alone."""
+    [job] = in_doubt(world, 1)
+    if why == "cancelled":
+        cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
+    else:
+        Attempt.update(key_id="an earlier key").execute()
+
+
+@pytest.mark.parametrize("why", ["cancelled", "another key"])
+def test_who_shares_no_listing_asks_for_its_turn_seldom(world: World, why: str) -> None:
+    shares_no_listing(world, why)
+    assert claim_list(Searcher.OTHER, world.now(), LEASE)
+    pass_time(world, 2)
+    release_list(Searcher.OTHER, world.now())
+    pass_time(world, 10)
+    assert Attempt.get().state == AttemptState.IN_DOUBT
+    pass_time(world, list_turn.OTHERS_AGAIN_S)
+    assert Attempt.get().state != AttemptState.IN_DOUBT
+
+
+def test_the_only_process_frees_the_second_turn_too(world: World) -> None:
+    shares_no_listing(world, "cancelled")
+    assert claim_list(Searcher.OTHER, world.now(), LEASE)
+    recover(world.services)
+    pass_time(world, 2)
+    assert Attempt.get().state != AttemptState.IN_DOUBT
+
+
+def test_a_large_group_is_put_off_for_longer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(list_turn, "ASKING_AT_ONCE", 1)
+    letters(world, 1)
+    look(world)  # the hourly comparison, which would find them as well
+    orders = in_doubt(world, TOGETHER)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    soonest = world.now() + timedelta(seconds=2 + TOGETHER * list_turn.AGAIN_S)
+    pass_time(world, 2)
+    assert states(orders) == {JobState.IN_DOUBT}
+    assert all((jobs.get_job(job.job_id).due_at or soonest) > soonest for job in orders)
 
 
 def test_those_who_wait_ask_again_together_and_many_ask_seldom() -> None:
