@@ -3,7 +3,8 @@
 #   ensure_environment LEVEL           .venv with the locked packages and the project: `runtime`, `test` has more, `bench` most
 #   install_packages PACKAGE...        Debian packages, when apt-get and root are there
 #
-# PYTHON names another interpreter than python3. What pip and apt-get read from the environment is left as it is.
+# PYTHON names another interpreter than python3 (see also prefer_optimised). What pip and apt-get read from the
+# environment is left as it is.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 venv=$root/.venv
@@ -48,7 +49,18 @@ print("%d.%d" % sys.version_info[:2], int(sys.version_info >= (3, 11)), getattr(
 ') || fail "$wished does not run"
   read -r python_version new_enough python <<<"$answer"
   [ "$new_enough" = 1 ] || fail "Python 3.11 or newer is needed, and $wished is $python_version; name a newer one with PYTHON=python3.12 $program"
+  [ -n "${PYTHON:-}" ] || prefer_optimised /usr/bin/python3
   python_identity=$(interpreter_identity "$python") || fail "$python does not run"
+}
+
+# A Python that was built by hand, as pyenv does, mostly lacks the optimisations of Debian's, which starts our programs a
+# fifth sooner. Debian's is taken instead if it is the same version and can make a virtual environment.
+prefer_optimised() { # DEBIAN'S
+  local is_optimised='import sysconfig; assert "--enable-optimizations" in sysconfig.get_config_var("CONFIG_ARGS")'
+  local can_stand_in="import ensurepip, sys, venv; assert '%d.%d' % sys.version_info[:2] == '$python_version'"
+  [ -e /etc/debian_version ] && [ ! "$python" -ef "$1" ] || return 0
+  "$python" -I -S -c "$is_optimised" 2>/dev/null && return
+  if "$1" -I -S -c "$can_stand_in" 2>/dev/null; then python=$1; fi
 }
 
 # A virtual environment needs the module ensurepip, which Debian keeps in a package of its own.

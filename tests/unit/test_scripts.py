@@ -112,6 +112,24 @@ def test_an_old_python_is_told_in_one_line(tmp_path: Path) -> None:
     assert done.stderr.count("\n") == 1
 
 
+@pytest.mark.parametrize(
+    ("is_optimised", "can_stand_in", "taken"), [(False, True, "debian"), (True, True, "own"), (False, False, "own")]
+)
+def test_debians_python_stands_in_for_a_slower_one(
+    tmp_path: Path, is_optimised: bool, can_stand_in: bool, taken: str
+) -> None:
+    for name, says_yes in (("own", is_optimised), ("debian", can_stand_in)):
+        (tmp_path / name).write_text(f"#!/bin/sh\nexit {int(not says_yes)}\n")
+        (tmp_path / name).chmod(0o755)
+    done = library(f"cd '{tmp_path}'; python=./own python_version=3.11; prefer_optimised ./debian; echo $python")
+    assert done.stdout == f"./{taken if Path('/etc/debian_version').exists() else 'own'}\n"
+
+
+def test_a_python_that_is_named_is_the_one_that_is_taken() -> None:
+    done = library("prefer_optimised() { python=another; }; find_python; echo $python")
+    assert Path(done.stdout.strip()).samefile(sys.executable)
+
+
 def test_who_may_not_install_is_told_what_to_install(ordinary_user: str) -> None:
     done = library("install_packages python3-venv postgresql", PATH=ordinary_user)
     assert done.returncode == 1
