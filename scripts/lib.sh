@@ -54,12 +54,14 @@ print("%d.%d" % sys.version_info[:2], int(sys.version_info >= (3, 11)), getattr(
 }
 
 # A Python that was built by hand, as pyenv does, mostly lacks the optimisations of Debian's, which starts our programs a
-# fifth sooner. Debian's is taken instead if it is the same version and can make a virtual environment.
+# fifth sooner. Debian's is taken instead if it is of the same series (3.11) and can make a virtual environment. A .venv
+# that was made with the other one stays: something may be running from it.
 prefer_optimised() { # DEBIAN'S
   local is_optimised='import sysconfig; assert "--enable-optimizations" in sysconfig.get_config_var("CONFIG_ARGS")'
   local can_stand_in="import ensurepip, sys, venv; assert '%d.%d' % sys.version_info[:2] == '$python_version'"
   [ -e /etc/debian_version ] && [ ! "$python" -ef "$1" ] || return 0
   "$python" -I -S -c "$is_optimised" 2>/dev/null && return
+  [ "$venv/bin/python" -ef "$python" ] && return
   if "$1" -I -S -c "$can_stand_in" 2>/dev/null; then python=$1; fi
 }
 
@@ -155,7 +157,7 @@ make_venv() {
     # What was killed a moment ago may still be writing.
     rm -rf "$venv" 2>/dev/null || { sleep 2; rm -rf "$venv"; }
   else
-    say "making .venv with Python $python_version"
+    say "making .venv with Python $python_version ($python)"
   fi
   mkdir -p "$venv"
   : >"$venv/unfinished"

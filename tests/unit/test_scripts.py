@@ -112,22 +112,29 @@ def test_an_old_python_is_told_in_one_line(tmp_path: Path) -> None:
     assert done.stderr.count("\n") == 1
 
 
-@pytest.mark.parametrize(
-    ("is_optimised", "can_stand_in", "taken"), [(False, True, "debian"), (True, True, "own"), (False, False, "own")]
-)
-def test_debians_python_stands_in_for_a_slower_one(
-    tmp_path: Path, is_optimised: bool, can_stand_in: bool, taken: str
-) -> None:
-    for name, says_yes in (("own", is_optimised), ("debian", can_stand_in)):
-        (tmp_path / name).write_text(f"#!/bin/sh\nexit {int(not says_yes)}\n")
-        (tmp_path / name).chmod(0o755)
-    done = library(f"cd '{tmp_path}'; python=./own python_version=3.11; prefer_optimised ./debian; echo $python")
-    assert done.stdout == f"./{taken if Path('/etc/debian_version').exists() else 'own'}\n"
+@pytest.mark.parametrize("differs", [None, "it is optimised", "its series", "it has made .venv"])
+def test_debians_python_stands_in_for_a_slower_one(tmp_path: Path, differs: str | None) -> None:
+    """This interpreter plays Debian's, and, told how it was built, one's own."""
+    built = "--enable-optimizations" if differs == "it is optimised" else "--enable-shared"
+    told = f"import sysconfig; sysconfig.get_config_vars().update(CONFIG_ARGS='{built}')"
+    own = tmp_path / "python"
+    own.write_text(f'#!/bin/sh\nexec "{sys.executable}" -I -S -c "{told}; $4"\n')
+    own.chmod(0o755)
+    if differs == "it has made .venv":
+        (tmp_path / "bin").mkdir()
+        (tmp_path / "bin/python").symlink_to(own)
+    series = "3.9" if differs == "its series" else f"3.{sys.version_info.minor}"
+    before = f"venv='{tmp_path}' python='{own}' python_version={series}"
+    done = library(f"{before}; prefer_optimised '{sys.executable}'; echo $python")
+    stands_in = differs is None and Path("/etc/debian_version").exists()
+    assert done.stdout == f"{sys.executable if stands_in else own}\n"
 
 
-def test_a_python_that_is_named_is_the_one_that_is_taken() -> None:
-    done = library("prefer_optimised() { python=another; }; find_python; echo $python")
-    assert Path(done.stdout.strip()).samefile(sys.executable)
+@pytest.mark.parametrize(("named", "said"), [("", "another is looked for\n"), (sys.executable, "")], ids=["no", "yes"])
+def test_a_python_that_is_named_is_the_one_that_is_taken(named: str, said: str) -> None:
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    done = library("prefer_optimised() { echo another is looked for; }; find_python", PYTHON=named, PATH=path)
+    assert (done.returncode, done.stdout) == (0, said)
 
 
 def test_who_may_not_install_is_told_what_to_install(ordinary_user: str) -> None:
