@@ -36,7 +36,7 @@ _JOB_STEPS: Final[dict[str, _JobStep]] = {
 }
 
 
-PRIORITIES: Final[dict[str, int]] = {
+YIELDS_MS: Final[dict[str, int]] = {
     "start_parse": 0,
     "upload_file": 100,
     "ingest_result": 200,
@@ -51,8 +51,8 @@ PRIORITIES: Final[dict[str, int]] = {
     "refetch_result": 600,
     "erase_document": 600,
 }
-"""What a busy worker takes first: a slot that has come is used before new orders are taken in. Milliseconds for which a
-message that has reached the worker lets those of priority 0 go before it, and no longer (`AgingActor`)."""
+"""The actors' priorities: milliseconds for which a message that has reached a busy worker lets the most urgent ones go
+before it, and no longer (`AgingActor`). A slot that has come is the most urgent."""
 RATE_LIMITS: Final[dict[str, str]] = {
     "upload_file": "upload",
     "start_parse": "create",
@@ -103,7 +103,7 @@ def declare_actors(broker: Broker, services: Callable[[], Services]) -> None:
             actor_class=AgingActor,
             actor_name=name,
             queue_name=spec.queue,
-            priority=PRIORITIES[name],
+            priority=YIELDS_MS[name],
             broker=broker,
             throws=ParsegateError,
             **_options(name, broker),

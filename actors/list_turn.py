@@ -22,7 +22,7 @@ AGAIN_S: Final = 2
 ASKING_AT_ONCE: Final = 50
 """So many may ask for a turn every `AGAIN_S`."""
 OTHERS_AGAIN_S: Final = 60.0
-"""At most, and at least half of it."""
+"""Who shares no listing asks for its turn again after so many seconds at most, and half of them at least."""
 
 
 @dataclass(frozen=True)

@@ -184,7 +184,8 @@ def test_a_large_group_is_put_off_for_longer(world: World, monkeypatch: pytest.M
     soonest = world.now() + timedelta(seconds=2 + TOGETHER * list_turn.AGAIN_S)
     pass_time(world, 2)
     assert states(orders) == {JobState.IN_DOUBT}
-    assert all((jobs.get_job(job.job_id).due_at or soonest) > soonest for job in orders)
+    for job in orders:
+        assert soonest < (jobs.get_job(job.job_id).due_at or soonest) < world.now() + LEASE / 2
 
 
 def test_those_who_wait_ask_again_together_and_many_ask_seldom() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from functools import partial
 
 import dramatiq
@@ -10,11 +11,12 @@ import pytest
 from dramatiq.brokers.stub import StubBroker
 
 from actors.aging import AgingActor
-from actors.declare import PRIORITIES, declare_actors
+from actors.declare import YIELDS_MS, declare_actors
 from actors.middleware.outcome import Outcome
 
 STEP_S = 0.125
 STEPS = 20
+LIMIT_S = 30
 
 
 def test_an_order_is_overtaken_for_its_time_and_no_longer() -> None:
@@ -24,9 +26,13 @@ def test_an_order_is_overtaken_for_its_time_and_no_longer() -> None:
     aging = partial(AgingActor, monotonic=lambda: len(done) * STEP_S)
 
     def reach_worker(actor: dramatiq.Actor[..., None]) -> None:
-        worker.consumers["default"].handle_message(dramatiq.MessageProxy(actor.message()))
+        before, until = worker.work_queue.qsize(), time.monotonic() + LIMIT_S
+        actor.send()
+        while worker.work_queue.qsize() == before:
+            assert time.monotonic() < until
+            time.sleep(0.001)
 
-    @dramatiq.actor(broker=broker, actor_class=aging, priority=550)
+    @dramatiq.actor(broker=broker, actor_class=aging, queue_name="orders", priority=550)
     def order() -> None:
         done.append("order")
 
@@ -43,7 +49,7 @@ def test_an_order_is_overtaken_for_its_time_and_no_longer() -> None:
     worker.start()
     try:
         urgent.send()
-        assert ended.wait(30)
+        assert ended.wait(LIMIT_S)
     finally:
         worker.stop(10_000)
     assert done[:8] == ["urgent"] * 6 + ["order", "urgent"], "those that came at 0, 125, 250, 375 and 500 ms go first"
@@ -52,4 +58,4 @@ def test_an_order_is_overtaken_for_its_time_and_no_longer() -> None:
 def test_every_actor_ages() -> None:
     broker = StubBroker(middleware=[Outcome(lambda: None)])
     declare_actors(broker, lambda: pytest.fail("not to be asked"))
-    assert {name for name, actor in broker.actors.items() if isinstance(actor, AgingActor)} == set(PRIORITIES)
+    assert {name for name, actor in broker.actors.items() if isinstance(actor, AgingActor)} == set(YIELDS_MS)
