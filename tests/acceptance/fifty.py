@@ -50,6 +50,7 @@ def wait_for_jobs(http: httpx.Client, job_ids: Sequence[str], settled: Callable[
         assert time.monotonic() < until, [
             (job["filename"], job["state"], job["message"]) for job in jobs if not job["finished_at"]
         ]
+        time.sleep(0.25)  # the cores are the workers'
 
 
 def judge(http: httpx.Client, document: TestDocument, job: Mapping[str, Any]) -> None:

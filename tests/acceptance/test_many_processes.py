@@ -39,6 +39,7 @@ def jobs_once(http: httpx.Client, job_ids: Sequence[str], states: set[str]) -> l
         if {str(job["state"]) for job in jobs} <= states:
             return jobs
         assert time.monotonic() < until, Counter((job["state"], job["message"]) for job in jobs)
+        time.sleep(0.5)  # the cores are the workers'
 
 
 @pytest.mark.timeout(300)

@@ -43,6 +43,7 @@ def until(fact: Callable[[], Any], what: str) -> Any:
     end = time.monotonic() + LIMIT_S
     while not (found := fact()):
         assert time.monotonic() < end, f"not in {LIMIT_S:.0f} s: {what}"
+        time.sleep(0.01)
     return found
 
 

@@ -30,8 +30,12 @@ def run_all(seeds: Sequence[int], processes: int) -> Iterator[Ended]:
         yield from pool.imap_unordered(run_history, seeds, chunksize=4)
 
 
-def simulate(seeds: Sequence[int], processes: int, most_broken: int) -> int:
-    """Run histories, say how it goes, and answer the exit status."""
+def simulate(seeds: Sequence[int], processes: int, most_broken: int, *, brief: bool) -> int:
+    """Run histories, say how it goes, and answer the exit status.
+
+    Args:
+        brief: do not show the end of a broken history, for which it has to be run once more.
+    """
     begun = told = time.monotonic()
     done = steps = crashes = 0
     broken: list[Ended] = []
@@ -42,8 +46,9 @@ def simulate(seeds: Sequence[int], processes: int, most_broken: int) -> int:
         if ended.broken is not None:
             broken.append(ended)
             print(f"seed {ended.seed} is broken: {ended.broken}", flush=True)
-            print(f"  its history: scripts/simulate --replay {ended.seed}; its end:", flush=True)
-            print(*run_history(ended.seed, keep_log=True).log[-LAST_LINES:], sep="\n", flush=True)
+            if not brief:
+                print(f"  its history: scripts/simulate --replay {ended.seed}; its end:", flush=True)
+                print(*run_history(ended.seed, keep_log=True).log[-LAST_LINES:], sep="\n", flush=True)
         if len(broken) >= most_broken:
             break
         if time.monotonic() - told > EVERY_S:
@@ -67,6 +72,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--try-first", type=int, metavar="SEED", help="one more, before all others")
     parser.add_argument("--processes", type=int, default=os.cpu_count() or 1, metavar="N", help="one for each core")
     parser.add_argument("--most-broken", type=int, default=5, metavar="N", help="stop after so many (5)")
+    parser.add_argument("--brief", action="store_true", help="only one line for a history that is broken")
     parser.add_argument("--replay", type=int, metavar="SEED", help="print this history, step by step")
     parser.add_argument("--mutants", action="store_true", help="plant each mistake, which the histories must find")
     parser.add_argument("--only", metavar="NAME", help="with --mutants: only this one")
@@ -81,7 +87,7 @@ def main(arguments: Sequence[str]) -> int:
     if said.mutants:
         return find_all(said.only, said.processes)
     seeds = [*([] if said.try_first is None else [said.try_first]), *range(said.first, said.first + said.seeds)]
-    return simulate(seeds, said.processes, said.most_broken)
+    return simulate(seeds, said.processes, said.most_broken, brief=said.brief)
 
 
 if __name__ == "__main__":

@@ -68,7 +68,7 @@ def known_seed(patch: Path) -> int:
 
 
 def _simulate(folder: Path, *, try_first: int) -> subprocess.CompletedProcess[str]:
-    said = (f"--try-first={try_first}", f"--seeds={MOST_SEEDS}", "--most-broken=1", "--processes=1")
+    said = (f"--try-first={try_first}", f"--seeds={MOST_SEEDS}", "--most-broken=1", "--processes=1", "--brief")
     return subprocess.run(
         [sys.executable, "-m", "tests.simulation", *said],
         cwd=folder,
