@@ -38,18 +38,18 @@ _JOB_STEPS: Final[dict[str, _JobStep]] = {
 
 YIELDS_MS: Final[dict[str, int]] = {
     "start_parse": 0,
-    "upload_file": 100,
-    "ingest_result": 200,
-    "ingest_003": 200,
-    "search_in_doubt": 200,
-    "reconcile": 200,
-    "notify": 300,
-    "check_budget": 400,
-    "check_waiting": 450,
-    "fetch_source": 500,
-    "submit_document": 500,
-    "refetch_result": 600,
-    "erase_document": 600,
+    "upload_file": 400,
+    "ingest_result": 800,
+    "ingest_003": 800,
+    "search_in_doubt": 800,
+    "reconcile": 800,
+    "notify": 1200,
+    "check_budget": 1600,
+    "check_waiting": 1800,
+    "fetch_source": 2000,
+    "submit_document": 2000,
+    "refetch_result": 2400,
+    "erase_document": 2400,
 }
 """The actors' priorities: milliseconds for which a message that has reached a busy worker lets the most urgent ones go
 before it, and no longer (`AgingActor`). A slot that has come is the most urgent."""
