@@ -11,6 +11,7 @@ import fcntl
 import os
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
@@ -27,6 +28,7 @@ MARKS: Final = {
 }
 QUIET_AT_ONCE: Final = 2
 """Of three that start at once each would have to wait for a core."""
+SHORT: Final = "unit"
 FOLDER: Final = "PARSEGATE_TEST_TURNS"
 
 
@@ -42,7 +44,20 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """By `KINDS`, and the quiet ones by their places: most need a core when they start."""
-    items.sort(key=lambda item: (KINDS.index(kind_of(item)), _place(item)))
+    moments = _moments({item.path for item in items})
+    items.sort(key=lambda item: (KINDS.index(kind_of(item)), _place(item), moments[item.path], item.path))
+
+
+def _moments(files: set[Path]) -> dict[Path, float]:
+    """When each file runs, from 0 to 1: each folder's are spread over the whole run, and the short ones fill its end.
+
+    Three acceptance tests at once want far more than two cores, and three integration tests less.
+    """
+    moments: dict[Path, float] = {}
+    for folder in {file.parent for file in files}:
+        own = sorted(file for file in files if file.parent == folder)
+        moments |= {file: 1.0 if folder.name == SHORT else number / len(own) for number, file in enumerate(own)}
+    return moments
 
 
 def _place(item: pytest.Item) -> int:
