@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import gc
 import os
 import secrets
 import signal
@@ -52,6 +53,11 @@ def pytest_configure(config: pytest.Config) -> None:
 
     signal.signal(signal.SIGTERM, interrupt)
     signal.signal(signal.SIGINT, interrupt)
+
+
+def pytest_collection_finish() -> None:
+    """What there is by now stays to the end: the garbage collector would go through all of it again and again."""
+    gc.freeze()
 
 
 def _trust_one_authority(config: pytest.Config) -> None:

@@ -15,6 +15,7 @@ from typing import Final, Self
 
 from tests.hostile_kit import EVENT, JOB, Line, Target, own_settings, request, sign
 from tests.processes import Program
+from tests.waiting import looks
 
 MB: Final = 1_000_000
 USUAL_FILES: Final = 1024
@@ -204,7 +205,4 @@ def until(is_so: Callable[[], object], seconds: float) -> None:
     Raises:
         AssertionError: it did not come in time.
     """
-    limit = time.monotonic() + seconds
-    while not is_so():
-        assert time.monotonic() < limit, f"not so within {seconds:.0f} s"
-        time.sleep(0.02)
+    assert any(is_so() for _ in looks(seconds)), f"not so within {seconds:.0f} s"

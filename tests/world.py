@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import random
-import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -54,6 +53,7 @@ from models.store import Store
 from models.tables import Job
 from parsegate.sample_documents import SAMPLES, sample_path
 from tests.parsers import shared_parsers
+from tests.waiting import looks
 
 KEY = "llx-test"
 SECRET_KEY = "0123456789abcdef" * 4
@@ -154,8 +154,7 @@ class World:
 
     def settle_simulator(self) -> None:
         """Wait, a second at most, until the simulator has ended the jobs that it is going to end."""
-        until = time.monotonic() + 1.0
-        while time.monotonic() < until:
+        for _ in looks(1.0):
             counts = self.stats()["jobs"]
             if not counts["PENDING"] + counts["RUNNING"]:
                 return

@@ -43,12 +43,18 @@ def upload(http: httpx.Client, document: TestDocument, tier: str, document_id: U
 def wait_for_jobs(http: httpx.Client, job_ids: Sequence[str], settled: Callable[[], bool]) -> list[dict[str, Any]]:
     """Every job, once all have ended and `settled` says that all costs are told."""
     until = time.monotonic() + LIMIT_S
+
+    def ask(job_id: str) -> Any:
+        return http.get(f"/v1/documents/{job_id}").raise_for_status().json()
+
+    left = list(job_ids)
     while True:
-        jobs = [http.get(f"/v1/documents/{job_id}").raise_for_status().json() for job_id in job_ids]
-        if all(job["finished_at"] for job in jobs) and settled():
-            return jobs
+        while left and ask(left[-1])["finished_at"]:
+            left.pop()
+        if not left and settled():
+            return [ask(job_id) for job_id in job_ids]
         assert time.monotonic() < until, [
-            (job["filename"], job["state"], job["message"]) for job in jobs if not job["finished_at"]
+            (job["filename"], job["state"], job["message"]) for job in map(ask, left) if not job["finished_at"]
         ]
         time.sleep(0.25)  # the cores are the workers'
 

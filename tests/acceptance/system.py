@@ -127,11 +127,14 @@ def start_processes(
         **environment,
     }
     run_to_end(start("db", "migrate", environment=settings))
-    start("gateway", "--port", str(port), environment=settings).wait_for("ready on")
-    for started in [start(*command, environment=settings) for command in workers]:
-        started.wait_for("worker ready")
-    start("clock", environment=settings).wait_for("ready")
+    gateway = start("gateway", "--port", str(port), environment=settings)
+    working = [start(*command, environment=settings) for command in workers]
+    clock = start("clock", environment=settings)
     token = run_to_end(start("token", "create", "--name", "t", "--scope", "admin", environment=settings))
+    gateway.wait_for("ready on")
+    for worker in working:
+        worker.wait_for("worker ready")
+    clock.wait_for("ready")
     return Started(settings, simulator_url, token.strip())
 
 

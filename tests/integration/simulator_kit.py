@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -15,6 +14,8 @@ from fpdf import FPDF
 from llama_cloud import LlamaCloud
 from llama_cloud.types import ParsingGetResponse
 from PIL import Image
+
+from tests.waiting import looks
 
 API_KEY = "llx-conformance"
 FAST: Mapping[str, Any] = {"tier": "fast", "version": "latest"}
@@ -104,11 +105,9 @@ class Receiver:
 
 def until(found: Callable[[], Any], what: str) -> Any:
     """Poll until `found` gives something true, and return that."""
-    deadline = time.monotonic() + DEADLINE_S
-    while time.monotonic() < deadline:
+    for _ in looks(DEADLINE_S):
         if value := found():
             return value
-        time.sleep(0.01)
     raise AssertionError(f"never seen in {DEADLINE_S} s: {what}")
 
 

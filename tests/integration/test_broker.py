@@ -6,7 +6,6 @@ import gc
 import json
 import socket
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -30,6 +29,7 @@ from domain.errors import StoreRefused, StoreUnavailable
 from domain.messages import MAX_BODY, QUEUES, SUBMIT_EXCHANGE, Message, dead_letter_arguments, queue_arguments
 from models.dead_letters import looking
 from tests.line import line_to
+from tests.waiting import looks
 
 LIMIT_S = 30.0
 
@@ -40,11 +40,10 @@ def job_message() -> Message:
 
 def until(fact: Callable[[], Any], what: str) -> Any:
     """What `fact` answers, once that is true."""
-    end = time.monotonic() + LIMIT_S
-    while not (found := fact()):
-        assert time.monotonic() < end, f"not in {LIMIT_S:.0f} s: {what}"
-        time.sleep(0.01)
-    return found
+    for _ in looks(LIMIT_S):
+        if found := fact():
+            return found
+    raise AssertionError(f"not in {LIMIT_S:.0f} s: {what}")
 
 
 @contextmanager

@@ -23,6 +23,7 @@ from llamaparse.parser_pool import KEPT_BYTES, MEMORY_BYTES, MOST_CHILDREN, Pars
 from parsegate.sample_documents import SAMPLES, sample_path
 from tests.hostile import nested_forms, packed_catalog
 from tests.parsers import shared_parsers
+from tests.waiting import looks
 
 SMALL_MEMORY = 512 * 1024 * 1024
 NOTE = b"A note."
@@ -81,10 +82,7 @@ def state_of(pid: int) -> str:
 
 
 def until(is_so: Callable[[], object], seconds: float = 60.0) -> None:
-    limit = time.monotonic() + seconds
-    while not is_so():
-        assert time.monotonic() < limit
-        time.sleep(0.01)
+    assert any(is_so() for _ in looks(seconds))
 
 
 def parsed(pool: ParserPool, content: bytes, name: str = "a.pdf") -> str:
