@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hmac
 import json
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -23,7 +24,6 @@ from tests.acceptance.system import Installation, installation
 from tests.conftest import fresh_database, fresh_vhost
 from tests.processes import Program
 from tests.servers import free_port
-from tests.waiting import looks
 
 T = TypeVar("T")
 
@@ -42,10 +42,11 @@ STATUS: Final = {
 
 def until(look: Callable[[], T | None], what: str = "it did not come") -> T:
     """What `look` answers, once that is something."""
-    for _ in looks(LIMIT_S):
-        if found := look():
-            return found
-    raise AssertionError(what)
+    limit = time.monotonic() + LIMIT_S
+    while not (found := look()):
+        assert time.monotonic() < limit, what
+        time.sleep(0.02)
+    return found
 
 
 @dataclass(frozen=True)

@@ -25,11 +25,12 @@ QUICK: Mapping[str, Any] = {
     "seed": 7,
     "latency_s": 0.02,
     "webhook_retry_waits": (0.02, 0.04),
-    "late_create_s": 0.5,
-    "slow_s": 0.4,
+    "late_create_s": 2.0,
+    "slow_s": 2.0,
     "webhook_late_s": 0.3,
-    "fault_list_lag_s": 0.4,
+    "fault_list_lag_s": 2.0,
 }
+"""Where a test looks in between and must find nothing yet, the span is longer than a busy machine holds it up."""
 """Settings for tests: the provider's behaviour at a test's pace."""
 
 

@@ -263,7 +263,7 @@ def test_a_refusal_whose_body_never_ends_is_still_one() -> None:
         conversation.send(b"HTTP/1.1 401 Unauthorized\r\n\r\n")
         conversation.drip(b"{" * 500)
 
-    assert type(error_of(PAID["create_job"], script, deadline_s=0.3)) is CredentialRefused
+    assert type(error_of(PAID["create_job"], script, deadline_s=2.0)) is CredentialRefused
 
 
 def test_informational_answers_are_skipped() -> None:

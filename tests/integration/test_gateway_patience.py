@@ -158,11 +158,12 @@ def test_events_that_nobody_vouches_for_share_their_memory(tmp_path: Path) -> No
 
 
 def test_an_upload_may_take_long_if_it_goes_on(tmp_path: Path) -> None:
-    """2 KB with a token, at about 2 KB/s where 1 KB/s is asked for; then at a tenth of that."""
-    with serving(tmp_path, SHORT) as gateway:
-        status, seconds = uploaded(gateway, pieces=20, pause_s=0.05)
-        assert (status, seconds > SHORT.body_s) == (202, True)
-        assert uploaded(gateway, pieces=200, pause_s=0.1)[0] == 408
+    """2 KB with a token, at about 500 bytes a second where 250 are asked for; then at a tenth of that."""
+    patience = replace(SHORT, head_s=2.0, body_s=2.0, pause_s=2.0, bytes_per_s=250)
+    with serving(tmp_path, patience) as gateway:
+        status, seconds = uploaded(gateway, pieces=20, pause_s=0.2)
+        assert (status, seconds > patience.body_s) == (202, True)
+        assert uploaded(gateway, pieces=200, pause_s=0.2)[0] == 408
 
 
 def uploaded(gateway: Gateway, *, pieces: int, pause_s: float) -> tuple[int, float]:

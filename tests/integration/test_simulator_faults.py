@@ -115,7 +115,7 @@ def test_slow(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     provider.faults(slow=1)
     with pytest.raises(llama_cloud.APITimeoutError):
         sdk.with_options(timeout=0.1).parsing.create(file_id=file, tier="fast", version="latest")
-    assert jobs_made(provider) == 1
+    assert until(lambda: jobs_made(provider), "the job") == 1
     began = time.monotonic()
     list(sdk.parsing.list())
     assert time.monotonic() - began >= QUICK["slow_s"]

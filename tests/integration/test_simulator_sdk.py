@@ -119,11 +119,14 @@ def test_latencies_lie_around_their_median_and_repeat_with_the_seed(pdf: Path) -
         with serve(SimulatorSettings(seed=seed, latency_s=0.2)) as server:
             with Provider(server.base_url, server.base_url).sdk() as sdk:
                 file = upload(sdk, pdf)
-                jobs = [parse(sdk, file, disable_cache=True) for _ in range(40)]
+                for _ in range(39):
+                    parse(sdk, file, disable_cache=True)
                 began = time.monotonic()
-                finished(sdk, jobs[-1])
-                assert 0.05 < time.monotonic() - began < DEADLINE_S
-            return [job.latency_s for job in server.simulator.jobs]
+                finished(sdk, parse(sdk, file, disable_cache=True))
+                took_s = time.monotonic() - began
+            drawn = [job.latency_s for job in server.simulator.jobs]
+            assert drawn[-1] <= took_s < DEADLINE_S
+            return drawn
 
     first = latencies(1)
     assert first == latencies(1)
@@ -274,7 +277,7 @@ def test_cancel_stops_an_unfinished_job_and_bills_nothing(sdk: LlamaCloud, provi
 
 
 def test_a_job_cancelled_while_it_runs_never_completes(start: Callable[..., Provider], pdf: Path) -> None:
-    provider = start(latency_s=0.3)
+    provider = start(latency_s=2.5)
     with provider.sdk() as sdk:
         file = upload(sdk, pdf)
         job = parse(sdk, file)

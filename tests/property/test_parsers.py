@@ -219,6 +219,14 @@ PARSERS: Final[dict[str, tuple[Parser, list[Any]]]] = {
 """With bodies that are right."""
 
 
+@pytest.fixture(autouse=True, scope="module")
+def frozen_again() -> Iterator[None]:
+    """`soon` also thaws what `tests.conftest` has frozen."""
+    yield
+    gc.collect()
+    gc.freeze()
+
+
 @contextmanager
 def soon(seconds: float) -> Iterator[None]:
     """Read, or refused by an error of the tree, in so much of this thread's own time. Any other error is the test's."""
