@@ -383,7 +383,7 @@ class Postgres(Server):
         if self.account:
             os.chown(login, self.account.pw_uid, self.account.pw_gid)
         # --no-sync is about making the cluster only; the server itself runs with fsync on.
-        # With SCRAM each of the tests' many thousand connections would cost twice as much.
+        # With SCRAM each of the tests' many thousand connections would derive a key first.
         options = ["--auth=md5", "--username=tester", "--encoding=UTF8", "--locale=C", "--no-sync"]
         initdb = _need(postgres_binary("initdb"), self.package)
         command = [initdb, *options, f"--pwfile={login}", f"--pgdata={self.data}"]

@@ -28,7 +28,7 @@ MARKS: Final = {
 }
 QUIET_AT_ONCE: Final = 2
 """Of three that start at once each would have to wait for a core."""
-SHORT: Final = "unit"
+SHORT_TESTS_FOLDER: Final = "unit"
 FOLDER: Final = "PARSEGATE_TEST_TURNS"
 
 
@@ -56,7 +56,8 @@ def _moments(files: set[Path]) -> dict[Path, float]:
     moments: dict[Path, float] = {}
     for folder in {file.parent for file in files}:
         own = sorted(file for file in files if file.parent == folder)
-        moments |= {file: 1.0 if folder.name == SHORT else number / len(own) for number, file in enumerate(own)}
+        is_last = folder.name == SHORT_TESTS_FOLDER
+        moments |= {file: 1.0 if is_last else number / len(own) for number, file in enumerate(own)}
     return moments
 
 

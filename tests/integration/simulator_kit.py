@@ -30,8 +30,7 @@ QUICK: Mapping[str, Any] = {
     "webhook_late_s": 0.3,
     "fault_list_lag_s": 2.0,
 }
-"""Where a test looks in between and must find nothing yet, the span is longer than a busy machine holds it up."""
-"""Settings for tests: the provider's behaviour at a test's pace."""
+"""The provider's behaviour at a test's pace. Where a test must find nothing yet, the span outlasts a busy machine."""
 
 
 @dataclass(frozen=True)

@@ -29,6 +29,7 @@ from tests.integration.simulator_kit import (
 )
 from tests.integration.test_simulator_webhooks import hook, settled, signature_of
 from tests.processes import Program
+from tests.waiting import looks
 
 pytest_plugins = ["tests.integration.simulator_fixtures"]
 
@@ -115,7 +116,8 @@ def test_slow(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     provider.faults(slow=1)
     with pytest.raises(llama_cloud.APITimeoutError):
         sdk.with_options(timeout=0.1).parsing.create(file_id=file, tier="fast", version="latest")
-    assert until(lambda: jobs_made(provider), "the job") == 1
+    assert any(jobs_made(provider) for _ in looks(QUICK["slow_s"] / 2)), "the answer is slow, not the job's making"
+    assert jobs_made(provider) == 1
     began = time.monotonic()
     list(sdk.parsing.list())
     assert time.monotonic() - began >= QUICK["slow_s"]
