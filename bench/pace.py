@@ -28,8 +28,8 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from tests.acceptance.fifty import stats_of
 from tests.acceptance.pace import order_messages
 from tests.acceptance.system import start_processes
-from tests.load_kit import until
 from tests.servers import Postgres, RabbitMQ
+from tests.waiting import until
 
 PARSEGATE: Final = "Parsegate"
 SDK: Final = {"SDK, its own retries": 2, "SDK, no retries": 0}

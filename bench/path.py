@@ -30,9 +30,9 @@ from domain.pace import PUBLISHED, Route
 from tests.acceptance.fifty import submit_message
 from tests.acceptance.system import start_processes
 from tests.documents import TestDocument
-from tests.load_kit import until
 from tests.processes import Program
 from tests.servers import Postgres, RabbitMQ
+from tests.waiting import until
 
 PARSEGATE, CELERY, DRAMATIQ = "Parsegate", "Celery 5, PostgreSQL", "plain Dramatiq, PostgreSQL"
 CALLS: Final = "the calls alone, no database"

@@ -6,6 +6,7 @@ import io
 import zipfile
 import zlib
 from collections.abc import Callable
+from functools import cache
 from typing import Final
 
 import docx
@@ -13,7 +14,7 @@ import openpyxl
 import pptx
 
 from llamaparse.local_text import MAX_TEXT_BYTES
-from tests.hostile import MEGABYTE, nested_forms, packed_catalog, pdf_of, stream
+from tests.hostile import MEGABYTE, nested_forms, packed, packed_catalog, pdf_of, stream
 
 MAIN_PARTS: Final = {
     "docx": "word/document.xml",
@@ -69,15 +70,15 @@ def office(kind: str) -> bytes:
     return output.getvalue()
 
 
-def with_parts(archive: bytes, parts: dict[str, bytes]) -> bytes:
-    """The archive with these parts in place of its own."""
+def with_parts(archive: bytes, parts: dict[str, bytes], level: int | None = None) -> bytes:
+    """The archive with these parts in place of its own, packed with zlib's `level`."""
     output = io.BytesIO()
     with zipfile.ZipFile(io.BytesIO(archive)) as old, zipfile.ZipFile(output, "w", zipfile.ZIP_DEFLATED) as new:
         for name in old.namelist():
             if name not in parts:
                 new.writestr(name, old.read(name))
         for name, content in parts.items():
-            new.writestr(name, content)
+            new.writestr(name, content, compresslevel=level)
     return output.getvalue()
 
 
@@ -87,6 +88,7 @@ def part_of(archive: bytes, name: str) -> bytes:
         return opened.read(name)
 
 
+@cache
 def _flat(kind: str) -> bytes:
     return with_parts(office(kind), {MAIN_PARTS[kind]: bytes(UNPACKED)})
 
@@ -162,7 +164,7 @@ def _filled(kind: str, text: bytes) -> bytes:
     place = xml.index(end, xml.index(b"A note.")) + len(end)
     size = len(element % ((10**6,) * numbers))
     elements = (element % tuple(range(n, n + numbers)) for n in range(0, MOST_XML // size * numbers, numbers))
-    return with_parts(own, {part: xml[:place] + b"".join(elements) + xml[place:]})
+    return with_parts(own, {part: xml[:place] + b"".join(elements) + xml[place:]}, zlib.Z_BEST_SPEED)
 
 
 def _plain_text() -> bytes:
@@ -233,8 +235,7 @@ def _nested_dictionaries() -> bytes:
 
 def _packed_content() -> bytes:
     """A page whose content is 800 MB of operators, packed twice."""
-    packer = zlib.compressobj(9)
-    once = b"".join(packer.compress(b"q Q " * (MEGABYTE // 4)) for _ in range(800)) + packer.flush()
+    once = packed(b"", b"q Q " * (MEGABYTE // 4), 800)
     return _page_with(zlib.compress(once, 9), b"/Filter[/FlateDecode/FlateDecode]")
 
 

@@ -21,9 +21,7 @@ def nested_forms(depth: int = 9, calls: int = 10) -> bytes:
 
 def packed_catalog(megabytes: int = 1000) -> bytes:
     """Its catalog lies in an object stream that was packed twice: to count its pages, all must be unpacked."""
-    packer = zlib.compressobj(9)
-    once = packer.compress(b"1 0 <</Type/Catalog/Pages 3 0 R>>")
-    once += b"".join(packer.compress(b" " * MEGABYTE) for _ in range(megabytes)) + packer.flush()
+    once = packed(b"1 0 <</Type/Catalog/Pages 3 0 R>>", b" " * MEGABYTE, megabytes)
     data, offsets = _objects(
         {
             2: stream(b"/Type/ObjStm/N 1/First 4/Filter[/FlateDecode/FlateDecode]", zlib.compress(once, 9)),
@@ -35,6 +33,19 @@ def packed_catalog(megabytes: int = 1000) -> bytes:
     rows = [b"\0\0\0\0\0\xff", b"\2\0\0\0\2\0", *(b"\1" + place.to_bytes(4, "big") + b"\0" for place in places[2:])]
     table = b"5 0 obj\n" + stream(b"/Type/XRef/Size 6/W[1 4 1]/Root 1 0 R", b"".join(rows)) + b"\nendobj\n"
     return data + table + b"startxref\n%d\n%%%%EOF" % len(data)
+
+
+def packed(head: bytes, piece: bytes, times: int) -> bytes:
+    """What unpacks to ``head + piece * times`` (RFC 1950), in the time of packing one piece.
+
+    After a full flush nothing refers to what came before, so the same bytes stand for the piece each time.
+    """
+    packer, checksum = zlib.compressobj(9), zlib.adler32(head)
+    first = packer.compress(head) + packer.flush(zlib.Z_FULL_FLUSH)
+    each = packer.compress(piece) + packer.flush(zlib.Z_FULL_FLUSH)
+    for _ in range(times):
+        checksum = zlib.adler32(piece, checksum)
+    return first + each * times + packer.flush()[:-4] + checksum.to_bytes(4, "big")
 
 
 def pdf_of(*objects: bytes) -> bytes:

@@ -7,7 +7,7 @@ import resource
 import socket
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -15,7 +15,7 @@ from typing import Final, Self
 
 from tests.hostile_kit import EVENT, JOB, Line, Target, own_settings, request, sign
 from tests.processes import Program
-from tests.waiting import looks
+from tests.waiting import until
 
 MB: Final = 1_000_000
 USUAL_FILES: Final = 1024
@@ -197,12 +197,3 @@ def _still_takes(line: socket.socket) -> bool:
         pass
     line.close()
     return False
-
-
-def until(is_so: Callable[[], object], seconds: float) -> None:
-    """Wait for something.
-
-    Raises:
-        AssertionError: it did not come in time.
-    """
-    assert any(is_so() for _ in looks(seconds)), f"not so within {seconds:.0f} s"

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hmac
 import json
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -19,6 +18,7 @@ from uuid import UUID, uuid4
 
 import httpx
 
+from tests import waiting
 from tests.acceptance.fifty import billed, stats_of
 from tests.acceptance.system import Installation, installation
 from tests.conftest import fresh_database, fresh_vhost
@@ -41,12 +41,8 @@ STATUS: Final = {
 
 
 def until(look: Callable[[], T | None], what: str = "it did not come") -> T:
-    """What `look` answers, once that is something."""
-    limit = time.monotonic() + LIMIT_S
-    while not (found := look()):
-        assert time.monotonic() < limit, what
-        time.sleep(0.02)
-    return found
+    """What `look` answers, once that is something; a whole pipeline may take its time."""
+    return waiting.until(look, LIMIT_S, what=what)
 
 
 @dataclass(frozen=True)

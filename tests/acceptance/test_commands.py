@@ -17,10 +17,10 @@ import pytest
 
 from domain.signatures import callback_secret, event_public_key
 from parsegate.sample_documents import SAMPLES, sample_path
-from tests.load_kit import until
 from tests.noon import noon_zone
 from tests.processes import Program, run_in
 from tests.servers import free_port
+from tests.waiting import until
 
 Start = Callable[..., Program]
 UUID_PATTERN = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -13,6 +11,7 @@ from tests.acceptance.fifty import LIMIT_S, judge, submit_message
 from tests.acceptance.system import Installation, Start, installation, run_to_end
 from tests.acceptance.test_distributed import one_document
 from tests.dead_letters import graves_of
+from tests.waiting import until
 
 OTHERS = ("worker", "--queues", "budget-check,parse,result-ingest,notify")
 """A worker that takes no orders, so that a test can take them."""
@@ -31,18 +30,18 @@ def test_an_order_that_nobody_finishes_is_seen_replayed_and_parsed(
             graves.wear_out("submit", submit_message(document, "fast", document_id))
         # One that starts looks at once; the other would within a minute.
         start_program("clock", environment=system.settings)
-        failed = until(lambda: listed(system, state="failed"))
+        failed = until(lambda: listed(system, state="failed"), LIMIT_S)
         assert (failed["document_id"], failed["reason"]) == (str(document_id), "dead_letter")
         assert system.job_of(document_id) == failed["job_id"]
         start_program("worker", "--queues", "submit", environment=system.settings).wait_for("worker ready")
         system.publish(b"not json")
-        until(lambda: len(dead_letters(system)) == 2)
+        until(lambda: len(dead_letters(system)) == 2, LIMIT_S)
         letters = {one["reason"].split(":")[0]: one["id"] for one in json.loads(run("list", "--json"))["items"]}
         table = run("list")
         assert all(letter_id in table for letter_id in letters.values())
         assert document.filename in run("show", letters["delivery_limit"])
         assert "priced when it is taken in" in run("replay", letters["delivery_limit"])
-        judge(system.http, document, until(lambda: listed(system, state="completed")))
+        judge(system.http, document, until(lambda: listed(system, state="completed"), LIMIT_S))
         assert "dropped" in run("drop", letters["the body can't be read"])
         assert run("list") == "there are no dead letters\n"
 
@@ -62,12 +61,3 @@ def listed(system: Installation, **wanted: str) -> Any:
     """The newest job that fits, or None."""
     items = system.http.get("/v1/documents", params=wanted).raise_for_status().json()["items"]
     return items[0] if items else None
-
-
-def until(fact: Callable[[], Any]) -> Any:
-    """What `fact` answers, once that is true."""
-    end = time.monotonic() + LIMIT_S
-    while not (found := fact()):
-        assert time.monotonic() < end
-        time.sleep(0.1)
-    return found

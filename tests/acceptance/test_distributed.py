@@ -29,9 +29,9 @@ from tests.acceptance.fifty import (
 )
 from tests.acceptance.system import Installation, Start, installation
 from tests.documents import TestDocument, make_documents
-from tests.load_kit import until
 from tests.markdown import blocks_of
 from tests.processes import Program
+from tests.waiting import until
 
 
 @pytest.fixture

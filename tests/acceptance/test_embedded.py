@@ -13,8 +13,8 @@ import pytest
 
 from domain.job_state import JobState
 from tests.acceptance.fifty import billed, fifty, judge, stats_of, tier_of, upload, wait_for_jobs
-from tests.load_kit import until
 from tests.processes import Program
+from tests.waiting import until
 
 Start = Callable[..., Program]
 

@@ -26,8 +26,8 @@ from tests.load_kit import (
     normal_requests,
     p99_ms,
     timed_requests,
-    until,
 )
+from tests.waiting import until
 
 pytestmark = pytest.mark.alone
 UPLOAD_MB = 300

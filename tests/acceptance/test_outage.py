@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -23,6 +23,7 @@ from tests.acceptance.system import Installation, Start, installation
 from tests.documents import TestDocument
 from tests.line import line_to
 from tests.servers import free_port
+from tests.waiting import until
 
 pytestmark = pytest.mark.alone
 A_SECOND = 5
@@ -105,13 +106,6 @@ def fallbacks(database_url: str, cut_at: datetime, opened_s: float, mended_s: fl
     return sorted((finished - max(created, opened_at)).total_seconds() for created, finished in rows)
 
 
-def until(is_so: Callable[[], bool]) -> None:
-    limit = time.monotonic() + LIMIT_S
-    while not is_so():
-        assert time.monotonic() < limit
-        time.sleep(0.5)
-
-
 def states(database_url: str, where: str = "TRUE") -> Counter[tuple[str, str | None]]:
     with psycopg.connect(database_url) as connection:
         rows = connection.execute(f"SELECT state, provenance FROM job WHERE {where}".encode()).fetchall()
@@ -154,7 +148,7 @@ def test_thirty_seconds_without_the_provider(
             line.mend()
             mended_s = (datetime.now(UTC) - cut_at).total_seconds()
             time.sleep(AFTER_S)
-        until(lambda: all_completed(postgres_url, len(ids)))
+        until(lambda: all_completed(postgres_url, len(ids)), LIMIT_S)
         story, found = story_of(postgres_url, cut_at), states(postgres_url)
         first_mock = min(moment for moment in story.mocked if moment > story.opened[0]) - story.opened[0]
         back = min(moment for moment in story.sent if moment > mended_s) - mended_s
@@ -192,7 +186,7 @@ def redo(system: Installation, database_url: str, documents: int, mocked: int) -
     assert quoted["documents"] == mocked
     ordered = system.http.post("/v1/redo", json={"provenance": "mock"}).json()["jobs"]
     assert len(ordered) == mocked
-    until(lambda: all_completed(database_url, documents + mocked))
+    until(lambda: all_completed(database_url, documents + mocked), LIMIT_S)
     assert states(database_url, "redoes IS NOT NULL") == {("completed", "real"): mocked}
     stats = stats_of(system.simulator_url)
     assert billed(stats) - before <= round(quoted["credits"] * 1000)
@@ -210,12 +204,14 @@ def test_a_switch_of_the_mode_is_in_force_within_a_second(
         installation(start_program, fresh_amqp_url, postgres_url, tmp_path, workers=[worker]) as system,
         ordering(fresh_amqp_url, tmp_path),
     ):
-        until(lambda: states(postgres_url)["completed", "real"] > 0)
+        until(lambda: states(postgres_url)["completed", "real"] > 0, LIMIT_S)
         switched_at = datetime.now(UTC)
         assert system.http.put("/v1/mode", json={"mode": "mock"}).json()["mode"] == "mock"
         # Whoever was ordered before may be sent meanwhile: what tells is that these, who came later, were not.
         later = f"created_at > '{switched_at + timedelta(seconds=1)}'"
-        until(lambda: sum(states(postgres_url, f"{later} AND finished_at IS NOT NULL").values()) >= 3 * A_SECOND)
+        until(
+            lambda: sum(states(postgres_url, f"{later} AND finished_at IS NOT NULL").values()) >= 3 * A_SECOND, LIMIT_S
+        )
         took_s = (last_sent(postgres_url) - switched_at).total_seconds()
         print(f"\nthe last document was sent {took_s:.2f} s after the switch")
         assert took_s < 1

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -13,6 +12,7 @@ import pytest
 from tests.acceptance.fifty import stats_of
 from tests.acceptance.test_embedded import client_of, settings_of
 from tests.processes import Program
+from tests.waiting import until
 
 Start = Callable[..., Program]
 
@@ -31,13 +31,6 @@ def http(start_program: Start, tmp_path: Path, slow: str) -> Iterator[httpx.Clie
     assert "Traceback" not in up.output
 
 
-def wait_until(holds: Callable[[], bool]) -> None:
-    until = time.monotonic() + 30
-    while not holds():
-        assert time.monotonic() < until
-        time.sleep(0.05)
-
-
 def ordered(http: httpx.Client) -> str:
     answer = http.post("/v1/documents", files={"file": ("a.txt", b"a word")})
     return str(answer.raise_for_status().json()["job_id"])
@@ -51,7 +44,7 @@ def test_a_deleted_job_leaves_nothing_here_and_there(
     http: httpx.Client, slow: str, start_program: Start, tmp_path: Path
 ) -> None:
     job_id = ordered(http)
-    wait_until(lambda: job_of(http, job_id)["state"] == "parsing")
+    until(lambda: job_of(http, job_id)["state"] == "parsing")
     settings = {"PARSEGATE_DATA_DIR": str(tmp_path / "data")}
     refused = start_program("jobs", "delete", job_id, environment=settings)
     assert (refused.process.wait(30), job_of(http, job_id)["state"]) == (2, "parsing"), refused.output
@@ -59,7 +52,7 @@ def test_a_deleted_job_leaves_nothing_here_and_there(
     deleted = start_program("jobs", "delete", "--yes", job_id, environment=settings)
     assert deleted.process.wait(30) == 0, deleted.output
     assert "removed   raw file  files/user/" in deleted.output
-    wait_until(lambda: http.get(f"/v1/documents/{job_id}/erasure").json()["finished_at"] is not None)
+    until(lambda: http.get(f"/v1/documents/{job_id}/erasure").json()["finished_at"] is not None)
     told = start_program("jobs", "erasure", job_id, environment=settings)
     assert told.process.wait(30) == 0
     assert f"removed   provider job  {slow}/api/v2/parse/" in told.output
@@ -70,8 +63,8 @@ def test_a_deleted_job_leaves_nothing_here_and_there(
 
 def test_a_cancelled_job_is_stopped_at_the_provider_and_its_money_is_free(http: httpx.Client, slow: str) -> None:
     job_id = ordered(http)
-    wait_until(lambda: job_of(http, job_id)["state"] == "parsing")
+    until(lambda: job_of(http, job_id)["state"] == "parsing")
     assert http.get("/v1/budget").json()["reserved_usd"] > 0
     http.post(f"/v1/documents/{job_id}/cancel").raise_for_status()
-    wait_until(lambda: stats_of(slow)["jobs"]["CANCELLED"] == 1)
-    wait_until(lambda: http.get("/v1/budget").json()["reserved_usd"] == 0)
+    until(lambda: stats_of(slow)["jobs"]["CANCELLED"] == 1)
+    until(lambda: http.get("/v1/budget").json()["reserved_usd"] == 0)

@@ -12,10 +12,10 @@ from typing import Final
 
 import httpx
 
-from tests.load_kit import until
 from tests.markdown import blocks_of
 from tests.processes import Program, run_in
 from tests.servers import ROOT, free_port
+from tests.waiting import until
 
 BLOCK = re.compile(r"^```bash ?(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 ADDRESS: Final = "127.0.0.1:8080"

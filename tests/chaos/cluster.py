@@ -16,8 +16,8 @@ from typing import Final
 from tests.chaos.scenarios import RESTARTED_S, USUAL_S, Scenario, Struck, again_and_again, event_is_answered, now
 from tests.chaos.site import Distributed, processes_over, start_together
 from tests.line import line_to
-from tests.load_kit import until
 from tests.servers import Postgres, RabbitMQ
+from tests.waiting import until
 
 
 class Member(RabbitMQ):

@@ -21,8 +21,8 @@ from actors.services import LEASE
 from tests.acceptance.system import SECRET_KEY
 from tests.chaos.site import SETTINGS, Distributed, Site
 from tests.gateway_harness import sign
-from tests.load_kit import until
 from tests.processes import Program
+from tests.waiting import until
 
 _S = TypeVar("_S", bound=Site)
 USUAL_S: Final = 30.0

@@ -14,9 +14,9 @@ import httpx
 from tests.acceptance.system import SECRET_KEY, start_processes
 from tests.chaos.supervisor import Supervisor
 from tests.line import Line, line_to
-from tests.load_kit import until
 from tests.noon import noon_zone
 from tests.servers import Postgres, RabbitMQ, Server, free_port
+from tests.waiting import until
 
 DAILY: Final = "global/day"
 BUDGET_S: Final = 60.0

@@ -15,7 +15,7 @@ from llama_cloud import LlamaCloud
 from llama_cloud.types import ParsingGetResponse
 from PIL import Image
 
-from tests.waiting import looks
+from tests import waiting
 
 API_KEY = "llx-conformance"
 FAST: Mapping[str, Any] = {"tier": "fast", "version": "latest"}
@@ -104,11 +104,8 @@ class Receiver:
 
 
 def until(found: Callable[[], Any], what: str) -> Any:
-    """Poll until `found` gives something true, and return that."""
-    for _ in looks(DEADLINE_S):
-        if value := found():
-            return value
-    raise AssertionError(f"never seen in {DEADLINE_S} s: {what}")
+    """What `found` answers, once that is true; the simulator is quick."""
+    return waiting.until(found, DEADLINE_S, what=what)
 
 
 def finished(sdk: LlamaCloud, job_id: str, expand: Sequence[str] = ()) -> ParsingGetResponse:

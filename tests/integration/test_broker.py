@@ -29,21 +29,13 @@ from domain.errors import StoreRefused, StoreUnavailable
 from domain.messages import MAX_BODY, QUEUES, SUBMIT_EXCHANGE, Message, dead_letter_arguments, queue_arguments
 from models.dead_letters import looking
 from tests.line import line_to
-from tests.waiting import looks
+from tests.waiting import until
 
 LIMIT_S = 30.0
 
 
 def job_message() -> Message:
     return Message("check_budget", {"job_id": str(uuid4())}, str(uuid4()), 1)
-
-
-def until(fact: Callable[[], Any], what: str) -> Any:
-    """What `fact` answers, once that is true."""
-    for _ in looks(LIMIT_S):
-        if found := fact():
-            return found
-    raise AssertionError(f"not in {LIMIT_S:.0f} s: {what}")
 
 
 @contextmanager
@@ -86,7 +78,7 @@ def dead_letter(channel: Any, queue: str) -> tuple[bytes, str]:
         method, properties, body = channel.basic_get(f"{queue}.XQ", auto_ack=True)
         return (body, properties.headers[REASON_HEADER]) if method is not None else None
 
-    found: tuple[bytes, str] = until(get, f"a dead letter in {queue}.XQ")
+    found: tuple[bytes, str] = until(get, what=f"a dead letter in {queue}.XQ")
     return found
 
 
@@ -112,7 +104,7 @@ def test_a_message_says_which_job_order_and_tenant_it_is_about(fresh_amqp_url: s
     assert seen[1].headers.items() >= {"job_id": message.kwargs["job_id"], **labels}.items()
     channel.basic_nack(seen[0].delivery_tag, requeue=True)
     with working(broker):
-        until(lambda: count(channel, "budget-check.XQ"), "a dead letter")
+        until(lambda: count(channel, "budget-check.XQ"), what="a dead letter")
     headers = channel.basic_get("budget-check.XQ", auto_ack=True)[1].headers
     assert headers.pop(REASON_HEADER)
     assert headers.items() >= {"job_id": message.kwargs["job_id"], **labels}.items()
@@ -137,7 +129,7 @@ def test_a_message_waits_while_the_store_is_away_and_is_done_afterwards(fresh_am
     with working(broker):
         message = job_message()
         broker.send(message)
-        until(lambda: tries, "the first try")
+        until(lambda: tries, what="the first try")
         away.clear()
         body, reason = dead_letter(channel, "budget-check")
     assert tries[0] is True
@@ -162,7 +154,7 @@ def test_a_header_that_pika_can_not_read_stops_nobody(
     )
     with working(broker):
         for _ in range(2):
-            body, reason = until(lambda: dead_letter(channel, "submit"), "it is a dead letter")
+            body, reason = until(lambda: dead_letter(channel, "submit"), what="it is a dead letter")
             assert (body, "can't be read" in reason) == (b"no order", True)
     broker.close()
 
@@ -194,7 +186,7 @@ def test_what_a_stopping_worker_holds_goes_back_to_its_queue(fresh_amqp_url: str
     with working(broker):
         broker.send(job_message())
         assert tried.wait(LIMIT_S)
-    until(lambda: count(channel, "budget-check") == 1, "the message is back")
+    until(lambda: count(channel, "budget-check") == 1, what="the message is back")
     assert count(channel, "budget-check.XQ") == 0
     broker.close()
 
@@ -215,7 +207,7 @@ def test_a_message_that_no_worker_finishes_counts_on_its_job(fresh_amqp_url: str
     message = job_message()
     broker.send(message)
     for _ in range(MOST_DELIVERIES):
-        method = until(lambda: channel.basic_get("budget-check")[0], "it is handed out again")
+        method = until(lambda: channel.basic_get("budget-check")[0], what="it is handed out again")
         channel.basic_nack(method.delivery_tag, requeue=True)
     with working(broker):
         body, reason = dead_letter(channel, "budget-check")
@@ -231,17 +223,17 @@ def test_a_late_acknowledgement_does_not_hit_another_message(fresh_amqp_url: str
     broker.send(job_message())
     first = broker.consume("budget-check", prefetch=1, timeout=100)
     assert isinstance(first, AdmittingConsumer)
-    old = until(lambda: next(first), "the message")
+    old = until(lambda: next(first), what="the message")
     first.close()
     second = broker.consume("budget-check", prefetch=1, timeout=100)
-    again = until(lambda: next(second), "the message again")
+    again = until(lambda: next(second), what="the message again")
     assert isinstance(old, Delivered)
     assert isinstance(again, Delivered)
     assert old.tag == again.tag
     second.ack(old)
     second.nack(old)
     second.close()
-    until(lambda: count(channel, "budget-check") == 1, "the message is still there")
+    until(lambda: count(channel, "budget-check") == 1, what="the message is still there")
     assert count(channel, "budget-check.XQ") == 0
     broker.close()
 
@@ -254,14 +246,14 @@ def test_a_message_whose_line_was_cut_comes_again(fresh_amqp_url: str) -> None:
         broker = rabbit(fresh_amqp_url.replace(f":{address.port}/", f":{line.port}/"), never)
         broker.send(job_message())
         consumer = broker.consume("budget-check", prefetch=1, timeout=100)
-        held = until(lambda: next(consumer), "the message")
+        held = until(lambda: next(consumer), what="the message")
         line.cut()
         with pytest.raises(ConnectionClosed):
-            until(lambda: next(consumer), "nothing more")
+            until(lambda: next(consumer), what="nothing more")
         consumer.ack(held)
         line.mend()
         following = broker.consume("budget-check", prefetch=1, timeout=100)
-        assert until(lambda: next(following), "the message again").message_id == held.message_id
+        assert until(lambda: next(following), what="the message again").message_id == held.message_id
         following.close()
         broker.close()
 
@@ -315,7 +307,7 @@ def test_a_connection_that_the_server_closed_is_made_anew(fresh_amqp_url: str, c
     broker.send(job_message())
     broker.connection.close()
     broker.send(job_message())
-    until(lambda: count(channel, "budget-check") == 2, "both messages")
+    until(lambda: count(channel, "budget-check") == 2, what="both messages")
     broker.close()
 
 
@@ -343,9 +335,9 @@ def test_a_queue_that_is_lost_under_a_worker_is_declared_again(fresh_amqp_url: s
 
     broker = rabbit(fresh_amqp_url, services)
     with working(broker):
-        until(lambda: consumers(fresh_amqp_url, "budget-check"), "the worker listens")
+        until(lambda: consumers(fresh_amqp_url, "budget-check"), what="the worker listens")
         channel.queue_delete("budget-check")
-        until(lambda: consumers(fresh_amqp_url, "budget-check"), "it is there, and the worker listens again")
+        until(lambda: consumers(fresh_amqp_url, "budget-check"), what="it is there, and the worker listens again")
         broker.send(job_message())
         assert came.wait(LIMIT_S)
     broker.close()
@@ -356,12 +348,12 @@ def test_a_lost_queue_of_orders_has_its_binding_again(fresh_amqp_url: str, chann
     """Else RabbitMQ would confirm each order that an upload service sends to the exchange, and drop it."""
     broker = rabbit(fresh_amqp_url, never)
     with working(broker):
-        until(lambda: consumers(fresh_amqp_url, "submit"), "the worker listens")
+        until(lambda: consumers(fresh_amqp_url, "submit"), what="the worker listens")
         channel.queue_delete("submit")
-        until(lambda: consumers(fresh_amqp_url, "submit"), "it is there, and the worker listens again")
+        until(lambda: consumers(fresh_amqp_url, "submit"), what="it is there, and the worker listens again")
         channel.confirm_delivery()
         channel.basic_publish(SUBMIT_EXCHANGE, "", b"{}", mandatory=True)
-        until(lambda: count(channel, "submit.XQ"), "what is no order is a dead letter")
+        until(lambda: count(channel, "submit.XQ"), what="what is no order is a dead letter")
     broker.close()
 
 
@@ -372,7 +364,7 @@ def test_lost_dead_letters_stop_nobody(fresh_amqp_url: str, channel: Any) -> Non
             channel.queue_delete("submit.XQ")
             channel.basic_publish(SUBMIT_EXCHANGE, "", b" " * (MAX_BODY + 1))
             channel.basic_publish("", "submit", b"{}")
-            until(lambda: seen(fresh_amqp_url, "submit.XQ")[0] == 2, "both are kept, in a new queue")
+            until(lambda: seen(fresh_amqp_url, "submit.XQ")[0] == 2, what="both are kept, in a new queue")
             found = sorted(dead_letter(channel, "submit") for _ in range(2))
             assert [len(body) for body, _ in found] == [MAX_BODY, 2]
             assert str(MAX_BODY + 1) in found[0][1]

@@ -6,7 +6,6 @@ import json
 import os
 import subprocess
 import sys
-import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -33,6 +32,7 @@ from models.tables import Document, Job
 from models.tokens import Scope
 from tests.gateway_harness import Gateway, RawConnection, RecordingPublisher, end, running_gateway, settings_of
 from tests.state import KINDS, state_of
+from tests.waiting import until
 
 MB = 1_000_000
 USER = "0b1b2c3d-0000-4000-8000-00000000000a"
@@ -333,19 +333,9 @@ def test_broken_connection_leaves_nothing_behind(gateway: Gateway, publisher: Re
                 f"Authorization: Bearer {gateway.token()}\nContent-Type: multipart/form-data; boundary=cut",
                 body[:cut],
             )
-            eventually(lambda: any("staging" in name for name in gateway.files()))
-        eventually(lambda: gateway.files() == set())
+            until(lambda: any("staging" in name for name in gateway.files()), 10)
+        until(lambda: gateway.files() == set(), 10)
     assert (publisher.nudged, Document.select().count()) == ([], 0)
-
-
-def eventually(holds: Callable[[], bool]) -> None:
-    """Wait until it holds; fail after ten seconds."""
-    ticks = threading.Event()
-    for _ in range(1000):
-        if holds():
-            return
-        ticks.wait(0.01)
-    pytest.fail("it never came to hold")
 
 
 def test_same_document_id_and_order_is_the_same_job(either: Gateway, publisher: RecordingPublisher) -> None:

@@ -20,10 +20,10 @@ from domain.messages import Message
 from gateway.dependencies import host_now
 from tests.dead_letters import graves_of
 from tests.gateway_harness import running_gateway
-from tests.load_kit import until
 from tests.processes import Program
 from tests.servers import RabbitMQ, free_port
 from tests.state import state_of
+from tests.waiting import until
 
 DEPLOY: Final = Path(__file__).parents[2] / "deploy"
 OTHERS: Final = {"up", "rabbitmq_detailed_queue_messages"}

@@ -23,9 +23,9 @@ from gateway.publisher import AmqpPublisher, Publisher
 from models.dead_letters import looking
 from parsegate.broker_checkup import look_at_broker, look_at_policies
 from tests.gateway_harness import running_gateway
-from tests.integration.test_broker import until
 from tests.servers import ROOT, RabbitMQ
 from tests.state import state_of
+from tests.waiting import until
 
 USERS: Final = ("admin", "gateway", "worker", "clock", "uploads", "events")
 MOST_BYTES: Final = 4 * 1024 * 1024
@@ -132,10 +132,10 @@ def test_who_listens_to_events_has_queues_of_their_own(rabbit: NodeWithUsers) ->
         listening.queue_bind("events.archive", EVENTS_EXCHANGE, "document.*")
         worker.confirm_delivery()
         worker.basic_publish(EVENTS_EXCHANGE, "document.parsed", b"{}", mandatory=True)
-        assert until(lambda: listening.basic_get("events.archive", auto_ack=True)[2], "the event") == b"{}"
+        assert until(lambda: listening.basic_get("events.archive", auto_ack=True)[2], what="the event") == b"{}"
         archive = f"{rabbit.node.management_url}/api/queues/{rabbit.node.vhost}/events.archive"
         limited = "old-events-go-when-nobody-reads-them"
-        until(lambda: httpx.get(archive).json().get("operator_policy") == limited, "its operator's policy")
+        until(lambda: httpx.get(archive).json().get("operator_policy") == limited, what="its operator's policy")
         listening.queue_delete("events.archive")
     others: dict[str, Callable[[Any], object]] = {
         "take an order": lambda to: to.basic_get("submit"),
@@ -163,7 +163,7 @@ def test_every_queue_has_its_policy(rabbit: NodeWithUsers) -> None:
 
     work, dead = "work-is-refused-when-a-queue-is-full", "dead-letters-are-never-deleted"
     expected = {f"{queue}{end}": dead if end == ".XQ" else work for queue in QUEUES for end in ("", ".DQ", ".XQ")}
-    until(lambda: shown() == expected, "a policy for each queue")
+    until(lambda: shown() == expected, what="a policy for each queue")
 
 
 def test_the_doctor_sees_rights_and_policies(rabbit: NodeWithUsers) -> None:
@@ -174,7 +174,7 @@ def test_the_doctor_sees_rights_and_policies(rabbit: NodeWithUsers) -> None:
     pages, policies = rabbit.node.management_url, f"{rabbit.node.management_url}/api/policies/{rabbit.node.vhost}"
     name = "dead-letters-are-never-deleted"
     queues = f"{pages}/api/queues/{rabbit.node.vhost}"
-    until(lambda: all(queue.get("policy") for queue in httpx.get(queues).json()), "the pages show them")
+    until(lambda: all(queue.get("policy") for queue in httpx.get(queues).json()), what="the pages show them")
     with pytest.raises(BadSetting) as malformed:
         look_at_policies("admin:hush@rabbit:15672", rabbit.url("gateway"))
     assert "hush" not in str(malformed.value)
@@ -184,9 +184,9 @@ def test_the_doctor_sees_rights_and_policies(rabbit: NodeWithUsers) -> None:
     policy = httpx.get(f"{policies}/{name}").json()
     httpx.delete(f"{policies}/{name}").raise_for_status()
     try:
-        until(lambda: httpx.get(f"{policies}/{name}").status_code == 404, "it is gone")
+        until(lambda: httpx.get(f"{policies}/{name}").status_code == 404, what="it is gone")
         with pytest.raises(BadSetting, match=r"submit\.XQ, .*: without a policy"):
-            until(lambda: look_at_policies(pages, rabbit.node.url) == "", "the doctor sees it")
+            until(lambda: look_at_policies(pages, rabbit.node.url) == "", what="the doctor sees it")
     finally:
         httpx.put(f"{policies}/{name}", json=policy).raise_for_status()
 
@@ -213,7 +213,7 @@ def test_a_full_queue_is_a_503_until_there_is_room(rabbit: NodeWithUsers, tmp_pa
         state_of("sqlite", tmp_path),
         running_gateway(tmp_path / "store", publisher=publisher) as gateway,
     ):
-        until(lambda: httpx.get(f"{gateway.url}/readyz").status_code == 200, "the gateway is ready")
+        until(lambda: httpx.get(f"{gateway.url}/readyz").status_code == 200, what="the gateway is ready")
         jobs = [f"00000000-0000-4000-8000-{number:012x}" for number in range(20)]
         answers = [gateway.post_event(job) for job in jobs]
         taken = sum(answer.status_code == 204 for answer in answers)
@@ -221,7 +221,7 @@ def test_a_full_queue_is_a_503_until_there_is_room(rabbit: NodeWithUsers, tmp_pa
         assert FULL_AT <= taken < len(jobs)
         assert answers[-1].json()["type"] == "/problems/store_unavailable"
         assert purged(rabbit, "result-ingest") == taken
-        until(lambda: gateway.post_event(jobs[0]).status_code == 204, "there is room again")
+        until(lambda: gateway.post_event(jobs[0]).status_code == 204, what="there is room again")
 
 
 def test_nobody_is_let_in_before_a_password_is_set(rabbit: NodeWithUsers) -> None:

@@ -22,8 +22,8 @@ from models import pace, slot_leases
 from models.database import writing
 from models.pace import Pacer, Taken
 from models.service_tables import Slot
-from tests.load_kit import until
 from tests.state import KINDS, state_of
+from tests.waiting import until
 from tests.world import world_of
 
 

@@ -23,7 +23,7 @@ from llamaparse.parser_pool import KEPT_BYTES, MEMORY_BYTES, MOST_CHILDREN, Pars
 from parsegate.sample_documents import SAMPLES, sample_path
 from tests.hostile import nested_forms, packed_catalog
 from tests.parsers import shared_parsers
-from tests.waiting import looks
+from tests.waiting import until
 
 SMALL_MEMORY = 512 * 1024 * 1024
 NOTE = b"A note."
@@ -79,10 +79,6 @@ def state_of(pid: int) -> str:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0]
     except FileNotFoundError:
         return ""
-
-
-def until(is_so: Callable[[], object], seconds: float = 60.0) -> None:
-    assert any(is_so() for _ in looks(seconds))
 
 
 def parsed(pool: ParserPool, content: bytes, name: str = "a.pdf") -> str:
@@ -144,7 +140,7 @@ def test_a_child_that_died_is_replaced(pool: ParserPool) -> None:
     parsed(pool, NOTE, "a.txt")
     (first,) = children()
     os.kill(first, signal.SIGKILL)
-    until(lambda: state_of(first) == "Z")
+    until(lambda: state_of(first) == "Z", 60)
     assert parsed(pool, NOTE, "a.txt") == "A note."
     assert first not in children()
 
@@ -182,7 +178,7 @@ def test_closing_ends_busy_children_too(pool: ParserPool) -> None:
     before = cpu_of(child)
     with ThreadPoolExecutor(1) as thread:
         asked = thread.submit(pool.parse, io.BytesIO(nested_forms()), "a.pdf")
-        until(lambda: cpu_of(child) > before + 5)
+        until(lambda: cpu_of(child) > before + 5, 60)
         pool.close()
         with pytest.raises(Waiting, match="stops"):
             asked.result(60)
@@ -226,7 +222,7 @@ def test_no_child_outlives_its_parent(tmp_path: Path) -> None:
         assert parent.stdout.readline() == b"ready\n"
         (child,) = children(parent.pid)
         before = cpu_of(child)
-        until(lambda: cpu_of(child) > before + 20)
+        until(lambda: cpu_of(child) > before + 20, 60)
         parent.kill()
     until(lambda: not is_parser(child), 10)
 
