@@ -5,36 +5,27 @@ There are some after a copy of the database was restored, and where an answer th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
 
 from actors.admission import NoRoom, hold, page_price, price_now
 from actors.doubt import bind, record_surplus, stop
-from actors.outcome import complete_job, tell_webhooks
-from actors.result_ingest import expand_for, is_overdue, parsed_document
-from actors.services import LEASE, Services, log
-from domain.documents import ParsedDocument
-from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable
+from actors.reuse import work_key_of
+from actors.services import Services, log
+from domain.errors import NotFound
 from domain.job_state import AttemptState, JobState, Provenance
 from domain.money import ZERO
 from domain.reuse import order_mark
-from domain.settlement import Bill
-from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
-from llamaparse.schemas import JobStatus, ParseResult
 from models import attempts, jobs
-from models.changes import What, find_strays, is_on_record, record_change
+from models.changes import What, is_on_record, record_change
 from models.database import savepoint, transaction
 from models.erasures import reopen_erasure
-from models.ledger import release
 from models.tables import Attempt, Job
 
 WHO: Final = "reconciler"
-ASKED_FOR: Final = timedelta(minutes=10)
-"""How long an earlier result is asked for in vain before the document is paid for again."""
 _UNPAID: Final = (JobState.RECEIVED, JobState.DEFERRED, JobState.RESERVED)
 
 
@@ -55,7 +46,8 @@ def look_at_stray(services: Services, made: ProviderJob) -> bool:
     try:
         attempt = attempts.get_attempt(UUID(said.get("parsegate_attempt", "")))
     except (NotFound, ValueError):
-        if _adopt_unknown(services, made):
+        job_id = _job_of(said)
+        if job_id is not None and adopt_unknown(services, job_id, made):
             return True
         _report(services, made)
         return made.status.is_final or stop(services.provider, made.id)
@@ -68,118 +60,6 @@ def look_at_stray(services: Services, made: ProviderJob) -> bool:
             record_surplus(services, attempt, made)
         return made.status.is_final or stop(services.provider, made.id)
     return True
-
-
-def adopt_earlier(services: Services, provider: LlamaParseClient, job: Job) -> bool:
-    """Adopt what the provider has made for a reserved job's document, and nobody waited for when it was found.
-
-    A restored copy did not know the document, and its sender has ordered it again since. A parse that failed counts as
-    well, as it would have without the restore, but not for who orders it once more on purpose, or if another one may
-    have been completed.
-
-    Returns:
-        False if there is nothing of that kind, or it came to nothing: then it is to be paid.
-
-    Raises:
-        Transient, Misconfigured: the provider can't be asked now.
-    """
-    failed, has_only_failed = list[ProviderJob](), job.redoes is None
-    for provider_job_id in find_strays(job.document_id):
-        try:
-            answer = _ended(services, provider, job, provider_job_id, since=job.created_at)
-            if answer.job.status is JobStatus.FAILED:
-                failed.append(answer.job)
-            if answer.job.status is not JobStatus.COMPLETED:
-                continue
-            has_only_failed = False
-            parsed_document(answer, job.tier)
-        except (CallRefused, NotFound, OddAnswer):
-            has_only_failed = False
-            continue  # it is gone there, or another project's, or its pages are no more
-        if _adopt_unknown(services, answer.job):
-            return True
-    return has_only_failed and any(_adopt_unknown(services, made) for made in failed)
-
-
-def take_paid_result(
-    services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
-) -> bool:
-    """Give a job that is about to be paid for the result of an earlier attempt that was paid, if nobody took that in.
-
-    It was completed when its job had ended already, or after a listing had shown that it was never made.
-
-    Args:
-        abandoned: see `actors.reuse.find_abandoned`.
-
-    Raises:
-        Transient, Misconfigured: the provider can't be asked now.
-    """
-    for paid in _paid_before(services, provider, job, attempt, abandoned):
-        if paid.base_url != provider.base_url or paid.provider_job_id is None:
-            continue
-        try:
-            answer = _ended(services, provider, job, paid.provider_job_id, since=paid.submitted_at or job.created_at)
-            if answer.job.status is not JobStatus.COMPLETED:
-                continue
-            parsed = parsed_document(answer, job.tier)
-        except (CallRefused, NotFound):
-            continue  # it is gone there
-        except (ProviderUnavailable, OddAnswer):
-            if services.clock() < attempt.created_at + ASKED_FOR:
-                raise
-            continue  # its pages may be no more, or this one answer be what the provider can't give
-        return _take(services, job, attempt, parsed, why=f"{paid.provider_job_id} was paid for before")
-    return False
-
-
-def _paid_before(
-    services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
-) -> Iterator[Attempt]:
-    """The attempts that may have a job's result: its document's own, then those of abandoned orders of the same work.
-
-    Raises:
-        ProviderBusy: it will soon be known whether one of them was made.
-    """
-    if job.redoes is not None or attempt.number > 1:
-        yield from attempts.paid_without_result(job.document_id)
-    for other in abandoned:
-        if other.provider_job_id is not None:
-            yield other
-        # What was sent with another key may never be found: to cancel it is how a person lets its twins go on.
-        elif other.key_id == provider.key_id and not is_overdue(services, other):
-            raise ProviderBusy("an earlier order of the same document may have paid for it, and is looked for")
-
-
-def _take(services: Services, job: Job, attempt: Attempt, parsed: ParsedDocument, *, why: str) -> bool:
-    now = services.clock()
-    with jobs.owning(job.job_id):
-        if not attempts.begin_ingest(attempt, JobState.RESERVED, who=WHO, why=why, now=now, due_at=now + LEASE):
-            return True  # somebody else was faster
-        # Whoever dies after this finds no source for the copy, and begins anew (`actors.reuse`).
-        attempts.set_attempt(attempt, provenance=Provenance.CACHED, estimate=0)
-        release(attempt.attempt_id, now=now, why=why)
-        tell_webhooks(services, jobs.get_job(job.job_id))
-        job, attempt = jobs.get_job(job.job_id), attempts.get_attempt(attempt.attempt_id)
-    complete_job(services, job, attempt, parsed, provenance=Provenance.CACHED, bill=Bill(ZERO, cached=True))
-    return True
-
-
-def _ended(
-    services: Services, provider: LlamaParseClient, job: Job, provider_job_id: str, *, since: datetime
-) -> ParseResult:
-    """What the provider says of an earlier job for the same document, once that has ended, or never does.
-
-    Args:
-        since: from when on it is waited for.
-
-    Raises:
-        ProviderBusy: it has not ended yet.
-    """
-    answer = provider.get_job(provider_job_id, expand=expand_for(job.tier))
-    patience = timedelta(seconds=services.settings.stuck_after_seconds)
-    if not answer.job.status.is_final and services.clock() <= since + patience:
-        raise ProviderBusy(f"{provider_job_id} was made for this document, and is being stopped")
-    return answer
 
 
 def _adopt(services: Services, attempt: Attempt, made: ProviderJob) -> bool:
@@ -215,15 +95,13 @@ def _as_if_sent(services: Services, job: Job, attempt: Attempt, made: ProviderJo
         )
 
 
-def _adopt_unknown(services: Services, made: ProviderJob) -> bool:
-    """True if a job that was not paid, as far as we know, is the one that this was made for."""
-    said = made.user_metadata or {}
+def adopt_unknown(services: Services, job_id: UUID, made: ProviderJob) -> bool:
+    """Give a job that was not paid, as far as we know, what an unknown attempt has made; False if that is not so."""
     try:
-        attempt_id = UUID(said.get("parsegate_attempt", ""))
-        job_id = _job_of(UUID(said.get("parsegate_job", "")), UUID(said.get("parsegate_document", "")), said)
+        attempt_id = UUID((made.user_metadata or {}).get("parsegate_attempt", ""))
     except ValueError:
         return False
-    if job_id is None or attempts.by_ids([attempt_id]):
+    if attempts.by_ids([attempt_id]):
         return False
     try:
         with jobs.owning(job_id) as job:
@@ -246,7 +124,15 @@ def _opened(services: Services, job: Job, attempt_id: UUID, made: ProviderJob) -
     if unsent is not None and not attempts.never_made(unsent, AttemptState.OPEN, why=why, now=now):
         return None
     if job.state != JobState.RESERVED and not jobs.step(
-        job.job_id, JobState(job.state), JobState.RESERVED, who=WHO, why=why, now=now, due_at=now, message=None
+        job.job_id,
+        JobState(job.state),
+        JobState.RESERVED,
+        who=WHO,
+        why=why,
+        now=now,
+        due_at=now,
+        message=None,
+        work_key=work_key_of(services, job),  # it may not have been priced, and its twins must find it
     ):
         return None
     # What it costs is told with its result; more than is held here is settled as a drift.
@@ -269,11 +155,15 @@ def _opened(services: Services, job: Job, attempt_id: UUID, made: ProviderJob) -
     return None
 
 
-def _job_of(job_id: UUID, document_id: UUID, said: Mapping[str, str]) -> UUID | None:
+def _job_of(said: Mapping[str, str]) -> UUID | None:
     """The job that was sent, or, if an older copy of the database has lost it, the one that its document has now.
 
     That must be the same order: the id of a lost document may have been given to another one.
     """
+    try:
+        job_id, document_id = UUID(said.get("parsegate_job", "")), UUID(said.get("parsegate_document", ""))
+    except ValueError:
+        return None
     if jobs.find_job(job_id) is not None:
         return job_id
     found = jobs.latest_job_of(document_id)

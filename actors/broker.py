@@ -19,11 +19,11 @@ from dramatiq.brokers.rabbitmq import RabbitmqBroker, _RabbitmqConsumer
 from dramatiq.brokers.stub import StubBroker, _StubConsumer
 from dramatiq.errors import ConnectionClosed
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
-from pika.exceptions import AMQPChannelError, AMQPConnectionError, AMQPError, UnroutableError
+from pika.exceptions import AMQPChannelError, AMQPConnectionError, AMQPError, NackError, UnroutableError
 
 from domain.backoff import growing_wait_s
 from domain.dead_letters import REASON_HEADER, texts_of
-from domain.errors import StoreUnavailable
+from domain.errors import ListenerFull, StoreUnavailable
 from domain.messages import (
     EVENTS_EXCHANGE,
     MAX_BODY,
@@ -144,6 +144,7 @@ class RabbitBroker(RabbitmqBroker):
             headers: what people are told of it; nothing reads them.
 
         Raises:
+            ListenerFull: a listener's queue refused it.
             StoreUnavailable: RabbitMQ did not take it.
         """
         self.publish(
@@ -181,6 +182,9 @@ class RabbitBroker(RabbitmqBroker):
                 else:
                     # The connection of a thread that was idle for long is closed by the server: a new one is tried.
                     del self.connection
+                if exchange and isinstance(error, NackError):
+                    # Each further try would be a further copy for all other listeners.
+                    raise ListenerFull("a queue that listens to events is full, and refuses this one") from error
                 if not left or isinstance(error, AMQPConnectorException):
                     raise broker_trouble(error) from error
 

@@ -18,11 +18,11 @@ from actors.admission import (
 from actors.admission_round import Round, keys_of
 from actors.outcome import fail_job, reject_job
 from actors.poison import about
-from actors.reuse import find_result
+from actors.reuse import find_result, work_key_of
 from actors.services import LEASE, Services
 from domain.errors import NotFound, OrderRefused, Permanent, Waiting
+from domain.job_state import JobState
 from domain.pricing import Quote, price
-from domain.reuse import work_key_under
 from llamaparse.router import Way
 from models import admission, budgets, jobs
 from models.due import claim_waiting, waiting_nudge_came
@@ -45,7 +45,11 @@ def check_budget(services: Services, job_id: UUID) -> None:
         StoreUnavailable: our own store or database can't be used now.
     """
     job = jobs.find_job(job_id)
-    if job is None or job.state not in jobs.WAITING or job.document.raw_sha256 is None:
+    if job is None or job.state not in jobs.WAITING:
+        return
+    if job.document.raw_sha256 is None:
+        if job.state == JobState.DEFERRED:  # see `actors.next_attempt`
+            services.nudge("fetch_source", job_id=job_id)
         return
     is_new = job.turn is None
     if is_new and not _enqueue(services, job):
@@ -104,7 +108,7 @@ def _enqueue(services: Services, job: Job) -> bool:
     """Price a document and let it wait; False if it has ended instead."""
     try:
         quote, guessed = quote_document(services, job)
-        job.work_key = _work_key(services, job)
+        job.work_key = work_key_of(services, job)
         _check_fits_a_window(services, job, quote)
     except Waiting as error:
         jobs.postpone(job, services.after(BUSY_S), message=str(error), counts=False)
@@ -141,13 +145,6 @@ def _check_fits_a_window(services: Services, job: Job, quote: Quote) -> None:
             continue
         if find_result(services, job) is None:
             raise over_a_whole_window(services, quote.amount, balance.key, balance.limit)
-
-
-def _work_key(services: Services, job: Job) -> str | None:
-    """See `domain.reuse`."""
-    document = job.document
-    assert document.raw_sha256 is not None, "only what was fetched is priced"
-    return work_key_under(services.settings, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
 
 
 def _wait_for_turn(services: Services, job: Job) -> None:

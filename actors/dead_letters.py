@@ -73,10 +73,11 @@ def fail_dead_order(services: Services, letter: DeadLetter) -> bool:
         if malformed.named is not None and jobs.latest_job_of(malformed.named) is not None:
             return False
         return _fail(services, malformed.stand_in, Permanent(malformed.words, reason=MALFORMED_ORDER))
-    if message.actor_name != "submit_document":
-        return False
     # What follows the first word is for who runs this: the text of an error may hold paths and values.
     kind = letter.reason.partition(":")[0]
+    # The id of one that was in conflict is another order's, also if a restored copy does not know that one yet.
+    if message.actor_name != "submit_document" or kind == OrderConflict.reason:
+        return False
     why = Permanent(f"the order was never taken in, and is a dead letter ({kind})", reason=DEAD_ORDER)
     return _fail(services, Order.model_validate(message.kwargs), why)
 

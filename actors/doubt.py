@@ -8,23 +8,22 @@ from functools import partial
 from typing import Final
 from uuid import UUID
 
-from actors.admission import NoRoom, defer, hold, page_price, price_now
-from actors.admission_round import Shortage
+from actors.admission import hold
 from actors.leases import Lease
 from actors.list_turn import Turn, next_try_alone, turn_at_list
-from actors.outcome import fail_job, tell_webhooks
+from actors.next_attempt import try_again
+from actors.outcome import tell_webhooks
 from actors.services import LEASE, Services, log
-from actors.settlement import provider_for, settle_or_wait
-from actors.stubborn import judged_attempts
+from actors.settlement import provider_for
+from actors.told import find_told
 from domain.errors import CallRefused, Misconfigured, Transient
-from domain.job_state import FINAL, AttemptState, JobState, Provenance
+from domain.job_state import FINAL, AttemptState, JobState
 from domain.money import ZERO
 from domain.settlement import Bill, DriftKind
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
-from models import attempts, jobs, reuse
-from models.admission import enqueue_again
-from models.database import after_commit, savepoint, transaction
+from models import attempts, jobs
+from models.database import after_commit, transaction
 from models.due import Searcher, release_list, wake_all
 from models.erasures import reopen_erasure
 from models.slot_leases import end_all_calls
@@ -235,9 +234,17 @@ def hold_on(services: Services, job: Job, attempt: Attempt) -> None:
 def not_listed(services: Services, job: Job, attempt: Attempt, began: datetime) -> None:
     """Complete listings of its project's jobs, the first begun at `began`, have none of a doubtful attempt.
 
-    If they are proof, it was never made; otherwise it is looked for again.
+    If they are proof, and no event has named its job, it was never made; otherwise it is looked for again.
     """
-    if is_proof(services, attempt, began):
+    assert services.provider is not None, "it has just been listed"
+    try:
+        made = find_told(services.provider, attempt, services.instance)
+    except (Transient, Misconfigured) as error:
+        look_later(services, job, attempt, f"in doubt, and the job that an event named can't be had: {error}")
+        return
+    if made is not None and is_ours(services, attempt, made):
+        bind(services, job.job_id, attempt.attempt_id, made)
+    elif is_proof(services, attempt, began):
         try_again(services, job, attempt, AttemptState.NEVER_MADE, Bill(ZERO), why="complete listings show no such job")
     else:
         look_later(services, job, attempt, None, first_s=1.0, most_s=30.0)
@@ -326,68 +333,6 @@ def is_ours(services: Services, attempt: Attempt, made: ProviderJob) -> bool:
     return (
         said.get("parsegate_attempt") == str(attempt.attempt_id) and said.get("parsegate_instance") == services.instance
     )
-
-
-def try_again(services: Services, job: Job, attempt: Attempt, ended: AttemptState, bill: Bill, *, why: str) -> None:
-    """Close an attempt that ended without a result, and open the job's next one, with the file that is there.
-
-    The next one needs a reservation of its own; if no budget has room for it, the job is deferred.
-
-    Args:
-        bill: what the ended one cost; it has no meaning where nothing was made.
-    """
-    now = services.clock()
-    with jobs.owning(job.job_id) as owned:
-        # Before any money, as whoever claims a paid call does.
-        reuse.claim_work(owned)
-        before = AttemptState(attempt.state)
-        if ended is AttemptState.NEVER_MADE:
-            closed = attempts.never_made(attempt, before, why=why, now=now)
-        else:
-            closed = attempts.step_attempt(attempt, before, ended, why=why, now=now)
-        if not closed:
-            return
-        if ended is not AttemptState.NEVER_MADE:
-            settle_or_wait(services, attempts.get_attempt(attempt.attempt_id), bill)
-        if owned.state in FINAL:
-            return
-        refusal = judged_attempts(services, owned)
-        if refusal is None:
-            _readmit(services, owned, why=why)
-        else:
-            fail_job(services, owned, refusal, who="parsegate")
-
-
-def _readmit(services: Services, job: Job, *, why: str) -> None:
-    """Open a job's next attempt with its reservation, or defer the job."""
-    now = services.clock()
-    try:
-        with savepoint():
-            moved = jobs.step(
-                job.job_id,
-                JobState(job.state),
-                JobState.RESERVED,
-                who="parsegate",
-                why=why,
-                now=now,
-                due_at=services.after(60.0),
-                message=None,
-            )
-            amount = price_now(services, job)
-            following = moved and attempts.open_attempt(
-                job,
-                provenance=Provenance.REAL,
-                estimate=amount,
-                now=now,
-                page_price=page_price(job, amount),
-            )
-            if not following:
-                return
-            hold(services, following, job)
-            services.nudge("start_parse", job_id=job.job_id)
-    except NoRoom as error:
-        defer(services, job, Shortage.of(job, error.refusal))
-        enqueue_again(job)
 
 
 def poll_wait_s(services: Services, tries: int) -> float:

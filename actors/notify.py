@@ -10,7 +10,15 @@ from uuid import UUID
 import httpx
 
 from actors.services import Services, log
-from domain.errors import BadSetting, Misconfigured, OrderRefused, ParsegateError, SourceUnavailable, StoreUnavailable
+from domain.errors import (
+    BadSetting,
+    ListenerFull,
+    Misconfigured,
+    OrderRefused,
+    ParsegateError,
+    SourceUnavailable,
+    StoreUnavailable,
+)
 from domain.sealing import unseal
 from domain.signatures import lc_signature, standard_webhook_headers
 from models import deliveries, endpoints
@@ -171,10 +179,11 @@ def _as_llamacloud(services: Services, delivery: Delivery, body: bytes) -> tuple
 def _not_delivered(services: Services, delivery: Delivery, error: ParsegateError) -> None:
     now = services.clock()
     due_at: datetime | None
-    if delivery.target == deliveries.EVENTS:
+    refused = isinstance(error, ListenerFull)
+    if delivery.target == deliveries.EVENTS and not refused:
         # Our own exchange: it is away for a while, never for good.
         due_at = services.retry_at(delivery.tries, most_s=MOST_EXCHANGE_WAIT_S)
-    elif isinstance(error, OrderRefused) or deliveries.is_given_up(delivery, now):
+    elif isinstance(error, OrderRefused) or deliveries.is_given_up(delivery, now, refused=refused):
         due_at = None
     else:
         due_at = services.retry_at(delivery.tries, most_s=MOST_WAIT_S)

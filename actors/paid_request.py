@@ -17,9 +17,10 @@ WEBHOOK_EVENTS: Final = ("parse.success", "parse.error", "parse.partial_success"
 
 def parse_request(services: Services, job: Job, attempt: Attempt) -> ParseRequest:
     """What the provider is asked to do: never more pages than were reserved, and our own ids to find it by."""
+    assert job.pages is not None, "only what was counted is sent"
     options: dict[str, Any] = dict(job.options)
     ranges = options.pop("page_ranges", None) or {}
-    target, ceiling = ranges.get("target_pages"), job.pages or 1
+    target, ceiling = ranges.get("target_pages"), job.pages
     disable_cache = options.pop("disable_cache", None)
     if target is not None:
         target = take_target_pages(target, ceiling)

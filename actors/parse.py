@@ -15,11 +15,12 @@ from uuid import UUID
 
 from actors.admission import NoRoom, admit_after, admit_if_waiting, defer, page_price, price_now
 from actors.admission_round import Shortage
-from actors.adoption import adopt_earlier, look_at_stray, take_paid_result
+from actors.adoption import look_at_stray
 from actors.credits import out_of_credits
 from actors.doubt import PAID_CALL_S, bind, into_doubt, is_ours
 from actors.local import parse_here
 from actors.outcome import fail_job
+from actors.paid_before import take_what_was_paid
 from actors.paid_request import parse_request
 from actors.reuse import find_abandoned, find_twin, reuse_here
 from actors.services import LEASE, Services, log
@@ -138,10 +139,8 @@ def start_parse(services: Services, job_id: UUID) -> None:
         jobs.postpone(job, services.after(RESTORED_WAIT_S), message=RESTORED, counts=False)
         return
     try:
-        if adopt_earlier(services, provider, job):
-            return
         abandoned = find_abandoned(services, job)
-        if take_paid_result(services, provider, job, attempt, abandoned):
+        if take_what_was_paid(services, provider, job, attempt, abandoned):
             admit_if_waiting(services)
             return
     except (Transient, Misconfigured) as error:

@@ -7,13 +7,15 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from actors.admission import admit_after
-from actors.doubt import bind, cancel_at_provider, is_ours, poll_wait_s, try_again
+from actors.doubt import bind, cancel_at_provider, is_ours, poll_wait_s
 from actors.evidence import keep_event, keep_late, was_sent
 from actors.local import finish_here
+from actors.next_attempt import try_again
 from actors.outcome import complete_job, fail_job
 from actors.reuse import finish_reuse
 from actors.services import Services, log
 from actors.settlement import MONEY, ask_about_drifts, bill_of, price_varies, provider_for, settle_late, settle_or_wait
+from actors.told import remember
 from domain.documents import ParsedDocument, ParsedPage
 from domain.errors import (
     CallRefused,
@@ -53,6 +55,7 @@ def ingest_result(services: Services, event: EventMessage) -> None:
         keep_event(services, event, EVENT_ROUTE, "unknown_job")
         return
     known = attempts.attempts_of(job.job_id)
+    remember(known, event.provider_job_id)
     if any(attempt.state in ATTEMPT_FINAL for attempt in known):
         settle_late(services, job)
         ask_about_drifts(services, job)

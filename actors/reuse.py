@@ -14,11 +14,20 @@ from domain.errors import NotFound
 from domain.job_state import AttemptState, JobState, Provenance
 from domain.money import ZERO
 from domain.results import decode_pages
+from domain.reuse import work_key_under
 from domain.settlement import Bill
 from models import attempts, jobs, reuse
 from models.admission import enqueue_again
 from models.database import reading, transaction
 from models.tables import Attempt, Job, Result
+
+
+def work_key_of(services: Services, job: Job) -> str | None:
+    """See `domain.reuse`; None also while its document was not fetched."""
+    document = job.document
+    if document.raw_sha256 is None:
+        return None
+    return work_key_under(services.settings, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
 
 
 def find_result(services: Services, job: Job) -> Job | None:

@@ -17,7 +17,6 @@ from actors.services import LEASE, Services, log
 from actors.source import DEADLINE_S, Places, is_remote, read_source
 from domain.dead_letters import DEAD_ORDER
 from domain.errors import OrderRefused, ParsegateError, SourceUnavailable
-from domain.job_state import JobState
 from domain.orders import Order
 from domain.setting_sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.settings import Settings
@@ -66,7 +65,7 @@ def fetch_source(services: Services, job_id: UUID) -> None:
         StoreUnavailable: our own store or database can't be used now.
     """
     job = jobs.find_job(job_id)
-    if job is None or job.state != JobState.RECEIVED:
+    if job is None or job.state not in jobs.WAITING:
         return
     if job.document.raw_sha256 is None and not _fetch_in_its_place(services, job):
         return

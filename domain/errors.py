@@ -9,7 +9,8 @@
     │   ├── OddAnswer                not the provider's own (a proxy's HTML, truncated JSON, an unknown status)
     │   ├── SourceUnavailable        a server that others name, for a document or to be told, does not answer now
     │   └── StoreUnavailable         our own database, broker or file store is away
-    │       └── StoreRefused             it answers, and refuses us: a start ends, what runs waits
+    │       ├── StoreRefused             it answers, and refuses us: a start ends, what runs waits
+    │       └── ListenerFull             a listener's queue refuses an event; the other listeners have it
     ├── Permanent                trying again cannot help: the document fails
     │   ├── OrderRefused             the order itself is wrong: malformed, empty, too large, unreadable source
     │   │   └── OrderConflict        not as things stand: the id was used before, or the job has ended
@@ -113,6 +114,12 @@ class StoreRefused(StoreUnavailable):
     """Our own database or broker answers, and refuses us: waiting alone does not help, and loses nothing."""
 
     reason = "store_refused"
+
+
+class ListenerFull(StoreUnavailable):
+    """A queue that is bound to the events exchange refuses an event; the other listeners have it."""
+
+    reason = "listener_full"
 
 
 class Permanent(ParsegateError):

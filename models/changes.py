@@ -53,25 +53,29 @@ def is_on_record(what: What, subject: str) -> bool:
         return bool(Change.select().where(Change.what == what, Change.subject == subject).limit(1).exists())
 
 
-def find_strays(document_id: UUID) -> Mapping[str, Mapping[str, str]]:
+def find_strays(document_id: UUID, mark: str | None = None) -> Mapping[str, Mapping[str, str]]:
     """The provider's jobs that were made for a document and that nobody here waited for, oldest first.
+
+    Args:
+        mark: also those made for the same order under another id (`domain.reuse.order_mark`).
 
     Returns:
         By each one's id: its `user_metadata`, its `status`, and the `base_url` at which it was seen.
     """
     with reading():
-        return dict(_STRAYS.rows(f"%{document_id}%"))
+        return dict(_STRAYS.rows(f"%{document_id}%", f"%{mark or document_id}%"))
 
 
+_SAID: Final[Any] = Change.after.cast("TEXT")
 _STRAYS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
     # There are few: after a copy of the database was restored, if at all.
-    lambda about: (
+    lambda about, alike: (
         Change.select(Change.subject, Change.after)
-        .where(Change.what == What.STRAY_JOB, Change.after.cast("TEXT") ** about)
+        .where(Change.what == What.STRAY_JOB, (_SAID**about) | (_SAID**alike))
         .order_by(Change.change_id)
         .tuples()
     ),
-    Change.subject,
+    *(Change.subject, Change.subject),
 )
 
 

@@ -21,9 +21,14 @@ EVENTS: Final = "events"
 """The target that stands for the events exchange."""
 
 
-def is_given_up(delivery: Delivery, now: datetime) -> bool:
-    """True if a receiver has failed for so long that nothing more is tried; our own exchange is only ever away."""
-    return delivery.target != EVENTS and now - (delivery.retried_at or delivery.created_at) > GIVE_UP_AFTER
+def is_given_up(delivery: Delivery, now: datetime, *, refused: bool = False) -> bool:
+    """True if a receiver has failed for so long that nothing more is tried; our own exchange is only ever away.
+
+    Args:
+        refused: the exchange is there, and one of its listeners does not take it.
+    """
+    is_overdue = now - (delivery.retried_at or delivery.created_at) > GIVE_UP_AFTER
+    return is_overdue and (refused or delivery.target != EVENTS)
 
 
 @dataclass(frozen=True)

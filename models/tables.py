@@ -114,6 +114,9 @@ class Attempt(Base):
     provider's own time of the upload, which was before the paid call. `due_at` is set once it has ended and its
     cost is to be asked for. `page_price` is in millicredits; `assumed` marks one that was settled at its estimate,
     because the provider never told or said zero; `key_id` says which API key it was sent with.
+
+    `told_of` is the provider's id of a job that a signed event named while none was known: a hint, until a `GET` bears
+    it out. `asked_in_vain` counts how often an earlier, paid result could not be had in this attempt's place.
     """
 
     job_id: UUID
@@ -137,6 +140,8 @@ class Attempt(Base):
     assumed = BooleanField(default=False)
     page_price = BigIntegerField(null=True)
     key_id = TextField(null=True)
+    told_of = TextField(null=True)
+    asked_in_vain = IntegerField(default=0)
 
 
 class Result(Base):

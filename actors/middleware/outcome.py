@@ -23,6 +23,9 @@ MOST_WAIT_S: Final = 25 * 60.0
 MOST_DELIVERIES: Final = DELIVERY_LIMIT - 10
 """How often a message about a job is handed out again. RabbitMQ would bury it later, but count nothing on its job, and
 the clock would send the next one."""
+MOST_ORDER_DELIVERIES: Final = DELIVERY_LIMIT - 3
+"""An order is buried a little before RabbitMQ would do it: in 3.10 one message with a malformed `x-death` stops a
+quorum queue's own dead-lettering for good (`docs/rabbitmq.md`)."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -75,7 +78,7 @@ class Outcome(Middleware):
             self._give_back(message)
             raise SkipMessage("the worker stops")
         times = _deliveries(message)
-        if not _is_order(message) and times >= MOST_DELIVERIES:
+        if times >= (MOST_ORDER_DELIVERIES if _is_order(message) else MOST_DELIVERIES):
             self._bury(message, NeverFinished(f"handed out {times} times, and no worker finished it"))
             raise SkipMessage("no worker finishes it")
 

@@ -14,9 +14,9 @@ from uuid import UUID, uuid4
 import pytest
 
 from actors.budget_check import check_budget
-from actors.doubt import try_again
 from actors.ingest_003 import ingest_003
 from actors.local import parse_here
+from actors.next_attempt import try_again
 from actors.parse import start_parse, upload_file
 from actors.result_ingest import ingest_result
 from actors.reuse import finish_reuse, reuse_here

@@ -8,16 +8,18 @@ from uuid import uuid4
 
 import pytest
 
-from actors.adoption import ASKED_FOR
 from actors.clock import sweep
+from actors.doubt import search_in_doubt
+from actors.paid_before import MOST_IN_VAIN
 from actors.parse import start_parse
 from domain.job_state import AttemptState, JobState, Provenance
+from domain.messages import EventMessage
 from llamaparse.client import LlamaParseClient
 from models import attempts, jobs
 from models.redo import open_retry
 from models.tables import Attempt, Job
-from tests.stand_in import PARSE, Hands, answering, nothing, once
-from tests.strays import look, made_there
+from tests.stand_in import PARSE, Exchange, Hands, answering, nothing, once
+from tests.strays import letters, look, made_there
 from tests.world import KEY, World
 
 
@@ -61,11 +63,92 @@ def test_of_two_that_are_about_to_pay_one_does_at_most(world: World, hands: Hand
 def test_a_result_that_can_not_be_had_is_asked_for_a_while_and_then_paid_for_again(world: World, hands: Hands) -> None:
     job, paid = cancelled_too_late(world)
     hands.ask = answering("GET", f"{PARSE}/{paid}", 500)
-    start_parse(world.services, job.job_id)
+    for _ in range(MOST_IN_VAIN - 1):
+        start_parse(world.services, job.job_id)
     assert "trying again" in str(jobs.get_job(job.job_id).message)
-    world.ahead += ASKED_FOR
+    assert world.stats()["jobs_created"] == 1
+    start_parse(world.services, job.job_id)
     ended = world.run_until(job)
     assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)
+
+
+@pytest.mark.parametrize(("path", "times"), [(PARSE, 1), ("/", 2 * MOST_IN_VAIN)], ids=["once", "an outage"])
+def test_neither_waiting_nor_an_outage_uses_up_the_asking(world: World, hands: Hands, path: str, times: int) -> None:
+    job, _ = cancelled_too_late(world)
+    world.ahead += timedelta(hours=1)
+    hands.ask = answering("GET", path, 503)
+    for _ in range(times):
+        start_parse(world.services, job.job_id)
+    hands.ask = nothing
+    world.ahead += timedelta(minutes=10)
+    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.CACHED, 1)
+
+
+def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage]:
+    """A job whose paid call had its effect, of which only the provider's event tells."""
+
+    def hide(each: Exchange) -> None:
+        if (each.method, each.path) == ("GET", PARSE):
+            each.said["items"] = []
+
+    world.faults(create_500_after=1)
+    (job,) = letters(world, 1)
+    world.faults(create_500_after=0)
+    world.settle_simulator()
+    assert world.services.provider is not None
+    (made,) = world.services.provider.list_jobs().items
+    hands.tell = hide
+    return job, EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made.id)
+
+
+def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_for(world: World, hands: Hands) -> None:
+    job, event = made_and_never_listed(world, hands)
+    hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 503)
+    world.handle_event(event)
+    world.ahead += timedelta(minutes=20)
+    search_in_doubt(world.services, job.job_id)
+    assert jobs.get_job(job.job_id).state == JobState.IN_DOUBT
+    hands.ask = nothing
+    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
+    assert len(attempts.attempts_of(job.job_id)) == 1
+
+
+def test_an_event_about_an_attempt_that_was_given_up_keeps_the_next_from_paying(world: World, hands: Hands) -> None:
+    job, event = made_and_never_listed(world, hands)
+    world.ahead += timedelta(minutes=20)
+    search_in_doubt(world.services, job.job_id)
+    assert jobs.get_job(job.job_id).state == JobState.RESERVED
+    world.handle_event(event)
+    assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 1)
+
+
+def test_an_event_about_a_call_that_was_said_to_be_refused_keeps_it_from_being_repeated(
+    world: World, hands: Hands
+) -> None:
+    made = list[str]()
+
+    def refuse(each: Exchange) -> None:
+        if (each.method, each.path) == ("POST", PARSE):
+            made.append(each.said["id"])
+            each.status, each.said = 429, {"detail": "too fast"}
+
+    hands.tell = refuse
+    (job,) = letters(world, 1)
+    hands.tell = nothing
+    assert job.state == JobState.RESERVED
+    world.handle_event(EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made[0]))
+    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
+
+
+def test_an_event_that_names_a_neighbours_job_gives_nobody_its_text(world: World) -> None:
+    (neighbour,) = letters(world, 1)
+    named = attempts.attempts_of(neighbour.job_id)[0].provider_job_id
+    world.faults(create_500_before=1)
+    (job,) = letters(world, 1)
+    world.faults(create_500_before=0)
+    world.handle_event(EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=named))
+    assert world.run_until(job).parsed_sha256 != world.run_until(neighbour).parsed_sha256
+    assert set(world.stats()["by_parsegate_job"].values()) == {1}
 
 
 def test_what_was_paid_at_another_address_is_not_asked_for_here(world: World) -> None:

@@ -16,6 +16,8 @@ import pytest
 from psycopg import sql
 
 from actors.clock import look_round, sweep
+from actors.paid_before import MOST_IN_VAIN
+from actors.parse import start_parse
 from domain.job_state import FINAL, JobState
 from domain.orders import Order
 from llamaparse.client import LlamaParseClient
@@ -303,8 +305,8 @@ def test_a_failure_counts_for_nothing_beside_what_was_completed_and_is_gone(
     lost: tuple[World, UUID], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world, document_id = lost
-    ask, [stray] = LlamaParseClient.get_job, find_strays(document_id)
-    monkeypatch.setattr("actors.adoption.find_strays", lambda _: ["a failed one", stray])
+    ask, [(stray, said)] = LlamaParseClient.get_job, find_strays(document_id).items()
+    monkeypatch.setattr("actors.paid_before.find_strays", lambda *_: dict.fromkeys(["a failed one", stray], said))
 
     def get_job(client: LlamaParseClient, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
         if job_id != "a failed one":
@@ -329,7 +331,11 @@ def test_what_has_no_pages_any_more_is_paid_again(lost: tuple[World, UUID], monk
         return answer.model_copy(update={"markdown": None, "text": None}) if job_id == stray else answer
 
     monkeypatch.setattr(LlamaParseClient, "get_job", get_job)
-    order(world, document_id)
+    job = order(world, document_id)
+    world.drain()
+    for _ in range(MOST_IN_VAIN - 1):
+        assert world.stats()["jobs_created"] == 1
+        start_parse(world.services, job.job_id)
     go_on(world)
     assert Job.get().state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 2

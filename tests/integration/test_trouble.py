@@ -17,7 +17,7 @@ from pydantic import SecretStr
 from standardwebhooks.webhooks import Webhook, WebhookVerificationError
 
 from actors.clock import sweep
-from actors.doubt import try_again
+from actors.next_attempt import try_again
 from actors.notify import notify
 from actors.result_ingest import parsed_document
 from actors.submit import fetch_source

@@ -1,0 +1,82 @@
+"""After an attempt that came to nothing: the job's next one, with a reservation of its own."""
+
+from __future__ import annotations
+
+from actors.admission import NoRoom, defer, hold, page_price, price_now
+from actors.admission_round import Shortage
+from actors.outcome import fail_job
+from actors.services import Services
+from actors.settlement import settle_or_wait
+from actors.stubborn import judged_attempts
+from domain.job_state import FINAL, AttemptState, JobState, Provenance
+from domain.settlement import Bill
+from models import attempts, jobs, reuse
+from models.admission import enqueue_again
+from models.database import savepoint
+from models.tables import Attempt, Job
+
+
+def try_again(services: Services, job: Job, attempt: Attempt, ended: AttemptState, bill: Bill, *, why: str) -> None:
+    """Close an attempt that ended without a result, and open the job's next one, with the file that is there.
+
+    The next one needs a reservation of its own; if no budget has room for it, the job is deferred.
+
+    Args:
+        bill: what the ended one cost; it has no meaning where nothing was made.
+    """
+    now = services.clock()
+    with jobs.owning(job.job_id) as owned:
+        # Before any money, as whoever claims a paid call does.
+        reuse.claim_work(owned)
+        before = AttemptState(attempt.state)
+        if ended is AttemptState.NEVER_MADE:
+            closed = attempts.never_made(attempt, before, why=why, now=now)
+        else:
+            closed = attempts.step_attempt(attempt, before, ended, why=why, now=now)
+        if not closed:
+            return
+        if ended is not AttemptState.NEVER_MADE:
+            settle_or_wait(services, attempts.get_attempt(attempt.attempt_id), bill)
+        if owned.state in FINAL:
+            return
+        refusal = judged_attempts(services, owned)
+        if refusal is None:
+            _readmit(services, owned, why=why)
+        else:
+            fail_job(services, owned, refusal, who="parsegate")
+
+
+def _readmit(services: Services, job: Job, *, why: str) -> None:
+    """Open a job's next attempt with its reservation, or defer the job."""
+    now = services.clock()
+    if job.pages is None:
+        # A restored copy adopted its attempt before it was counted: it is fetched, priced and admitted as new ones are.
+        jobs.step(job.job_id, JobState(job.state), JobState.DEFERRED, who="parsegate", why=why, now=now, due_at=now)
+        return
+    try:
+        with savepoint():
+            moved = jobs.step(
+                job.job_id,
+                JobState(job.state),
+                JobState.RESERVED,
+                who="parsegate",
+                why=why,
+                now=now,
+                due_at=services.after(60.0),
+                message=None,
+            )
+            amount = price_now(services, job)
+            following = moved and attempts.open_attempt(
+                job,
+                provenance=Provenance.REAL,
+                estimate=amount,
+                now=now,
+                page_price=page_price(job, amount),
+            )
+            if not following:
+                return
+            hold(services, following, job)
+            services.nudge("start_parse", job_id=job.job_id)
+    except NoRoom as error:
+        defer(services, job, Shortage.of(job, error.refusal))
+        enqueue_again(job)
