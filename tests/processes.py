@@ -84,6 +84,12 @@ class Program:
         """What it has written so far, both streams."""
         return self.log.read_text(errors="replace")
 
+    @property
+    def has_crashed(self) -> bool:
+        """True if it had said that it is ready, and has ended without having been stopped or killed."""
+        has_ended = self.process.poll() is not None and not self._is_asked and not self._ended
+        return has_ended and re.search(r"\bready\b", self.output) is not None
+
     def wait_for(self, pattern: str, timeout_s: float = 60.0) -> re.Match[str]:
         """The first match of a regular expression in its output.
 
@@ -126,9 +132,9 @@ class Program:
 
     def ask_to_end(self) -> None:
         """SIGTERM, once: a second one would end it at once. Nothing if it has ended."""
-        if not self._is_asked and self.process.poll() is None:
+        was_asked, self._is_asked = self._is_asked, True
+        if not was_asked and self.process.poll() is None:
             self.process.send_signal(signal.SIGTERM)
-        self._is_asked = True
 
     def kill(self) -> int:
         """End it and its children at once, as a power cut would."""

@@ -22,20 +22,21 @@ def overtaken(late: Callable[[], _T], change: Callable[[], object], then: Callab
     with ThreadPoolExecutor(1) as pool:
         with transaction():
             change()
-            other = pool.submit(_and_leave, late)
-            _until_it_waits(other)
+            other = pool.submit(and_leave, late)
+            until_it_waits(other)
             then()
         return other.result()
 
 
-def _and_leave(work: Callable[[], _T]) -> _T:
+def and_leave(work: Callable[[], _T]) -> _T:
+    """Do it in a thread that ends afterwards."""
     try:
         return work()
     finally:
         close_connection()
 
 
-def _until_it_waits(other: Future[Any]) -> None:
+def until_it_waits(other: Future[Any]) -> None:
     """Until somebody waits for a lock of ours, or the other thread is done."""
     waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY(pg_blocking_pids(pid))"
     while is_postgres() and not other.done() and database.execute_sql(waiting).fetchone()[0] == 0:

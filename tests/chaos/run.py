@@ -161,8 +161,10 @@ def judged(site: Site, broken: Sequence[Broken]) -> list[Row]:
     """A row for each scenario.
 
     Raises:
-        AssertionError: the provider made jobs that nobody here knows, or a message became a dead letter.
+        AssertionError: the provider made jobs that nobody here knows, a message became a dead letter, or a
+            process ended by itself.
     """
+    assert not site.supervisor.crashes, "\n".join(site.supervisor.crashes)
     stats, jobs = site.stats(), defaultdict[str, list[Job]](list)
     for job in jobs_since(site.http, broken[0].begun_at):
         jobs[job["document_id"]].append(job)

@@ -24,12 +24,15 @@ class _Kept:
 class Supervisor:
     """Starts ``parsegate ARGUMENTS``, and starts what should run for ever again when it has ended.
 
+    `crashes` has the last words of each that ended by itself: to start it again would hide that.
+
     Args:
         folder: where the programs run, and their output goes.
     """
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
+        self.crashes: list[str] = []
         self._kept: list[_Kept] = []
         self._others: list[Program] = []
         self._lock = threading.Lock()
@@ -66,5 +69,7 @@ class Supervisor:
             with self._lock:
                 for kept in self._kept:
                     if kept.program.process.poll() is not None:
+                        if kept.program.has_crashed:
+                            self.crashes.append(f"{kept.program.name}: {kept.program.output[-2000:]}")
                         kept.program.kill()  # what it has left behind
                         kept.program = Program(*kept.arguments, folder=self._folder, environment=kept.environment)

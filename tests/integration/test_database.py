@@ -6,7 +6,6 @@ import os
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -94,13 +93,12 @@ def test_a_store_elsewhere_may_take_long_to_put_a_file_in_its_place(monkeypatch:
     move, store = MemoryFileSystem.mv, Store("memory://elsewhere")
 
     def copy_slowly(files: MemoryFileSystem, *paths: str) -> None:
-        time.sleep(1.0)
+        assert database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone() == ("1h",)
         move(files, *paths)
 
     monkeypatch.setattr(MemoryFileSystem, "mv", copy_slowly)
     store.write_bytes("staging/one", b"a document")
     with transaction():
-        database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '500ms'")
         store.move("staging/one", "files/one")
         assert database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone() == ("11s",)
         control.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))

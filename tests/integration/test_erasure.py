@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import timedelta
 from io import BytesIO
 from pathlib import Path
-from threading import Event
 from typing import Any
 from uuid import uuid4
 
@@ -26,11 +25,11 @@ from llamaparse.schemas import FilePage
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models import attempts, audit, erasures, files, jobs, redo
 from models.cancel import cancel_job
-from models.database import close_connection
 from models.deliveries import About, add_deliveries, delivered
 from models.erasures import Removal, Thing
 from models.store import staged_path
 from models.tables import Attempt, Delivery, Document, ErasedThing, Erasure, Job, UploadFile
+from tests.races import and_leave, overtaken, until_it_waits
 from tests.state import KINDS, state_of
 from tests.world import KEY, World, world_of
 
@@ -227,27 +226,17 @@ def test_a_fetch_and_a_deletion_at_the_same_moment_do_not_wait_for_each_other(wo
     job = world.order_sample()
     Document.update(raw_sha256=None, raw_bytes=None).execute()
     Job.update(state=JobState.RECEIVED, finished_at=None, due_at=world.now()).execute()
-    move, moving, never = world.services.store.move, Event(), Event()
+    move, deleting = world.services.store.move, list[Future[object]]()
 
-    def slow(source: str, target: str) -> None:
-        moving.set()
-        never.wait(0.3)
+    def meanwhile(source: str, target: str) -> None:
+        deleting.append(pool.submit(and_leave, lambda: deleted(world, job)))
+        until_it_waits(deleting[0])
         move(source, target)
 
-    world.services.store.move = slow  # type: ignore[method-assign]
-
-    def fetch() -> None:
+    world.services.store.move = meanwhile  # type: ignore[method-assign]
+    with ThreadPoolExecutor(1) as pool:
         fetch_source(world.services, job.job_id)
-        close_connection()
-
-    def delete() -> None:
-        moving.wait()
-        deleted(world, job)
-        close_connection()
-
-    with ThreadPoolExecutor(2) as pool:
-        for done in [pool.submit(fetch), pool.submit(delete)]:
-            done.result()
+        deleting[0].result()
     goes_on(world)
     assert stored(world) == []
     assert erasure_of(job).finished_at is not None
@@ -364,23 +353,7 @@ def test_a_file_that_can_not_be_removed_keeps_nobody_elses(world: World) -> None
 def test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended(world: World) -> None:
     """On PostgreSQL the deletion waits for whoever holds the job; on SQLite one of the two comes first as a whole."""
     job = world.order_sample()
-    held, never = Event(), Event()
-
-    def end() -> None:
-        with jobs.owning(job.job_id) as owned:
-            held.set()
-            never.wait(0.3)
-            jobs.fail(owned, OrderRefused("no"), who="t", now=world.now())
-        close_connection()
-
-    def delete() -> None:
-        held.wait()
-        deleted(world, job)
-        close_connection()
-
-    with ThreadPoolExecutor(2) as pool:
-        for done in [pool.submit(end), pool.submit(delete)]:
-            done.result()
+    overtaken(lambda: deleted(world, job), lambda: jobs.fail(job, OrderRefused("no"), who="t", now=world.now()))
     assert jobs.get_job(job.job_id).state == JobState.FAILED
     assert erasures.get_erasure(job.document_id) is not None
 

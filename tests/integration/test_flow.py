@@ -13,6 +13,8 @@ import pytest
 
 from actors.boot import probe
 from actors.clock import sweep
+from actors.parse import start_parse
+from actors.services import LEASE
 from domain.errors import OddAnswer, OrderConflict
 from domain.job_state import AttemptState, JobState, Provenance
 from domain.messages import EventMessage
@@ -80,14 +82,18 @@ def test_repeated_and_stale_messages_change_nothing(world: World) -> None:
 
 
 def test_lost_messages_are_made_good_by_the_clock(world: World) -> None:
-    job = world.order_file(put(world))
-    for _ in range(30):
+    """Every message that an actor sends is lost: each step is the clock's."""
+    job, nudged = world.order_file(put(world)), list[str]()
+    for _ in range(4):
         world.queue.clear()
-        world.run_until(job, *JobState, rounds=1)
-        if jobs.get_job(job.job_id).state == JobState.COMPLETED:
-            break
-    job = world.run_until(job)
-    assert job.state == JobState.COMPLETED
+        world.settle_simulator()
+        world.ahead += LEASE + timedelta(seconds=1)
+        sweep(world.services)
+        for message in list(world.queue):
+            nudged.append(message.actor_name)
+            world.handle(message)
+    assert nudged == ["check_budget", "upload_file", "start_parse", "ingest_result"]
+    assert jobs.get_job(job.job_id).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
 
 
@@ -124,10 +130,10 @@ def test_what_was_never_made_is_paid_after_a_clean_listing_only(world: World) ->
     job = world.order_file(put(world))
     doubtful = world.run_until(job, JobState.IN_DOUBT)
     world.faults(create_500_before=0.0, html_error=1.0)
-    for _ in range(20):
-        world.run_until(doubtful, *JobState, rounds=1)
-        world.ahead += world.ahead
+    for _ in range(5):
+        world.ahead += timedelta(minutes=5)
         world.services.nudge("search_in_doubt", job_id=job.job_id)
+        world.drain()
     assert jobs.get_job(job.job_id).state == JobState.IN_DOUBT
     assert "can't be had" in (jobs.get_job(job.job_id).message or "")
     world.faults(html_error=0.0)
@@ -297,6 +303,18 @@ def test_waiting_is_not_failing(world: World, fault: str) -> None:
     assert ended.state == JobState.COMPLETED
     assert ended.message is None
     assert world.stats()["jobs_created"] == 1
+
+
+@pytest.mark.parametrize("fault", ["too_many_requests", "unauthorized"])
+def test_a_paid_call_that_is_turned_away_is_no_doubt(world: World, fault: str) -> None:
+    job = world.order_file(put(world))
+    world.handle_until("start_parse")
+    world.faults(**{fault: 1.0})
+    start_parse(world.services, job.job_id)
+    steps = [step.after for step in jobs.history(job.job_id) if step.attempt_id is None]
+    assert steps[-2:] == [JobState.SUBMITTING, JobState.RESERVED]
+    world.faults(**{fault: 0.0})
+    assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 1)
 
 
 def test_a_cost_that_is_told_late_is_settled_late(request: pytest.FixtureRequest, tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 import socket
 import subprocess
 import sys
@@ -19,6 +20,7 @@ import pytest
 from parsegate.connections import Patience
 from tests.gateway_harness import EVENT, Gateway, RawConnection, running_gateway, settings_of, sign
 from tests.state import state_of
+from tests.waiting import until
 
 JOB = "6f1ed002-ab5e-4f3a-9d2c-1f0f0a0b0c0d"
 HALF_EVENT = (
@@ -143,18 +145,20 @@ def test_events_that_nobody_vouches_for_share_their_memory(tmp_path: Path) -> No
             connection.sendall(head)
             with suppress(ConnectionError):
                 connection.sendall(b"x" * size)
-        answers = list[bytes]()
-        for connection in connections:
-            connection.settimeout(0.3)
-            with suppress(TimeoutError, ConnectionError):
-                answers.append(connection.recv(12))
-        assert answers.count(b"HTTP/1.1 503") >= 5
-        assert answers.count(b"HTTP/1.1 503") == len(answers)
+        answers, silent = list[bytes](), set(connections)
+
+        def are_refused() -> bool:
+            for answered in select.select(list(silent), [], [], 0)[0]:
+                silent.remove(answered)
+                with suppress(ConnectionError):
+                    answers.append(answered.recv(12))
+            return len(answers) >= 5
+
+        until(are_refused)
+        assert set(answers) == {b"HTTP/1.1 503"}
         for connection in connections:
             connection.close()
-        until = time.monotonic() + 10
-        while gateway.post_event(JOB).status_code != 204:
-            assert time.monotonic() < until
+        until(lambda: gateway.post_event(JOB).status_code == 204, 10)
 
 
 def test_an_upload_may_take_long_if_it_goes_on(tmp_path: Path) -> None:

@@ -160,13 +160,15 @@ def test_a_reused_connection_keeps_to_the_later_deadline() -> None:
         conversation.read()
         conversation.send(reply(200, "one"))
         conversation.read()
-        conversation.closing.wait(2 * DEADLINE_S)
         conversation.send(reply(200, "two"))
         conversation.read()
         conversation.hang()
 
-    with RawServer(script) as server, httpx.Client(transport=DeadlineTransport(), timeout=20) as client:
+    ahead_s = 0.0
+    transport = DeadlineTransport(clock=lambda: time.monotonic() + ahead_s)
+    with RawServer(script) as server, httpx.Client(transport=transport, timeout=20) as client:
         assert client.get(server.url, extensions={"deadline_s": DEADLINE_S}).text == "one"
+        ahead_s = 2 * DEADLINE_S
         assert client.get(server.url, extensions={"deadline_s": 10.0}).text == "two"
 
         def refused() -> None:

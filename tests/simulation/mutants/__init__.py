@@ -8,6 +8,7 @@ that a seed may find it no more; then others are searched, and `scripts/simulate
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -23,6 +24,8 @@ ROOT: Final = HERE.parents[2]
 PACKAGES: Final = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate", "tests")
 MOST_SEEDS: Final = 1000
 """As many as `scripts/simulate` runs by itself."""
+STALE: Final = re.compile(r"^(NameError|ImportError|AttributeError|TypeError): .*", re.MULTILINE)
+"""A patch that names what is no longer there breaks every history, and shows nothing."""
 
 
 def patches() -> Sequence[Path]:
@@ -58,6 +61,8 @@ def find(patch: Path) -> tuple[int, str, float]:
         except subprocess.CalledProcessError as error:
             return error.returncode + 1, f"it does not fit any more: {error.stdout.decode()}", 0.0
         done = _simulate(folder, try_first=known_seed(patch))
+    if (stale := STALE.search(done.stdout)) is not None:
+        return 2, f"it does not fit any more: {stale[0]}", 0.0
     said = done.stdout.strip().splitlines() or done.stderr.strip().splitlines() or ["nothing was said"]
     return done.returncode, said[0] if done.returncode == 1 else said[-1], time.monotonic() - begun
 
