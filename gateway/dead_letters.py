@@ -109,7 +109,7 @@ class DeadLetterDesk:
         self._settings, self._clock = dependencies.settings, dependencies.clock
 
     def list(self, most: int) -> DeadLettersSaid:
-        """Those of every queue, at most so many of each."""
+        """Those of every queue, at most so many of each: the first that lie there, for each look takes them out."""
         if self._settings.amqp_url is None:
             return {"counts": {}, "items": []}
         counts, found = dict[str, int](), list[Seen]()
@@ -226,6 +226,8 @@ class DeadLetterList:
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Messages that were refused, or failed, newest first, and what a replay of each can cost.
+
+        Of a queue that has more than `limit`, they are the first that lie there, mostly its oldest.
 
         Raises:
             Problem: 400, the number is malformed.

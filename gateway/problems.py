@@ -83,7 +83,7 @@ STATUS_BY_CLASS: Final[Mapping[type[ParsegateError], int]] = {
 }
 GENERAL_WORDS: Final[Mapping[int, str]] = {
     500: "Something went wrong here. The operator finds it in the log under the correlation id.",
-    503: "This can't be done now. Try again later; nothing was accepted.",
+    503: "This can't be done now. Try again later; nothing was accepted. If it lasts, 'parsegate doctor' says why.",
 }
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)

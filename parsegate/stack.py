@@ -17,13 +17,15 @@ from actors.broker import EmbeddedBroker
 from actors.declare import declare_actors
 from actors.doubt import recover
 from actors.middleware.chain import around_actors
+from actors.services import log
 from domain.errors import OrderRefused
 from domain.servers import place
-from domain.setting_sources import TOKEN_FILE, URL_FILE
+from domain.setting_sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
 from domain.settings import Settings
 from gateway.publisher import EmbeddedPublisher
 from models.database import DatabaseClock, close_connection, open_database
 from models.migrations import migrate
+from models.sent import newest_sent
 from models.starting import check_start, database_url, wait_for
 from models.tokens import Scope, create_token, find_bearer, revoke_token
 from parsegate.clockwork import running_clock
@@ -57,9 +59,12 @@ def running_up(settings: Settings, host: str, port: int, provider: Provider | No
         stack.callback(listening.close)
         if provider is not None:
             settings = stack.enter_context(provider(settings, listening))
+        had_key = bool(settings.secret_key) or (settings.data_dir / SECRET_KEY_FILE).exists()
         settings = with_secret_key(settings)
         check_start(settings)
         _migrate(settings)
+        if not had_key:
+            _warn_if_a_key_is_lost()
         if lock is not None:
             running = stack.enter_context(_embedded(settings, listening))
         else:
@@ -71,6 +76,15 @@ def running_up(settings: Settings, host: str, port: int, provider: Provider | No
         if lock is not None:
             print(running.url, file=lock, flush=True)
         yield running
+
+
+def _warn_if_a_key_is_lost() -> None:
+    if newest_sent(DatabaseClock()()) is not None:
+        log.warning(
+            "a new secret key was made, but this database was used with another one: put that back, or webhooks of "
+            "jobs under way are refused, and callbacks are signed differently"
+        )
+    close_connection()
 
 
 def _migrate(settings: Settings) -> None:

@@ -26,6 +26,8 @@ def dead_letters() -> None:
 def list_letters(limit: int, as_json: bool) -> None:
     """Dead letters of every queue, newest first, with their reason and what a replay can cost.
 
+    Of a queue that has more than --limit, they are the first that lie there, mostly its oldest.
+
     Example: parsegate dead-letters list
     """
     with connect(read_settings()) as api:

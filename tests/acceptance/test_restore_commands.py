@@ -59,7 +59,7 @@ def test_the_documented_commands(start_program: Start, tmp_path: Path, fresh_amq
         order(http, documents)
     paid = stats_of(simulator_url)["jobs_created"]
     with fresh_database() as empty:
-        run("pg_restore", "--no-owner", f"--dbname={empty}", str(dump))
+        run("pg_restore", "--no-owner", "--single-transaction", f"--dbname={empty}", str(dump))
         shutil.rmtree(store)
         shutil.copytree(copy, store)
         settings["PARSEGATE_DATABASE_URL"] = empty
@@ -79,3 +79,15 @@ def test_who_marks_a_new_database_in_place_of_the_copy_is_warned(start_program: 
     assert start_program("db", "migrate").wait() == 0
     program = start_program("db", "restored", "--yes")
     assert (program.wait(), "knows no job" in program.output) == (0, True)
+
+
+def test_who_forgets_the_secret_key_is_warned(start_program: Start, tmp_path: Path) -> None:
+    data, first = tmp_path / "parsegate-data", start_program("up", "--simulator", "--port", "0")
+    with client_of(data, first.ready_url()) as http:
+        job_id = http.post("/v1/documents", files={"file": ("a.txt", b"A note.")}).json()["job_id"]
+        wait_for_jobs(http, [job_id], lambda: True)
+    first.stop()
+    (data / "secret-key").unlink()
+    second = start_program("up", "--simulator", "--port", "0")
+    second.ready_url()
+    assert ["a new secret key was made" in up.output for up in (first, second)] == [False, True]
