@@ -117,7 +117,8 @@ def adopt_unknown(services: Services, job_id: UUID, made: ProviderJob) -> bool:
 
 def _opened(services: Services, job: Job, attempt_id: UUID, made: ProviderJob) -> Attempt | None:
     """The attempt that made a job of which we knew nothing, with a reservation, in place of one that was not sent."""
-    if job.state not in _UNPAID:
+    marks = {mark_of(job), (made.user_metadata or {}).get("parsegate_order")} - {None, ""}
+    if job.state not in _UNPAID or len(marks) > 1:  # a source that was fetched anew may have other bytes
         return None
     now, why = services.clock(), f"the provider has made {made.id} already"
     unsent = attempts.attempt_under_way(job.job_id)

@@ -240,8 +240,10 @@ def not_listed(services: Services, job: Job, attempt: Attempt, began: datetime) 
     try:
         made = find_told(services.provider, attempt, services.instance)
     except (Transient, Misconfigured) as error:
-        look_later(services, job, attempt, f"in doubt, and the job that an event named can't be had: {error}")
-        return
+        if not is_proof(services, attempt, began - timedelta(seconds=services.settings.stuck_after_seconds)):
+            look_later(services, job, attempt, f"in doubt, and the job that an event named can't be had: {error}")
+            return
+        made = None  # it would hold its money, and a deletion, for ever
     if made is not None and is_ours(services, attempt, made):
         bind(services, job.job_id, attempt.attempt_id, made)
     elif is_proof(services, attempt, began):

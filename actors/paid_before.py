@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
@@ -14,21 +15,36 @@ from actors.result_ingest import expand_for, is_overdue, parsed_document
 from actors.services import LEASE, Services
 from actors.told import find_told
 from domain.documents import ParsedDocument
-from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable
-from domain.job_state import JobState, Provenance
+from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable, Transient
+from domain.job_state import AttemptState, JobState, Provenance
 from domain.money import ZERO
 from domain.settlement import Bill
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
 from llamaparse.schemas import JobStatus, ParseResult
 from models import attempts, jobs
-from models.changes import find_strays
+from models.changes import Alike, find_strays
 from models.ledger import release
 from models.tables import Attempt, Job
 
 MOST_IN_VAIN: Final = 10
 """How often an earlier result is asked for in vain before the document is paid for again: with the waits between, about
 ten minutes."""
+
+
+@dataclass
+class _Look:
+    """One look for one reserved job.
+
+    Args:
+        missed: why something that may have been paid for could not be had. The others are still asked for.
+    """
+
+    services: Services
+    provider: LlamaParseClient
+    job: Job
+    attempt: Attempt
+    missed: list[Transient] = field(default_factory=list)
 
 
 def take_what_was_paid(
@@ -45,105 +61,120 @@ def take_what_was_paid(
     Raises:
         Transient, Misconfigured: the provider can't be asked now.
     """
-    return (
-        _adopt_told(services, provider, attempt)
-        or _adopt_stray(services, provider, job, attempt)
-        or _take_paid_result(services, provider, job, attempt, abandoned)
-    )
+    look = _Look(services, provider, job, attempt)
+    own = attempts.of_document(job.document_id) if _is_not_the_first(job, attempt) else [attempt]
+    told = [one.attempt_id for one in (*own, *abandoned) if _was_told_truly(look, one)]
+    if told and jobs.get_job(job.job_id).state != JobState.RESERVED:
+        return True  # it was this very attempt's
+    if _adopt_stray(look) or any(_take_result(look, paid) for paid in _paid_before(look, abandoned, told)):
+        return True
+    if look.missed and _is_asked_again(provider, attempt):
+        raise look.missed[0]
+    return False
 
 
-def _adopt_told(services: Services, provider: LlamaParseClient, attempt: Attempt) -> bool:
-    """True if an event has named a job that this very attempt made; one of an earlier attempt is put on record."""
-    known = attempts.attempts_of(attempt.job_id) if attempt.number > 1 else [attempt]
-    told = [one for one in known if one.told_of not in {None, *(other.provider_job_id for other in known)}]
-    for one in told:
-        try:
-            made = find_told(provider, one, services.instance)
-        except (ProviderUnavailable, OddAnswer):
-            if _is_asked_again(provider, attempt):
-                raise
-            continue
-        if made is not None:
-            look_at_stray(services, made)
-    return bool(told) and jobs.get_job(attempt.job_id).state != JobState.RESERVED
+def _is_not_the_first(job: Job, attempt: Attempt) -> bool:
+    return job.redoes is not None or attempt.number > 1
 
 
-def _adopt_stray(services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt) -> bool:
+def _was_told_truly(look: _Look, attempt: Attempt) -> bool:
+    """True if the job is there that an event has named for an attempt: it is adopted then, or put on record."""
+    try:
+        made = find_told(look.provider, attempt, look.services.instance)
+    except (ProviderUnavailable, OddAnswer) as error:
+        look.missed.append(error)
+        return False
+    if made is not None:
+        look_at_stray(look.services, made)
+    return made is not None
+
+
+def _adopt_stray(look: _Look) -> bool:
     """Adopt what nobody waited for when it was found: a restored copy did not know the order, or it had ended.
 
     A parse of the same document that failed counts as well, as it would have without the restore, but not for who
     orders it once more on purpose, or if another one may have been completed.
     """
+    services, job = look.services, look.job
+    mark = mark_of(job) if job.work_key else None
+    alike = None if mark is None else Alike(mark, services.after(-services.settings.reuse_seconds))
     failed, has_only_failed = list[ProviderJob](), job.redoes is None
-    for provider_job_id, said in find_strays(job.document_id, mark_of(job) if job.work_key else None).items():
-        is_own = said.get("parsegate_document") == str(job.document_id)
-        if not is_own and _was_deleted(said):
-            continue
+    for provider_job_id, said in find_strays(job.document_id, alike).items():
         try:
-            answer = _ended(services, provider, job, provider_job_id, since=job.created_at)
-            if answer.job.status is JobStatus.FAILED and is_own:
+            answer = _ended(services, look.provider, job, provider_job_id, since=job.created_at)
+            if answer.job.status is JobStatus.FAILED and said.get("parsegate_document") == str(job.document_id):
                 failed.append(answer.job)
             if answer.job.status is not JobStatus.COMPLETED:
                 continue
             has_only_failed = False
             parsed_document(answer, job.tier)
         except (CallRefused, NotFound):
+            has_only_failed = False  # it is gone there, or another project's
+        except (ProviderUnavailable, OddAnswer) as error:
             has_only_failed = False
-            continue  # it is gone there, or another project's
-        except (ProviderUnavailable, OddAnswer):
-            if _is_asked_again(provider, attempt):
-                raise
-            has_only_failed = False
-            continue
-        if (is_own or _is_fresh(services, answer.job)) and _adopt(services, job, answer.job):
-            return True
+            look.missed.append(error)
+        else:
+            if _adopt(services, job, answer.job):
+                return True
     return has_only_failed and any(_adopt(services, job, made) for made in failed)
-
-
-def _was_deleted(said: Mapping[str, str]) -> bool:
-    """True if the document that a stray was made for is deleted here: then the stray is being removed."""
-    try:
-        found = jobs.latest_job_of(UUID(said.get("parsegate_document", "")))
-    except ValueError:
-        return False
-    return found is not None and found.erased_at is not None
-
-
-def _is_fresh(services: Services, made: ProviderJob) -> bool:
-    """True while another document's result is used again (`PARSEGATE_REUSE_SECONDS`)."""
-    return made.created_at is None or made.created_at >= services.after(-services.settings.reuse_seconds)
 
 
 def _adopt(services: Services, job: Job, made: ProviderJob) -> bool:
     # Not by the document's id alone: that of a lost document may have been given to another one.
     said = made.user_metadata or {}
     is_same = said.get("parsegate_job") == str(job.job_id) or said.get("parsegate_order") == mark_of(job)
-    return is_same and adopt_unknown(services, job.job_id, made)
+    return is_same and not _is_being_removed(said) and adopt_unknown(services, job.job_id, made)
 
 
-def _take_paid_result(
-    services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
-) -> bool:
-    """Take the result of an earlier attempt that was paid.
+def _is_being_removed(said: Mapping[str, str]) -> bool:
+    """True if a stray was made for a job whose document is deleted here (`models.erasures`)."""
+    try:
+        found = jobs.find_job(UUID(said.get("parsegate_job", "")))
+    except ValueError:
+        return False
+    return found is not None and found.erased_at is not None
+
+
+def _paid_before(look: _Look, abandoned: Sequence[Attempt], told: Sequence[UUID]) -> Iterator[Attempt]:
+    """The attempts that may have a job's result: its document's own, then those of abandoned orders of the same work.
+
+    Args:
+        told: the attempts whose `told_of` the provider has borne out.
+
+    Raises:
+        ProviderBusy: it will soon be known whether one of them was made.
+    """
+    if _is_not_the_first(look.job, look.attempt):
+        yield from attempts.paid_without_result(look.job.document_id)
+    for other in abandoned:
+        if other.provider_job_id is not None or other.attempt_id in told:
+            yield other
+        elif other.state == AttemptState.NEVER_MADE:
+            continue
+        # What was sent with another key may never be found: to cancel it is how a person lets its twins go on.
+        elif other.key_id == look.provider.key_id and not is_overdue(look.services, other):
+            raise ProviderBusy("an earlier order of the same document may have paid for it, and is looked for")
+
+
+def _take_result(look: _Look, paid: Attempt) -> bool:
+    """Take the result of an earlier attempt, if it has one.
 
     It was completed when its job had ended already, or after a listing had shown that it was never made.
     """
-    for paid in _paid_before(services, provider, job, attempt, abandoned):
-        if paid.base_url != provider.base_url or paid.provider_job_id is None:
-            continue
-        try:
-            answer = _ended(services, provider, job, paid.provider_job_id, since=paid.submitted_at or job.created_at)
-            if answer.job.status is not JobStatus.COMPLETED:
-                continue
-            parsed = parsed_document(answer, job.tier)
-        except (CallRefused, NotFound):
-            continue  # it is gone there
-        except (ProviderUnavailable, OddAnswer):
-            if _is_asked_again(provider, attempt):
-                raise
-            continue
-        return _take(services, job, attempt, parsed, why=f"{paid.provider_job_id} was paid for before")
-    return False
+    services, job, made_id = look.services, look.job, paid.provider_job_id or paid.told_of
+    if paid.base_url != look.provider.base_url or made_id is None:
+        return False
+    try:
+        answer = _ended(services, look.provider, job, made_id, since=paid.submitted_at or job.created_at)
+        if answer.job.status is not JobStatus.COMPLETED:
+            return False
+        parsed = parsed_document(answer, job.tier)
+    except (CallRefused, NotFound):
+        return False  # it is gone there
+    except (ProviderUnavailable, OddAnswer) as error:
+        look.missed.append(error)
+        return False
+    return _take(services, job, look.attempt, parsed, why=f"{made_id} was paid for before")
 
 
 def _is_asked_again(provider: LlamaParseClient, attempt: Attempt) -> bool:
@@ -159,24 +190,6 @@ def _is_asked_again(provider: LlamaParseClient, attempt: Attempt) -> bool:
         provider.get_file(attempt.file_id)
     attempts.set_attempt(attempt, asked_in_vain=attempt.asked_in_vain + 1)
     return attempt.asked_in_vain + 1 < MOST_IN_VAIN
-
-
-def _paid_before(
-    services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
-) -> Iterator[Attempt]:
-    """The attempts that may have a job's result: its document's own, then those of abandoned orders of the same work.
-
-    Raises:
-        ProviderBusy: it will soon be known whether one of them was made.
-    """
-    if job.redoes is not None or attempt.number > 1:
-        yield from attempts.paid_without_result(job.document_id)
-    for other in abandoned:
-        if other.provider_job_id is not None:
-            yield other
-        # What was sent with another key may never be found: to cancel it is how a person lets its twins go on.
-        elif other.key_id == provider.key_id and not is_overdue(services, other):
-            raise ProviderBusy("an earlier order of the same document may have paid for it, and is looked for")
 
 
 def _take(services: Services, job: Job, attempt: Attempt, parsed: ParsedDocument, *, why: str) -> bool:

@@ -36,7 +36,7 @@ def find_told(provider: LlamaParseClient, attempt: Attempt, instance: str) -> Pr
     Raises:
         Transient, Misconfigured: the provider can't be asked now.
     """
-    if attempt.told_of is None or attempt.base_url != provider.base_url:
+    if attempt.told_of is None or attempt.provider_job_id is not None or attempt.base_url != provider.base_url:
         return None
     try:
         made = provider.get_job(attempt.told_of).job

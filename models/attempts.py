@@ -133,6 +133,12 @@ def attempts_of(job_id: UUID) -> Sequence[Attempt]:
         return _OF_JOB.rows(job_id)
 
 
+def of_document(document_id: UUID) -> Sequence[Attempt]:
+    """Every attempt of all jobs of a document, oldest first."""
+    with reading():
+        return list(Attempt.select().join(Job).where(Job.document == document_id).order_by(Attempt.created_at))
+
+
 def attempt_under_way(job_id: UUID) -> Attempt | None:
     """The job's attempt that has not ended, if there is one."""
     with reading():

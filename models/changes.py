@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from models.database import reading, transaction
@@ -53,29 +53,37 @@ def is_on_record(what: What, subject: str) -> bool:
         return bool(Change.select().where(Change.what == what, Change.subject == subject).limit(1).exists())
 
 
-def find_strays(document_id: UUID, mark: str | None = None) -> Mapping[str, Mapping[str, str]]:
+class Alike(NamedTuple):
+    """The same order under any id (`domain.reuse.order_mark`), if it was put on record since a moment."""
+
+    mark: str
+    since: datetime
+
+
+def find_strays(document_id: UUID, alike: Alike | None = None) -> Mapping[str, Mapping[str, str]]:
     """The provider's jobs that were made for a document and that nobody here waited for, oldest first.
 
     Args:
-        mark: also those made for the same order under another id (`domain.reuse.order_mark`).
+        alike: also those of other documents.
 
     Returns:
         By each one's id: its `user_metadata`, its `status`, and the `base_url` at which it was seen.
     """
+    mark, since = alike or (document_id, datetime.fromtimestamp(0, UTC))
     with reading():
-        return dict(_STRAYS.rows(f"%{document_id}%", f"%{mark or document_id}%"))
+        return dict(_STRAYS.rows(f"%{document_id}%", f"%{mark}%", since))
 
 
 _SAID: Final[Any] = Change.after.cast("TEXT")
 _STRAYS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
     # There are few: after a copy of the database was restored, if at all.
-    lambda about, alike: (
+    lambda about, mark, since: (
         Change.select(Change.subject, Change.after)
-        .where(Change.what == What.STRAY_JOB, (_SAID**about) | (_SAID**alike))
+        .where(Change.what == What.STRAY_JOB, (_SAID**about) | (_SAID**mark) & (Change.at >= since))
         .order_by(Change.change_id)
         .tuples()
     ),
-    *(Change.subject, Change.subject),
+    *(Change.subject, Change.subject, Change.at),
 )
 
 

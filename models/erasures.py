@@ -6,7 +6,7 @@ stays as a tombstone, so that no late message orders it again.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -17,13 +17,14 @@ from peewee import fn
 
 from domain.job_state import FINAL
 from domain.orders import pages_path, parsed_path
+from models import attempts
 from models.cancel import cancel_job
 from models.changes import What, find_strays, record_change
 from models.database import is_postgres, reading, transaction
 from models.deliveries import EVENTS
 from models.jobs import lock_document
 from models.store import Store
-from models.tables import Attempt, Delivery, Document, ErasedThing, Erasure, Job, JobWebhook
+from models.tables import Delivery, Document, ErasedThing, Erasure, Job, JobWebhook
 
 GONE: Final = "its document was deleted"
 FIRST_LOOK: Final = timedelta(seconds=60)
@@ -200,7 +201,7 @@ def left_at_provider(document_id: UUID) -> Sequence[AtProvider]:
     """
     known = {(thing.what, thing.place) for thing in things_of(document_id)}
     jobs, files, uploads = [], [], []
-    for attempt in _attempts(document_id):
+    for attempt in attempts.of_document(document_id):
         if attempt.base_url is None:
             continue
         if attempt.provider_job_id is not None:
@@ -220,6 +221,8 @@ def _left_by_strays(document_id: UUID) -> Iterator[AtProvider]:
     strays = find_strays(document_id)
     job_ids = {str(job_id) for job_id in _job_ids(document_id)} if strays else set()
     for provider_job_id, said in strays.items():
+        if _is_adopted(said):
+            continue  # it goes with the document whose attempt it is now
         # Not by the document's id alone: that of a lost document may have been given to another one.
         if said.get("parsegate_job") in job_ids and said.get("base_url"):
             yield AtProvider(Thing.PROVIDER_JOB, said["base_url"], provider_job_id)
@@ -227,17 +230,19 @@ def _left_by_strays(document_id: UUID) -> Iterator[AtProvider]:
                 yield AtProvider(Thing.PROVIDER_FILE, said["base_url"], said["parsegate_attempt"], is_sought=True)
 
 
+def _is_adopted(said: Mapping[str, str]) -> bool:
+    try:
+        return bool(attempts.by_ids([UUID(said.get("parsegate_attempt", ""))]))
+    except ValueError:
+        return False
+
+
 def money_is_open(document_id: UUID) -> bool:
     """True while an attempt is not settled: the provider's job is needed there to tell what it did and cost.
 
     What was settled at its estimate is not waited for: who wants a document gone is not to wait for a correction.
     """
-    return any(attempt.settled_at is None for attempt in _attempts(document_id))
-
-
-def _attempts(document_id: UUID) -> Sequence[Attempt]:
-    with reading():
-        return list(Attempt.select().join(Job).where(Job.document == document_id).order_by(Attempt.created_at))
+    return any(attempt.settled_at is None for attempt in attempts.of_document(document_id))
 
 
 def blank_deliveries(document_id: UUID) -> bool:

@@ -117,6 +117,8 @@ def find_twin(work_key: str, settings: Settings, now: datetime, *, besides: UUID
     return None if found is None else found.job_id
 
 
+_MAY_BE_PAID: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED)
+_WAS_TOLD_OF: Final[Any] = (Attempt.state == AttemptState.NEVER_MADE) & Attempt.told_of.is_null(False)
 _ABANDONED: Final[Prepared[Attempt]] = Prepared(
     lambda work_key, document_id, since: (
         Attempt.select()
@@ -127,9 +129,7 @@ _ABANDONED: Final[Prepared[Attempt]] = Prepared(
             Job.state.in_([JobState.CANCELLED, JobState.FAILED]),
             Job.finished_at >= since,
             Attempt.provenance == Provenance.REAL,
-            Attempt.state.in_(
-                [AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED]
-            ),
+            Attempt.state.in_(_MAY_BE_PAID) | _WAS_TOLD_OF,
         )
         .order_by(Attempt.created_at)
     ),

@@ -113,12 +113,30 @@ def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_f
     assert len(attempts.attempts_of(job.job_id)) == 1
 
 
-def test_an_event_about_an_attempt_that_was_given_up_keeps_the_next_from_paying(world: World, hands: Hands) -> None:
+def test_a_job_that_an_event_has_named_and_that_is_never_had_holds_nothing_for_ever(world: World, hands: Hands) -> None:
+    job, event = made_and_never_listed(world, hands)
+    hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 500)
+    world.handle_event(event)
+    world.cancel(job)
+    world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds, minutes=20)
+    search_in_doubt(world.services, job.job_id)
+    assert attempts.is_settled(job.job_id)
+
+
+@pytest.mark.parametrize("whose", ["its own", "a retry's", "a twin's"])
+def test_an_event_about_an_attempt_that_was_given_up_keeps_the_next_from_paying(
+    world: World, hands: Hands, whose: str
+) -> None:
     job, event = made_and_never_listed(world, hands)
     world.ahead += timedelta(minutes=20)
     search_in_doubt(world.services, job.job_id)
     assert jobs.get_job(job.job_id).state == JobState.RESERVED
     world.handle_event(event)
+    if whose == "a retry's":
+        job = open_retry(world.cancel(job), who="me", token=None, now=world.now(), due_at=world.now())
+    elif whose == "a twin's":
+        world.cancel(job)
+        job = world.order_file(world.folder / "0.txt")
     assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 1)
 
 

@@ -13,6 +13,7 @@ import pytest
 
 from actors.clock import look_round
 from actors.dead_letters import fail_dead_order
+from actors.erase import erase_document
 from domain.dead_letters import REASON_HEADER, read_dead_letter
 from domain.errors import OrderConflict
 from domain.job_state import JobState, Provenance
@@ -138,7 +139,7 @@ def test_one_odd_answer_about_what_was_paid_for_does_not_pay_again(copies: Copie
         assert (hands.tell, Job.get().state, world.stats()["jobs_created"]) == (nothing, JobState.COMPLETED, 1)
 
 
-@pytest.mark.parametrize("but", [None, "too old", "deleted", "another tenant's"])
+@pytest.mark.parametrize("but", [None, "too old", "another tenant's"])
 def test_the_same_order_under_another_id_adopts_what_was_paid_for(copies: Copies, but: str | None) -> None:
     """Through LlamaCloud's interface each order has an id of its own."""
     world, first = copies.world, uuid4()
@@ -149,14 +150,45 @@ def test_the_same_order_under_another_id_adopts_what_was_paid_for(copies: Copies
         compare(world)
         if but == "too old":
             world.ahead += timedelta(seconds=world.services.settings.reuse_seconds)
-        elif but == "deleted":
-            order(world, first, SAME)
-            open_erasure(first, who="test", why="asked", now=world.now(), instance="test", exchange=False)
         tenant = "another" if but == "another tenant's" else "default"
         job = world.order_file(world.folder / f"{first}.txt", tenant=tenant)
         go_on(world)
         assert SAME in world.services.store.read(str(jobs.get_job(job.job_id).parsed_path))
         assert world.stats()["jobs_created"] == (1 if but is None else 2)
+
+
+@pytest.mark.parametrize("is_adopted", [True, False], ids=["after it was adopted", "before"])
+def test_a_deletion_takes_nothing_away_that_a_twin_waits_for(copies: Copies, is_adopted: bool) -> None:
+    world = copies.world
+    first = order(world, uuid4(), SAME)
+    with copies.of_now() as copy:
+        go_on(world)
+        put_back(world, copy)
+        world.cancel(first)
+        compare(world)
+        twin = order(world, uuid4(), SAME)
+        if is_adopted:
+            world.drain()
+        open_erasure(first.document_id, who="test", why="asked", now=world.now(), instance="test", exchange=False)
+        world.drain()
+        erase_document(world.services, first.document_id)
+        assert world.run_until(twin).state == JobState.COMPLETED
+        assert world.stats()["jobs_created"] == (1 if is_adopted else 2)
+
+
+def test_a_source_that_has_changed_since_does_not_get_the_old_text(copies: Copies) -> None:
+    world, path = copies.world, copies.world.folder / "letter.txt"
+    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
+    jobs.accept_order(said, who="test", now=world.now(), due_at=world.now())
+    with copies.of_now() as copy:
+        path.write_text("Old words.")
+        world.run_until(world.submit(said))
+        put_back(world, copy)
+        path.write_text("New words.")
+        job = world.submit(said)
+        world.queue.clear()
+        compare(world)
+        assert b"New words." in world.services.store.read(str(world.run_until(job).parsed_path))
 
 
 def test_a_dead_letter_that_was_in_conflict_does_not_take_the_id_of_a_lost_order(copies: Copies) -> None:
