@@ -71,9 +71,12 @@ def test_an_upgrade_sums_up_what_was_settled_before(kind: str, tmp_path: Path) -
     with database_of(kind, tmp_path) as url:
         open_database(url)
         try:
-            migrate([step for step in steps() if step[0] < 24])
+            # That step last: what settles needs the columns of later ones.
+            in_order = sorted(steps(), key=lambda step: step[1] == "settled_sums")
+            known = [(number, name, sql) for number, (_, name, sql) in enumerate(in_order, start=1)]
+            migrate(known[:-1])
             settle_around_midnight()
-            migrate()
+            assert migrate(known) == [f"{len(known):04d}_settled_sums"]
             check_sums_around_midnight()
         finally:
             close_connection()

@@ -62,6 +62,7 @@ STATUSES = {
     "SourceUnavailable": 503,
     "StoreUnavailable": 503,
     "StoreRefused": 503,
+    "ListenerFull": 503,
     "Permanent": 422,
     "OrderRefused": 422,
     "OrderConflict": 409,
