@@ -5,6 +5,7 @@
 - A trailer is no header: it comes after everything was decided by the headers.
 - A malformed request is answered after those before it, and never in the middle of an answer or as a second one.
 - Heads, trailers and what stands between chunks have a limit; neither uvicorn nor its parser has one.
+- So has the number of requests that are sent ahead of their answers: uvicorn reads on, and keeps them all.
 - Another protocol (`Upgrade`) is not spoken; what follows such a request is nothing to be read.
 """
 
@@ -21,8 +22,11 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 MOST_HEAD: Final = 64 * 1024
 """Bytes of a request's first line and headers, and of what is neither these nor its body."""
+MOST_AHEAD: Final = 256
+"""Requests of a connection that wait for the answer to an earlier one (pipelining, RFC 9112 section 9.3.2)."""
 
 BAD_REQUEST: Final = b"400 Bad Request"
+TOO_MANY_REQUESTS: Final = b"429 Too Many Requests"
 HEAD_TOO_LARGE: Final = b"431 Request Header Fields Too Large"
 REQUEST_TIMEOUT: Final = b"408 Request Timeout"
 _BARE_ANSWER: Final = b"HTTP/1.1 %s\r\nconnection: close\r\ncontent-length: 0\r\ncorrelation-id: %s\r\n\r\n"
@@ -61,6 +65,8 @@ class StrictProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._check_head()
+        if len(self.pipeline) >= MOST_AHEAD:
+            raise _Refused
         super().on_headers_complete()
         self._in_body, self._loose = True, 0
 
@@ -79,7 +85,7 @@ class StrictProtocol(HttpToolsProtocol):
             super().on_response_complete()
 
     def send_400_response(self, msg: str) -> None:
-        self.refuse(BAD_REQUEST)
+        self.refuse(TOO_MANY_REQUESTS if len(self.pipeline) >= MOST_AHEAD and not self._in_body else BAD_REQUEST)
 
     def refuse(self, status: bytes) -> None:
         """Answer the request that is being read with this and nothing else, after those before it, and close."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import select
 import socket
 import subprocess
@@ -18,6 +19,7 @@ import httpx
 import pytest
 
 from parsegate.connections import Patience
+from parsegate.strict_http import MOST_AHEAD
 from tests.gateway_harness import EVENT, Gateway, RawConnection, running_gateway, settings_of, sign
 from tests.state import state_of
 from tests.waiting import until
@@ -37,8 +39,6 @@ HALF_LOG_IN = (
     b"Content-Type: application/x-www-form-urlencoded\r\n\r\nt"
 )
 REFUSED_UPLOAD = b"POST /v1/documents HTTP/1.1\r\nHost: x\r\nContent-Length: 500000\r\n\r\n"
-TCP_CLOSED = 7
-"""As Linux numbers the states of a connection (`netinet/tcp.h`)."""
 SHORT = Patience(head_s=0.3, body_s=0.3, rest_s=0.3, unread_s=0.6, pause_s=0.3, look_s=0.02, bytes_per_s=1000)
 FORM = (
     b'--b\r\nContent-Disposition: form-data; name="file"; filename="a.txt"\r\n\r\n' + b"word " * 400 + b"\r\n--b--\r\n"
@@ -229,16 +229,31 @@ def test_who_reads_no_answer_locks_nobody_out(tmp_path: Path) -> None:
             with suppress(OSError):
                 while True:
                     connection.sendall(b"GET /openapi.json HTTP/1.1\r\nHost: x\r\n\r\n")
-        until = time.monotonic() + 30
-        while True:
+
+        def is_served() -> bool:
             with suppress(httpx.TransportError):
-                if httpx.get(f"{gateway.url}/healthz").is_success:
-                    break
-            assert time.monotonic() < until, "nobody else gets in"
-        for connection in deaf:
-            # Looked at, and not read: who reads is served, and there are gigabytes to come.
-            while connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] != TCP_CLOSED:
-                assert time.monotonic() < until, "it is open"
+                return httpx.get(f"{gateway.url}/healthz").is_success
+            return False
+
+        until(is_served, what="nobody else gets in")
+        # Looked at, and not read: who reads is served.
+        until(lambda: not any(is_held(gateway.address[1], one.getsockname()[1]) for one in deaf), what="it is open")
+
+
+def is_held(port: int, peers_port: int) -> bool:
+    """True while a process has a server's end of a connection open: a peer that reads nothing may never be told."""
+    rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:])
+    return any((row[1][-4:], row[2][-4:]) == (f"{port:04X}", f"{peers_port:04X}") and row[9] != "0" for row in rows)
+
+
+@pytest.mark.parametrize("beyond", [0, 1, 500])
+def test_only_so_many_requests_may_be_sent_ahead(tmp_path: Path, beyond: int) -> None:
+    """Each is kept until it is answered, and anybody can send them faster than that."""
+    with serving(tmp_path, Patience()) as gateway, socket.create_connection(gateway.address) as connection:
+        ask = b"GET /healthz HTTP/1.1\r\nHost: x\r\n"
+        connection.sendall((ask + b"\r\n") * (MOST_AHEAD + beyond) + ask + b"Connection: close\r\n\r\n")
+        statuses = re.findall(rb"HTTP/1.1 (\d+)", everything(connection))
+    assert statuses == [b"200"] * (MOST_AHEAD + 1) + [b"429"] * bool(beyond)
 
 
 def half_sent(address: tuple[str, int], said: bytes) -> socket.socket:
