@@ -5,7 +5,7 @@
 - A trailer is no header: it comes after everything was decided by the headers.
 - A malformed request is answered after those before it, and never in the middle of an answer or as a second one.
 - Heads, trailers and what stands between chunks have a limit; neither uvicorn nor its parser has one.
-- So has the number of requests that are sent ahead of their answers: uvicorn reads on, and keeps them all.
+- So have number and size of the requests that are sent ahead of their answers: uvicorn reads on, and keeps them all.
 - Another protocol (`Upgrade`) is not spoken; what follows such a request is nothing to be read.
 """
 
@@ -24,6 +24,8 @@ MOST_HEAD: Final = 64 * 1024
 """Bytes of a request's first line and headers, and of what is neither these nor its body."""
 MOST_AHEAD: Final = 256
 """Requests of a connection that wait for the answer to an earlier one (pipelining, RFC 9112 section 9.3.2)."""
+MOST_AHEAD_BYTES: Final = 256 * 1024
+"""What may come while some wait: a head of tiny fields takes twenty times its size in memory."""
 
 BAD_REQUEST: Final = b"400 Bad Request"
 TOO_MANY_REQUESTS: Final = b"429 Too Many Requests"
@@ -49,12 +51,15 @@ class StrictProtocol(HttpToolsProtocol):
     """Nothing more is read."""
     _loose = 0
     """Bytes that came since the last head, piece of a body or end of a request."""
+    _ahead = 0
+    """Bytes that came since no request waited."""
     _last_answer: bytes | None = None
 
     def data_received(self, data: bytes) -> None:
         if self._is_over:
             return
         self._loose += len(data)
+        self._ahead = len(data) + (self._ahead if self.pipeline else 0)
         super().data_received(data)
         if self._loose > MOST_HEAD and not self._is_over:
             self.refuse(HEAD_TOO_LARGE)
@@ -65,7 +70,7 @@ class StrictProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._check_head()
-        if len(self.pipeline) >= MOST_AHEAD:
+        if self._is_too_far_ahead:
             raise _Refused
         super().on_headers_complete()
         self._in_body, self._loose = True, 0
@@ -85,7 +90,7 @@ class StrictProtocol(HttpToolsProtocol):
             super().on_response_complete()
 
     def send_400_response(self, msg: str) -> None:
-        self.refuse(TOO_MANY_REQUESTS if len(self.pipeline) >= MOST_AHEAD and not self._in_body else BAD_REQUEST)
+        self.refuse(TOO_MANY_REQUESTS if self._is_too_far_ahead and not self._in_body else BAD_REQUEST)
 
     def refuse(self, status: bytes) -> None:
         """Answer the request that is being read with this and nothing else, after those before it, and close."""
@@ -116,6 +121,10 @@ class StrictProtocol(HttpToolsProtocol):
         """Called after a request that offers another protocol; the parser takes all that follows for that."""
         self._is_over = True
         self.cycle.keep_alive = False
+
+    @property
+    def _is_too_far_ahead(self) -> bool:
+        return len(self.pipeline) >= MOST_AHEAD or (bool(self.pipeline) and self._ahead > MOST_AHEAD_BYTES)
 
     def _check_head(self) -> None:
         version, method = self.parser.get_http_version(), self.parser.get_method()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import select
 import socket
@@ -17,9 +18,11 @@ from urllib.parse import urlsplit
 
 import httpx
 import pytest
+import uvicorn
+from uvicorn.server import ServerState
 
 from parsegate.connections import Patience
-from parsegate.strict_http import MOST_AHEAD
+from parsegate.strict_http import MOST_AHEAD, StrictProtocol
 from tests.gateway_harness import EVENT, Gateway, RawConnection, running_gateway, settings_of, sign
 from tests.state import state_of
 from tests.waiting import until
@@ -254,6 +257,24 @@ def test_only_so_many_requests_may_be_sent_ahead(tmp_path: Path, beyond: int) ->
         connection.sendall((ask + b"\r\n") * (MOST_AHEAD + beyond) + ask + b"Connection: close\r\n\r\n")
         statuses = re.findall(rb"HTTP/1.1 (\d+)", everything(connection))
     assert statuses == [b"200"] * (MOST_AHEAD + 1) + [b"429"] * bool(beyond)
+
+
+def test_only_so_many_bytes_may_be_sent_ahead() -> None:
+    """Far fewer requests than may wait, each with a head of thousands of fields."""
+
+    async def waiting() -> int:
+        config = uvicorn.Config(lambda scope, receive, send: asyncio.sleep(0), interface="asgi3", log_config=None)
+        protocol, (ours, theirs) = StrictProtocol(config, ServerState(), {}), socket.socketpair()
+        with theirs:
+            transport, _ = await asyncio.get_running_loop().connect_accepted_socket(lambda: protocol, ours)
+            for _ in range(20):
+                protocol.data_received(b"GET / HTTP/1.1\r\nHost: x\r\n" + b"ab:cd\r\n" * 9000 + b"\r\n")
+            count = len(protocol.pipeline)
+            transport.abort()
+            await asyncio.sleep(0)
+        return count
+
+    assert 1 <= asyncio.run(waiting()) <= 5
 
 
 def half_sent(address: tuple[str, int], said: bytes) -> socket.socket:
