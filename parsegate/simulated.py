@@ -10,10 +10,8 @@ from typing import Final
 
 from pydantic import SecretStr
 
-from domain.errors import StoreUnavailable
 from domain.settings import SIMULATOR_KEY, Settings
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from parsegate.server import bind
 
 SIMULATOR_PORT: Final = 9009
 SIMULATOR_BUDGET_USD: Final = Decimal(10)
@@ -23,11 +21,10 @@ SIMULATOR_BUDGET_USD: Final = Decimal(10)
 def simulated(settings: Settings, listening: socket.socket) -> Iterator[Settings]:
     """Run it on its usual port if that is free; answers the settings that use it in the provider's place."""
     try:
-        bind("127.0.0.1", SIMULATOR_PORT).close()
-        port = SIMULATOR_PORT
-    except StoreUnavailable:
-        port = 0
-    simulator = serve(SimulatorSettings(), "127.0.0.1", port)
+        # Taken, not looked at first: another process may be starting just now.
+        simulator = serve(SimulatorSettings(), port=SIMULATOR_PORT)
+    except OSError:
+        simulator = serve(SimulatorSettings())
     try:
         yield _using(settings, simulator, listening)
     finally:
