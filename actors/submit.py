@@ -117,16 +117,25 @@ def _not_fetched(services: Services, job: Job, error: ParsegateError) -> None:
 
 
 def _keep(services: Services, job: Job, staged: str, content: Content) -> None:
-    """Put fetched bytes in their place, unless another message has done so meanwhile, or the document was deleted."""
+    """Put fetched bytes in their place, unless another message has done so meanwhile, or the job waits no longer.
+
+    It may have adopted what was paid for before a restore: the source may have had other bytes then.
+    """
     with transaction():
         # Before the job, as whoever deletes it does.
         document = jobs.lock_document(job.document_id)
-        is_first = document.raw_sha256 is None and document.deleted_at is None
-        if is_first:
+        is_wanted = document.raw_sha256 is None and document.deleted_at is None and _still_waits(job)
+        if is_wanted:
             services.store.move(staged, document.raw_path)
             jobs.record_content(job, content, due_at=services.clock() + LEASE)
-    if not is_first:
+    if not is_wanted:
         services.store.delete(staged)
+
+
+def _still_waits(job: Job) -> bool:
+    """Called in a transaction, which holds the job's lock from then on."""
+    with jobs.owning(job.job_id) as owned:
+        return owned.state in jobs.WAITING
 
 
 def _places(services: Services, document: Document) -> Places:

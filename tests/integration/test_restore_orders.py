@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 from pathlib import Path
+from typing import Any
 from uuid import uuid4
 
 import pytest
@@ -14,6 +15,7 @@ import pytest
 from actors.clock import look_round
 from actors.dead_letters import fail_dead_order
 from actors.erase import erase_document
+from actors.submit import fetch_source
 from domain.dead_letters import REASON_HEADER, read_dead_letter
 from domain.errors import OrderConflict
 from domain.job_state import JobState, Provenance
@@ -24,6 +26,7 @@ from models import audit, jobs
 from models.database import close_connection
 from models.erasures import open_erasure
 from models.rounds import read_restored
+from models.store import Store
 from models.tables import Job
 from tests.integration.test_restore import HOUR, copy_of, go_on, order, put_back, retry
 from tests.money import pdf
@@ -189,6 +192,33 @@ def test_a_source_that_has_changed_since_does_not_get_the_old_text(copies: Copie
         world.queue.clear()
         compare(world)
         assert b"New words." in world.services.store.read(str(world.run_until(job).parsed_path))
+
+
+def test_what_is_adopted_while_it_is_fetched_does_not_keep_other_bytes(
+    copies: Copies, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its text is that of the bytes that were paid for, and nobody can tell any more whether these are the same."""
+    world, path, write = copies.world, copies.world.folder / "letter.txt", Store.write
+    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
+    job = jobs.accept_order(said, who="test", now=world.now(), due_at=world.now()).job
+
+    def overtaken(store: Store, *arguments: Any, **options: Any) -> jobs.Content:
+        monkeypatch.undo()
+        content = write(store, *arguments, **options)
+        compare(world)
+        return content
+
+    with copies.of_now() as copy:
+        path.write_text("Old words.")
+        world.run_until(world.submit(said))
+        put_back(world, copy)
+        path.write_text("New words.")
+        monkeypatch.setattr(Store, "write", overtaken)
+        fetch_source(world.services, job.job_id)
+        ended, store = world.run_until(job), world.services.store
+        assert (ended.document.raw_sha256, world.stats()["jobs_created"]) == (None, 1)
+        assert b"New words." not in [file.read_bytes() for file in world.folder.glob("store/**/*") if file.is_file()]
+        assert b"Old words." in store.read(str(ended.parsed_path))
 
 
 def test_a_dead_letter_that_was_in_conflict_does_not_take_the_id_of_a_lost_order(copies: Copies) -> None:
