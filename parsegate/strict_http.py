@@ -12,7 +12,7 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Final, NoReturn
 from uuid import uuid4
 
 import structlog
@@ -22,10 +22,12 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 MOST_HEAD: Final = 64 * 1024
 """Bytes of a request's first line and headers, and of what is neither these nor its body."""
+MOST_FIELDS: Final = 256
+"""Header fields of a request: a head of tiny ones takes twenty times its size in memory."""
 MOST_AHEAD: Final = 256
 """Requests of a connection that wait for the answer to an earlier one (pipelining, RFC 9112 section 9.3.2)."""
 MOST_AHEAD_BYTES: Final = 256 * 1024
-"""What may come while some wait: a head of tiny fields takes twenty times its size in memory."""
+"""What may come while some wait."""
 
 BAD_REQUEST: Final = b"400 Bad Request"
 TOO_MANY_REQUESTS: Final = b"429 Too Many Requests"
@@ -53,6 +55,8 @@ class StrictProtocol(HttpToolsProtocol):
     """Bytes that came since the last head, piece of a body or end of a request."""
     _ahead = 0
     """Bytes that came since no request waited."""
+    _refusal = BAD_REQUEST
+    """The answer to a request at which the parser stops."""
     _last_answer: bytes | None = None
 
     def data_received(self, data: bytes) -> None:
@@ -65,13 +69,16 @@ class StrictProtocol(HttpToolsProtocol):
             self.refuse(HEAD_TOO_LARGE)
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        if not self._in_body:
-            super().on_header(name, value)
+        if self._in_body:
+            return
+        if len(self.headers) >= MOST_FIELDS:
+            self._stop_reading(HEAD_TOO_LARGE)
+        super().on_header(name, value)
 
     def on_headers_complete(self) -> None:
         self._check_head()
         if self._is_too_far_ahead:
-            raise _Refused
+            self._stop_reading(TOO_MANY_REQUESTS)
         super().on_headers_complete()
         self._in_body, self._loose = True, 0
 
@@ -90,7 +97,7 @@ class StrictProtocol(HttpToolsProtocol):
             super().on_response_complete()
 
     def send_400_response(self, msg: str) -> None:
-        self.refuse(TOO_MANY_REQUESTS if self._is_too_far_ahead and not self._in_body else BAD_REQUEST)
+        self.refuse(self._refusal)
 
     def refuse(self, status: bytes) -> None:
         """Answer the request that is being read with this and nothing else, after those before it, and close."""
@@ -108,6 +115,10 @@ class StrictProtocol(HttpToolsProtocol):
             self._last_answer = status
         else:
             self._end(status)
+
+    def _stop_reading(self, status: bytes) -> NoReturn:
+        self._refusal = status
+        raise _Refused
 
     def _end(self, status: bytes | None) -> None:
         if not self.transport.is_closing():

@@ -260,7 +260,7 @@ def test_only_so_many_requests_may_be_sent_ahead(tmp_path: Path, beyond: int) ->
 
 
 def test_only_so_many_bytes_may_be_sent_ahead() -> None:
-    """Far fewer requests than may wait, each with a head of thousands of fields."""
+    """Far fewer requests than may wait, each with a head of nearly the largest size."""
 
     async def waiting() -> int:
         config = uvicorn.Config(lambda scope, receive, send: asyncio.sleep(0), interface="asgi3", log_config=None)
@@ -268,7 +268,7 @@ def test_only_so_many_bytes_may_be_sent_ahead() -> None:
         with theirs:
             transport, _ = await asyncio.get_running_loop().connect_accepted_socket(lambda: protocol, ours)
             for _ in range(20):
-                protocol.data_received(b"GET / HTTP/1.1\r\nHost: x\r\n" + b"ab:cd\r\n" * 9000 + b"\r\n")
+                protocol.data_received(b"GET / HTTP/1.1\r\nHost: x\r\nX: " + b"a" * 63_000 + b"\r\n\r\n")
             count = len(protocol.pipeline)
             transport.abort()
             await asyncio.sleep(0)

@@ -9,7 +9,7 @@ import pytest
 import uvicorn
 from uvicorn.server import ServerState
 
-from parsegate.strict_http import MOST_HEAD, StrictProtocol
+from parsegate.strict_http import MOST_FIELDS, MOST_HEAD, StrictProtocol
 
 GOOD = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"
 ODD_HEADS = {
@@ -146,6 +146,13 @@ def test_a_trailer_is_no_header() -> None:
 def test_what_is_no_body_has_a_limit(beginning: bytes) -> None:
     statuses, closed, app = spoken(beginning, *[b"a" * 1024] * (MOST_HEAD // 1024 + 1))
     assert (statuses, closed, app.seen) == ([b"431"], True, [])
+
+
+def test_a_head_may_have_only_so_many_fields() -> None:
+    """It is refused before it ends: what is half sent is kept, at twenty times its size if the fields are tiny."""
+    most = b"GET /a HTTP/1.1\r\nHost: x\r\n" + b"a:b\r\n" * (MOST_FIELDS - 1)
+    statuses, closed, app = spoken(most + b"\r\n", most + b"a:b\r\na")
+    assert (statuses, closed, [len(headers) for _, _, headers in app.seen]) == ([b"200", b"431"], True, [MOST_FIELDS])
 
 
 def test_a_body_larger_than_that_limit_is_read() -> None:
