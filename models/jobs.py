@@ -185,7 +185,8 @@ def lock_document(document_id: UUID) -> Document:
 
 def _lock_document(document_id: Any) -> Any:
     query = Document.select().where(Document.document_id == document_id)
-    return query.for_update() if is_postgres() else query
+    # Not FOR UPDATE: who holds one of its jobs has that job's foreign key checked, and would wait for us in a circle.
+    return query.for_update("FOR NO KEY UPDATE") if is_postgres() else query  # type: ignore[arg-type]
 
 
 _LOCKED_DOCUMENT: Final[Prepared[Document]] = Prepared(_lock_document, Document.document_id)

@@ -141,3 +141,18 @@ def test_who_ends_an_erasure_and_who_reopens_it_do_not_wait_for_each_other() -> 
         Job.update(due_at=None).where(Job.job_id == job.job_id).execute()
 
     assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lock_job, lambda: come_after_all(job))
+
+
+def test_a_job_takes_two_steps_while_its_deletion_waits_for_it() -> None:
+    """At a row's second change PostgreSQL checks its foreign keys, and wants a lock on the document for that."""
+    job = jobs.accept_order(an_order(), who="me", now=NOW, due_at=NOW).job
+
+    def step(before: JobState, after: JobState) -> None:
+        assert jobs.step(job.job_id, before, after, who="me", why="on", now=NOW, due_at=NOW)
+
+    overtaken(
+        lambda: erase(job),
+        lambda: step(JobState.RECEIVED, JobState.DEFERRED),
+        then=lambda: step(JobState.DEFERRED, JobState.RESERVED),
+    )
+    assert jobs.get_job(job.job_id).state == JobState.CANCELLED
