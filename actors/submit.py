@@ -20,7 +20,7 @@ from domain.errors import OrderRefused, ParsegateError, SourceUnavailable
 from domain.orders import Order
 from domain.setting_sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.settings import Settings
-from models import jobs
+from models import attempts, jobs
 from models.database import transaction
 from models.jobs import Content
 from models.redo import open_retry
@@ -117,14 +117,11 @@ def _not_fetched(services: Services, job: Job, error: ParsegateError) -> None:
 
 
 def _keep(services: Services, job: Job, staged: str, content: Content) -> None:
-    """Put fetched bytes in their place, unless another message has done so meanwhile, or the job waits no longer.
-
-    It may have adopted what was paid for before a restore: the source may have had other bytes then.
-    """
+    """Put fetched bytes in their place, unless another message has done so, or they are not wanted any more."""
     with transaction():
         # Before the job, as whoever deletes it does.
         document = jobs.lock_document(job.document_id)
-        is_wanted = document.raw_sha256 is None and document.deleted_at is None and _still_waits(job)
+        is_wanted = document.raw_sha256 is None and document.deleted_at is None and not _has_adopted(job)
         if is_wanted:
             services.store.move(staged, document.raw_path)
             jobs.record_content(job, content, due_at=services.clock() + LEASE)
@@ -132,10 +129,13 @@ def _keep(services: Services, job: Job, staged: str, content: Content) -> None:
         services.store.delete(staged)
 
 
-def _still_waits(job: Job) -> bool:
-    """Called in a transaction, which holds the job's lock from then on."""
+def _has_adopted(job: Job) -> bool:
+    """Whether a job without bytes has taken what was paid for before a restore: its source may have changed since.
+
+    Called in a transaction, which holds the job's lock from then on.
+    """
     with jobs.owning(job.job_id) as owned:
-        return owned.state in jobs.WAITING
+        return owned.state not in jobs.WAITING and bool(attempts.attempts_of(job.job_id))
 
 
 def _places(services: Services, document: Document) -> Places:

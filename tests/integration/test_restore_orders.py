@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 from pathlib import Path
@@ -194,31 +194,52 @@ def test_a_source_that_has_changed_since_does_not_get_the_old_text(copies: Copie
         assert b"New words." in world.services.store.read(str(world.run_until(job).parsed_path))
 
 
-def test_what_is_adopted_while_it_is_fetched_does_not_keep_other_bytes(
-    copies: Copies, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Its text is that of the bytes that were paid for, and nobody can tell any more whether these are the same."""
-    world, path, write = copies.world, copies.world.folder / "letter.txt", Store.write
-    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
-    job = jobs.accept_order(said, who="test", now=world.now(), due_at=world.now()).job
+def after_the_next_write(monkeypatch: pytest.MonkeyPatch, act: Callable[[], object]) -> None:
+    """Somebody else acts when a source's bytes are staged, and not yet on record."""
+    write = Store.write
 
     def overtaken(store: Store, *arguments: Any, **options: Any) -> jobs.Content:
         monkeypatch.undo()
         content = write(store, *arguments, **options)
-        compare(world)
+        act()
         return content
 
+    monkeypatch.setattr(Store, "write", overtaken)
+
+
+def test_what_is_adopted_while_it_is_fetched_does_not_keep_other_bytes(
+    copies: Copies, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its text is that of the bytes that were paid for, and nobody can tell any more whether these are the same."""
+    world, path = copies.world, copies.world.folder / "letter.txt"
+    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
+    job = jobs.accept_order(said, who="test", now=world.now(), due_at=world.now()).job
     with copies.of_now() as copy:
         path.write_text("Old words.")
         world.run_until(world.submit(said))
         put_back(world, copy)
         path.write_text("New words.")
-        monkeypatch.setattr(Store, "write", overtaken)
+        after_the_next_write(monkeypatch, lambda: compare(world))
         fetch_source(world.services, job.job_id)
         ended, store = world.run_until(job), world.services.store
         assert (ended.document.raw_sha256, world.stats()["jobs_created"]) == (None, 1)
         assert b"New words." not in [file.read_bytes() for file in world.folder.glob("store/**/*") if file.is_file()]
         assert b"Old words." in store.read(str(ended.parsed_path))
+
+
+def test_what_is_only_cancelled_while_it_is_fetched_keeps_its_bytes(
+    copies: Copies, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its source may be gone when it is tried again."""
+    world, path = copies.world, copies.world.folder / "letter.txt"
+    path.write_bytes(SAME)
+    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
+    job = jobs.accept_order(said, who="test", now=world.now(), due_at=world.now()).job
+    after_the_next_write(monkeypatch, lambda: world.cancel(job))
+    fetch_source(world.services, job.job_id)
+    path.unlink()
+    retry(world)
+    assert sorted(job.state for job in Job.select()) == [JobState.CANCELLED, JobState.COMPLETED]
 
 
 def test_a_dead_letter_that_was_in_conflict_does_not_take_the_id_of_a_lost_order(copies: Copies) -> None:
