@@ -77,6 +77,9 @@ class StrictProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._check_head()
+        # One that came in one piece was never seen half read.
+        if len(self.url) + sum(len(name) + len(value) for name, value in self.headers) > MOST_HEAD:
+            self._stop_reading(HEAD_TOO_LARGE)
         if self._is_too_far_ahead:
             self._stop_reading(TOO_MANY_REQUESTS)
         super().on_headers_complete()

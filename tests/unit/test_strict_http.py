@@ -148,6 +148,11 @@ def test_what_is_no_body_has_a_limit(beginning: bytes) -> None:
     assert (statuses, closed, app.seen) == ([b"431"], True, [])
 
 
+def test_a_head_that_comes_in_one_piece_has_that_limit_too() -> None:
+    statuses, closed, app = spoken(b"GET / HTTP/1.1\r\nHost: x\r\nX: " + b"a" * MOST_HEAD + b"\r\n\r\n")
+    assert (statuses, closed, app.seen) == ([b"431"], True, [])
+
+
 def test_a_head_may_have_only_so_many_fields() -> None:
     """It is refused before it ends: what is half sent is kept, at twenty times its size if the fields are tiny."""
     most = b"GET /a HTTP/1.1\r\nHost: x\r\n" + b"a:b\r\n" * (MOST_FIELDS - 1)
