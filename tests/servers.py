@@ -349,10 +349,9 @@ class Postgres(Server):
     def url(self) -> str:
         return f"postgresql://tester:{self.password}@127.0.0.1:{self.port}/postgres"
 
-    def restart_immediate(self) -> None:
-        """Recover from the log as after a crash, without an orderly stop."""
+    def stop_immediately(self) -> None:
+        """An immediate shutdown: the next `launch` recovers from the log, as after a crash."""
         self._signal_and_wait(signal.SIGQUIT)
-        self.launch()
 
     def restart(self) -> None:
         """A fast stop (clients are cut off, work is flushed), then a start on the same port and data."""

@@ -147,10 +147,11 @@ def kill_broker(site: Distributed, seconds: float, random: Random) -> Struck:
 
 
 def kill_database(site: Distributed, seconds: float, random: Random) -> Struck:
-    """PostgreSQL recovers from its log."""
+    """PostgreSQL recovers from its log: after an immediate shutdown and after SIGKILL, in turns."""
+    ends = cycle((site.postgres.stop_immediately, site.postgres.kill))
 
     def strike() -> datetime:
-        site.postgres.kill()
+        next(ends)()
         healed_at = now()
         site.postgres.launch()
         return healed_at

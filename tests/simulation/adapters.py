@@ -24,6 +24,10 @@ from tests.simulation.profile import Profile
 
 PAUSE_AT_QUERY: Final = 0.15
 """How often others may go on before a query outside of transactions: each pause costs as much as the query."""
+THERE_ALL_THE_SAME: Final = 0.5
+"""Of the messages with which something goes wrong: they are not confirmed, and arrive."""
+LOST_WITHOUT_A_WORD: Final = 0.25
+"""Of those too: they are confirmed, and never arrive, as with a queue that is lost. The rest is refused and lost."""
 _NO_BOOKING: Final = (
     "SELECT",
     *(
@@ -212,7 +216,7 @@ class Letter:
 
 @dataclass
 class Network:
-    """RabbitMQ, or the in-process broker: it delays, doubles and reorders, and refuses to take what it is given.
+    """RabbitMQ, or the in-process broker: it loses, delays, doubles and reorders, and refuses to take what it is given.
 
     RabbitMQ may also be away for minutes: then nobody gets anything, and what is in its queues stays there.
     """
@@ -249,9 +253,10 @@ class Network:
         self.fibers.pause(f"sending {message.actor_name}")
         self.must_be_there()
         fails = self.faults.happens(profile.send_fails)
-        if not fails or self.random.random() < 0.5:  # an unconfirmed message may be there all the same
+        luck = self.random.random() if fails else 0.0
+        if luck < THERE_ALL_THE_SAME:
             self.put(message)
-        if fails:
+        if fails and luck < 1 - LOST_WITHOUT_A_WORD:
             raise StoreUnavailable("the broker did not confirm it")
 
     def put(self, message: Message, *, at: datetime | None = None, sender_waits: bool = False) -> None:
