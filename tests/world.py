@@ -53,7 +53,7 @@ from models.store import Store
 from models.tables import Job
 from parsegate.sample_documents import SAMPLES, sample_path
 from tests.parsers import shared_parsers
-from tests.waiting import looks
+from tests.waiting import looks, until
 
 KEY = "llx-test"
 SECRET_KEY = "0123456789abcdef" * 4
@@ -158,6 +158,10 @@ class World:
             counts = self.stats()["jobs"]
             if not counts["PENDING"] + counts["RUNNING"]:
                 return
+
+    def until_completed_there(self) -> None:
+        """Wait until the simulator has completed a job: it works in real time, and a cancel may be faster."""
+        until(lambda: self.stats()["jobs"]["COMPLETED"], what="the provider has completed nothing")
 
     def stats(self) -> dict[str, Any]:
         """What really happened at the provider."""

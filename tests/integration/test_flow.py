@@ -173,6 +173,7 @@ def test_a_job_that_is_made_five_seconds_after_its_504_is_paid_once(tmp_path: Pa
 def test_a_retry_has_the_result_that_came_too_late(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """The provider had completed the job when it was cancelled here: it was billed, and nobody has taken it in."""
     job = world.run_until(world.order_file(put(world)), JobState.PARSING)
+    world.until_completed_there()
     cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
     while attempts.attempt_under_way(job.job_id) is not None:
         world.ahead += timedelta(seconds=1)

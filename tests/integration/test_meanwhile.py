@@ -81,6 +81,7 @@ def test_what_a_frozen_call_makes_after_all_is_stopped_and_its_cost_is_on_record
     assert len(stops) == world.stats()["jobs"]["CANCELLED"] == (0 if has_ended else 1)
     world.settle_simulator()
     go_on(world)
+    world.run_until(job)
     assert states(job) == [AttemptState.NEVER_MADE, AttemptState.COMPLETED, AttemptState.CANCELLED]
     assert jobs.get_job(job.job_id).state == JobState.COMPLETED
     assert jobs.get_job(job.job_id).cost == round(1000 * world.stats()["credits_billed"])

@@ -128,6 +128,7 @@ def test_a_job_that_may_be_paid_for_goes_on_until_it_can_end(world: World) -> No
         waits.append(job.due_at - world.now())
     assert job.state == JobState.PARSING
     assert waits[-1] > timedelta(minutes=25)
+    world.until_completed_there()
     world.ahead += timedelta(hours=2)
     sweep(world.services)
     job = world.run_until(job)
