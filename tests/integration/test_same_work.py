@@ -111,6 +111,7 @@ def test_after_hours_in_which_nothing_ran(world: World) -> None:
     first = world.run_until(world.order_sample(), JobState.PARSING)
     second = world.order_sample()
     world.drain()
+    world.until_completed_there()
     world.ahead += HOURS
     recover(world.services)
     sweep(world.services)

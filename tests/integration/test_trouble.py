@@ -76,7 +76,10 @@ def test_a_job_that_hangs_at_the_provider_is_cancelled_and_sent_once_more(world:
     world.faults(job_stuck=1)
     job = world.run_until(world.order_sample(), JobState.PARSING)
     world.faults(job_stuck=0)
-    pass_time(world, 30)
+    for _ in range(30):
+        pass_time(world, 1)
+        if world.stats()["jobs_created"] > 1:
+            world.until_completed_there()
     job = jobs.get_job(job.job_id)
     assert [(attempt.state, attempt.billed) for attempt in Attempt.select().order_by(Attempt.number)] == [
         (AttemptState.CANCELLED, 0),
