@@ -116,12 +116,11 @@ class UploadService:
         parameters = pika.URLParameters(self._amqp_url)
         parameters.socket_timeout = parameters.blocked_connection_timeout = AMQP_S
         try:
-            connection = pika.BlockingConnection(parameters)
-            channel = connection.channel()
-            channel.confirm_delivery()
-            body = submit_message(order.document, order.tier, order.document_id)
-            channel.basic_publish("", "submit", body, mandatory=True)
-            connection.close()
+            with pika.BlockingConnection(parameters) as connection:
+                channel = connection.channel()
+                channel.confirm_delivery()
+                body = submit_message(order.document, order.tier, order.document_id)
+                channel.basic_publish("", "submit", body, mandatory=True)
         except (AMQPError, AMQPConnectorException, OSError):
             return False
         return True
