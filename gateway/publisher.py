@@ -7,6 +7,7 @@ import threading
 from collections.abc import AsyncIterator, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
+from datetime import timedelta
 from random import Random
 from typing import Any, Final, Protocol
 from uuid import UUID
@@ -26,6 +27,8 @@ ANSWER_S: Final = 8.0
 NUDGE_TIMEOUT_S: Final = 2.0
 SOON_S: Final = 4.0
 """What is begun and not confirmed by then is sent again, with all the patience that there is."""
+HEAD_START: Final = timedelta(seconds=10)
+"""So long the clock leaves a job to its event in the in-process queue, which may bring a result or a failure."""
 FIRST_WAIT_S: Final = 0.5
 MOST_WAIT_S: Final = 10.0
 MAX_OUTSTANDING: Final = 1000
@@ -376,14 +379,14 @@ class EmbeddedPublisher:
         """Nothing to do."""
 
     async def send(self, message: Message) -> None:
-        """Commit that the message's job is due now, then enqueue it.
+        """Commit that the message's job is due soon, then enqueue it.
 
         Raises:
             StoreUnavailable: the database is away.
         """
         job_id = UUID(str(message.kwargs["job_id"]))
         async with in_time():
-            await run_in(self._pool, lambda: wake(job_id, self._clock()))
+            await run_in(self._pool, lambda: wake(job_id, self._clock() + HEAD_START))
         self._enqueue(message)
 
     def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:

@@ -352,10 +352,10 @@ _FIRST_DUE: Final[Prepared[tuple[Any, ...]]] = Prepared(
 )
 
 
-def wake(job_id: UUID, now: datetime) -> bool:
-    """Make an unfinished job due now; False if there is none."""
+def wake(job_id: UUID, by: datetime) -> bool:
+    """Make an unfinished job due at `by` at the latest; False if there is none that was due later."""
     with transaction():
-        woken = Job.update(due_at=now).where(Job.job_id == job_id, Job.due_at.is_null(False)).execute()
+        woken = Job.update(due_at=by).where(Job.job_id == job_id, Job.due_at > by).execute()
     return bool(woken)
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 from urllib.parse import quote, urlsplit
-from uuid import UUID, uuid4
+from uuid import uuid4
 
 import httpx
 import pika
@@ -31,8 +31,7 @@ from gateway.amqp_session import AmqpSession, Verdict, amqp_parameters
 from gateway.dependencies import host_now
 from gateway.publisher import AmqpPublisher, EmbeddedPublisher, Publisher
 from models.database import open_database
-from models.due import claim_due
-from models.jobs import accept_order
+from models.jobs import accept_order, get_job
 from tests.gateway_harness import RecordingPublisher, running_gateway, worker_threads
 from tests.servers import RabbitMQ, start_rabbitmq
 from tests.state import an_order, state_of
@@ -525,25 +524,27 @@ def test_a_confirm_that_comes_after_the_end_hurts_nobody(amqp_url: str) -> None:
     take_all(amqp_url)
 
 
-def test_embedded_event_is_safe_by_a_commit(tmp_path: Path) -> None:
-    """The job is due before the message is in the queue; so a crash in between loses nothing."""
-    now = host_now()
-    due_when_enqueued: list[list[UUID]] = []
-    with state_of("sqlite", tmp_path), worker_threads() as pool:
-        job = accept_order(an_order(), who="test", now=now, due_at=now + timedelta(hours=1)).job
+@pytest.mark.parametrize(("was_s", "due_s"), [(3600, 10), (2, 2)], ids=["sooner", "never later"])
+def test_embedded_event_is_safe_by_a_commit(tmp_path: Path, was_s: int, due_s: int) -> None:
+    """Its job is due soon before the message is in the queue, which may lose it.
 
-        def enqueue(message: Message) -> None:
-            claimed = claim_due(now, now + timedelta(hours=1), 10)
-            due_when_enqueued.append([job_id for job_id, _, _ in claimed.jobs])
+    Not at once: the clock would have the provider asked while the message, which may bring a result, is on its way.
+    """
+    now = host_now()
+    due_when_enqueued: list[datetime | None] = []
+    with state_of("sqlite", tmp_path), worker_threads() as pool:
+        job = accept_order(an_order(), who="test", now=now, due_at=now + timedelta(seconds=was_s)).job
 
         async def test() -> None:
-            publisher = EmbeddedPublisher(enqueue, pool, lambda: now)
+            publisher = EmbeddedPublisher(
+                lambda _: due_when_enqueued.append(get_job(job.job_id).due_at), pool, lambda: now
+            )
             assert publisher.ready
             await publisher.nudge(event(str(job.job_id)))
             await publisher.send(event(str(job.job_id)))
 
         run(test)
-    assert due_when_enqueued == [[], [job.job_id]]
+    assert due_when_enqueued == [now + timedelta(seconds=was_s), now + timedelta(seconds=due_s)]
 
 
 def test_embedded_event_without_the_database_is_not_safe() -> None:
