@@ -15,7 +15,6 @@ from actors.outcome import complete_job, fail_job
 from actors.reuse import finish_reuse
 from actors.services import Services, log
 from actors.settlement import MONEY, ask_about_drifts, bill_of, price_varies, provider_for, settle_late, settle_or_wait
-from actors.told import remember
 from domain.documents import ParsedDocument, ParsedPage
 from domain.errors import (
     CallRefused,
@@ -33,6 +32,7 @@ from domain.signatures import EVENT_ROUTE
 from llamaparse.schemas import JobStatus, ParseResult, failure
 from models import attempts, jobs
 from models.tables import Attempt, Job
+from models.told import remember
 
 CANCEL_S: Final = 600.0
 """How long the provider has to cancel what is stuck, in seconds. Only its word lets the document be sent again."""

@@ -20,7 +20,7 @@ from domain.errors import StoreUnavailable
 from domain.messages import Message
 from gateway.amqp_session import AmqpSession, Verdict, amqp_parameters
 from gateway.pool import run_in
-from models.due import wake
+from models.told import outlast_event
 
 ANSWER_S: Final = 8.0
 """Seconds in which a message is safe, or its sender told that it may not be: the provider gives up soon."""
@@ -28,7 +28,7 @@ NUDGE_TIMEOUT_S: Final = 2.0
 SOON_S: Final = 4.0
 """What is begun and not confirmed by then is sent again, with all the patience that there is."""
 HEAD_START: Final = timedelta(seconds=10)
-"""So long the clock leaves a job to its event in the in-process queue, which may bring a result or a failure."""
+"""An event makes its job due no sooner than that: its message, which may bring a result, is to come first."""
 FIRST_WAIT_S: Final = 0.5
 MOST_WAIT_S: Final = 10.0
 MAX_OUTSTANDING: Final = 1000
@@ -379,14 +379,14 @@ class EmbeddedPublisher:
         """Nothing to do."""
 
     async def send(self, message: Message) -> None:
-        """Commit that the message's job is due soon, then enqueue it.
+        """Commit what an event names and that its job is due soon, then enqueue it.
 
         Raises:
             StoreUnavailable: the database is away.
         """
-        job_id = UUID(str(message.kwargs["job_id"]))
+        job_id, named = UUID(str(message.kwargs["job_id"])), message.kwargs.get("provider_job_id")
         async with in_time():
-            await run_in(self._pool, lambda: wake(job_id, self._clock() + HEAD_START))
+            await run_in(self._pool, lambda: outlast_event(job_id, named, self._clock() + HEAD_START))
         self._enqueue(message)
 
     def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:

@@ -219,12 +219,6 @@ def set_attempt(attempt: Attempt, **changes: Any) -> None:
         _UNSETTLED.run(changes, attempt.attempt_id)
 
 
-def record_told(attempt: Attempt, provider_job_id: str) -> None:
-    """Keep the job that a signed event has named for an attempt, also for one that was given up."""
-    with transaction():
-        Attempt.update(told_of=provider_job_id).where(Attempt.attempt_id == attempt.attempt_id).execute()
-
-
 def record_upload(attempt: Attempt, **said: Any) -> bool:
     """Put on record that an attempt's file is at the provider; False if the attempt was closed meanwhile.
 

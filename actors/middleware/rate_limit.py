@@ -30,6 +30,7 @@ from models.pace import Promised, Taken
 from models.redo import with_result
 from models.slots import make_due, was_answered
 from models.tables import Attempt, Job
+from models.told import remember
 
 SHORT_WAIT_S: Final = 0.25
 """A slot that is no further away is waited for in the thread: a way over the database and the broker takes longer."""
@@ -97,7 +98,11 @@ class RateLimit(Middleware):
             return
         with nothing_goes():
             self._leave()
-            self._admit(Route(option), message)
+            try:
+                self._admit(Route(option), message)
+            except SkipMessage:
+                _remember_told(message)
+                raise
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
@@ -222,6 +227,12 @@ def _is_sent_now(services: Services, job: Job, attempt: Attempt, *, to_parse: bo
     if services.route_of(job) is Way.LOCAL or services.exhausted() is not None:
         return False
     return to_parse is (attempt.file_id is not None and attempt.base_url == services.provider.base_url)
+
+
+def _remember_told(message: MessageProxy) -> None:
+    """The clock's nudge, which comes in place of a skipped event, will not name the provider's job."""
+    if (provider_job_id := message.kwargs.get("provider_job_id")) is not None:
+        remember(attempts.attempts_of(UUID(str(message.kwargs["job_id"]))), provider_job_id)
 
 
 def _refuse_if_just_answered(services: Services, job_id: UUID) -> None:

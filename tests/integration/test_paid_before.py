@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from datetime import timedelta
 from uuid import uuid4
@@ -9,17 +10,22 @@ from uuid import uuid4
 import pytest
 
 from actors.clock import sweep
-from actors.doubt import search_in_doubt
+from actors.doubt import recover, search_in_doubt
 from actors.paid_before import MOST_IN_VAIN
 from actors.parse import start_parse
 from domain.job_state import AttemptState, JobState, Provenance
-from domain.messages import EventMessage
+from domain.messages import EventMessage, Message
+from domain.pace import Route
+from gateway.publisher import EmbeddedPublisher
 from llamaparse.client import LlamaParseClient
 from models import attempts, jobs
+from models.pace import Taken
 from models.redo import open_retry
 from models.tables import Attempt, Job
+from tests.gateway_harness import worker_threads
 from tests.stand_in import PARSE, Exchange, Hands, answering, nothing, once
 from tests.strays import letters, look, made_there
+from tests.worker import working
 from tests.world import KEY, World
 
 
@@ -111,6 +117,32 @@ def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_f
     hands.ask = nothing
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
     assert len(attempts.attempts_of(job.job_id)) == 1
+
+
+def test_a_job_that_an_event_has_named_is_held_on_to_if_the_limiter_puts_the_event_off(
+    world: World, hands: Hands
+) -> None:
+    job, event = made_and_never_listed(world, hands)
+    with working(world) as worker:
+        searching = worker.services.pacer.take(Route.READ, job.job_id, job.job_id)
+        assert isinstance(searching, Taken)
+        worker.handle("ingest_result", job.job_id, provider_job_id=str(event.provider_job_id))
+        worker.services.pacer.finish(searching.slot_id)
+    assert jobs.get_job(job.job_id).state == JobState.IN_DOUBT
+    world.ahead += timedelta(minutes=20)
+    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
+
+
+def test_a_job_that_an_event_has_named_is_held_on_to_if_the_only_process_dies_after_its_answer(
+    world: World, hands: Hands
+) -> None:
+    job, event = made_and_never_listed(world, hands)
+    message = Message("ingest_result", event.model_dump(mode="json", exclude_none=True), str(uuid4()), 1)
+    with worker_threads() as pool:
+        asyncio.run(EmbeddedPublisher(lambda lost: None, pool, world.now).send(message))
+    recover(world.services)
+    world.ahead += timedelta(minutes=20)
+    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
 
 
 def test_a_job_that_an_event_has_named_and_that_is_never_had_holds_nothing_for_ever(world: World, hands: Hands) -> None:
