@@ -22,8 +22,8 @@ from domain.webhook_003 import MOST_WORDS, Status003
 MAX_BODY: Final = 1024 * 1024
 """Bytes. Messages carry ids, not documents."""
 
-STAGED_003: Final = "staging/003-"
-"""Where the results of "003" events wait in the store for their message."""
+STAGED_003: Final = "staging/{job_id}.003-{event_id}"
+"""Where the result of an "003" event waits in the store for its message: under its job's id, as a deletion expects."""
 SUBMIT_EXCHANGE: Final = "parsegate.submit"
 EVENTS_EXCHANGE: Final = "parsegate.events"
 DELIVERY_LIMIT: Final = 50
@@ -86,7 +86,7 @@ class Event003Message(JobMessage):
 
     status: Status003
     parse_job_id: Annotated[str, StringConstraints(max_length=MOST_WORDS)] | None = None
-    result_path: Annotated[str, StringConstraints(pattern=rf"^{STAGED_003}[0-9a-f-]{{36}}$")] | None = None
+    result_path: Annotated[str, StringConstraints(pattern=r"^staging/[0-9a-f-]{36}\.003-[0-9a-f-]{36}$")] | None = None
     error: Annotated[str, StringConstraints(max_length=MOST_WORDS)] | None = None
     body_sha256: BodyHash | None = None
 

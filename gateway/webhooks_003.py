@@ -167,7 +167,7 @@ def _message(event: Event003, job: Job, store: Store, body: bytes) -> tuple[str,
     said |= {"status": event.status.value, "parse_job_id": event.parse_job_id, "error": event.error}
     if event.result is not None and job.state not in FINAL:
         # However often an event is sent, it lies here once.
-        path = f"{STAGED_003}{uuid5(job.job_id, digest)}"
+        path = STAGED_003.format(job_id=job.job_id, event_id=uuid5(job.job_id, digest))
         store.write_bytes(path, encode_pages(event.result, Provenance.REAL, truncated=False))
         said["result_path"] = path
     return "ingest_003", {name: value for name, value in said.items() if value is not None}

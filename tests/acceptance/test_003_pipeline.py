@@ -186,7 +186,7 @@ def test_what_is_not_bound_to_the_parse_only_asks_the_provider(pipeline: Pipelin
         until(lambda: service.job(stuck)["due_at"] > due_at, "the provider is not asked")  # noqa: B023 - at once
     until(lambda: pipeline.rejected(stuck) == ["other_parse_job"] * 2)
     assert (service.standing(stuck), pipeline.money()) == (before, money)
-    assert not list((service.store / "staging").glob("003-*"))
+    assert not list((service.store / "staging").glob("*.003-*"))
     for number, one in enumerate(ended):
         body, named = forms(one)[number]
         assert service.job(one)["state"] == "parsing"
@@ -344,7 +344,7 @@ def test_repeats_and_late_events_change_nothing(pipeline: Pipeline) -> None:
         until(lambda: pipeline.rejected(one) == ["no_such_parse"])  # noqa: B023 - at once
     assert [service.standing(parsed), service.standing(failed)] == before
     assert pipeline.money() == money
-    assert not list((service.store / "staging").glob("003-*"))
+    assert not list((service.store / "staging").glob("*.003-*"))
 
 
 def _quiet(pipeline: Pipeline, failed: Ordered) -> Money | None:

@@ -262,7 +262,7 @@ def test_a_result_of_an_earlier_attempt_is_not_the_next_ones(
 ) -> None:
     """A signed 003 event brought it."""
     job, attempt = sent(world)
-    path = f"{STAGED_003}{uuid4()}"
+    path = STAGED_003.format(job_id=job.job_id, event_id=uuid4())
     parsed = ParsedDocument((ParsedPage(1, markdown="# Another"),))
     world.services.store.write_bytes(path, encode_pages(parsed, Provenance.REAL, truncated=False))
     said = {"job_id": job.job_id, "parse_job_id": attempt.provider_job_id, "status": "parsed", "result_path": path}

@@ -10,13 +10,14 @@ from uuid import uuid4
 
 import pytest
 
+from actors.erase import erase_document
 from actors.ingest_003 import ingest_003
 from domain.documents import ParsedDocument, ParsedPage
 from domain.job_state import AttemptState, JobState, Provenance
 from domain.messages import STAGED_003, Event003Message
 from domain.results import encode_pages
 from llamaparse.simulator import RunningSimulator
-from models import audit, jobs, rejections
+from models import audit, erasures, jobs, rejections
 from models.jobs import Content
 from models.service_tables import RejectedWebhook
 from models.store import Store
@@ -50,13 +51,13 @@ def event(world: World, job: Job, *, pages: int = 1, **said: Any) -> Event003Mes
     values |= said
     if values["status"] == "parsed":
         parsed = ParsedDocument(tuple(ParsedPage(number + 1, markdown=MARKDOWN) for number in range(pages)))
-        values["result_path"] = f"{STAGED_003}{uuid4()}"
+        values["result_path"] = STAGED_003.format(job_id=job.job_id, event_id=uuid4())
         world.services.store.write_bytes(values["result_path"], encode_pages(parsed, Provenance.REAL, truncated=False))
     return Event003Message.model_validate({"job_id": job.job_id, **values})
 
 
 def staged(world: World) -> list[str]:
-    return [str(path) for path in world.folder.rglob("003-*")]
+    return [str(path) for path in world.folder.rglob("*.003-*")]
 
 
 def test_its_result_is_taken_in_as_it_came_and_the_cost_is_asked_for(world: World) -> None:
@@ -84,6 +85,15 @@ def test_its_result_is_used_again(world: World) -> None:
     assert (again.provenance, again.parsed_pages, again.truncated) == (Provenance.CACHED, None, False)
     assert again.parsed_sha256 == sha256(MARKDOWN.encode()).hexdigest()
     assert world.stats()["jobs_created"] == 1
+
+
+def test_a_result_whose_message_was_lost_goes_with_its_document(world: World) -> None:
+    job = parsing(world)
+    event(world, job)
+    assert len(staged(world)) == 1
+    erasures.open_erasure(job.document_id, who="me", why="asked for", now=world.now(), instance="i", exchange=True)
+    erase_document(world.services, job.document_id)
+    assert staged(world) == []
 
 
 def test_a_result_by_pages_is_judged_as_one(world: World) -> None:
