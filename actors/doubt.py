@@ -16,7 +16,7 @@ from actors.outcome import tell_webhooks
 from actors.services import LEASE, Services, log
 from actors.settlement import provider_for
 from actors.told import find_told
-from domain.errors import CallRefused, Misconfigured, Transient
+from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
 from domain.job_state import FINAL, AttemptState, JobState
 from domain.money import ZERO
 from domain.settlement import Bill, DriftKind
@@ -207,7 +207,7 @@ def _search(services: Services, job: Job, attempt: Attempt, turn: Turn) -> None:
         likely = provider.iterate_jobs(
             created_on_or_after=listed_since(attempt), created_on_or_before=_listed_until(services, attempt)
         )
-        made = _find(services, attempt, lease.over(likely))
+        made = _named(services, provider, attempt) or _find(services, attempt, lease.over(likely))
         same_project = made is not None or is_our_project(provider, attempt)
         if made is None and same_project and is_proof(services, attempt, began):
             for _ in range(2):  # see `is_proof`
@@ -222,6 +222,15 @@ def _search(services: Services, job: Job, attempt: Attempt, turn: Turn) -> None:
         bind(services, job.job_id, attempt.attempt_id, made)
     else:
         not_listed(services, job, attempt, began)
+
+
+def _named(services: Services, provider: LlamaParseClient, attempt: Attempt) -> ProviderJob | None:
+    """The attempt's job, if an event has named it. It is asked for first: listings may leave no slot for that."""
+    try:
+        made = find_told(provider, attempt, services.instance)
+    except (Transient, Misconfigured):
+        return None  # the list may have it; if not, `not_listed` asks again
+    return made if made is not None and is_ours(services, attempt, made) else None
 
 
 def hold_on(services: Services, job: Job, attempt: Attempt) -> None:
@@ -240,16 +249,26 @@ def not_listed(services: Services, job: Job, attempt: Attempt, began: datetime) 
     try:
         made = find_told(services.provider, attempt, services.instance)
     except (Transient, Misconfigured) as error:
-        if not is_proof(services, attempt, began - timedelta(seconds=services.settings.stuck_after_seconds)):
+        patience = timedelta(seconds=services.settings.stuck_after_seconds)
+        if isinstance(error, ProviderBusy) or not is_proof(services, attempt, began - patience):
             look_later(services, job, attempt, f"in doubt, and the job that an event named can't be had: {error}")
             return
         made = None  # it would hold its money, and a deletion, for ever
     if made is not None and is_ours(services, attempt, made):
         bind(services, job.job_id, attempt.attempt_id, made)
     elif is_proof(services, attempt, began):
-        try_again(services, job, attempt, AttemptState.NEVER_MADE, Bill(ZERO), why="complete listings show no such job")
+        _never_made(services, job, attempt)
     else:
         look_later(services, job, attempt, None, first_s=1.0, most_s=30.0)
+
+
+def _never_made(services: Services, job: Job, attempt: Attempt) -> None:
+    """Give an attempt up, unless an event has named a job since it was read: that is asked for first."""
+    with jobs.owning(job.job_id):
+        if attempts.get_attempt(attempt.attempt_id).told_of != attempt.told_of:
+            _put_off(job, attempt, services.clock())
+            return
+        try_again(services, job, attempt, AttemptState.NEVER_MADE, Bill(ZERO), why="complete listings show no such job")
 
 
 def is_proof(services: Services, attempt: Attempt, began: datetime) -> bool:

@@ -15,6 +15,7 @@ from domain.settlement import Bill
 from domain.webhook_003 import Status003
 from models import attempts, jobs
 from models.tables import Attempt, Job
+from models.told import remember
 
 ROUTE: Final = "003"
 
@@ -25,6 +26,9 @@ def ingest_003(services: Services, event: Event003Message) -> None:
     Raises:
         StoreUnavailable: our own store or database can't be used now.
     """
+    known = attempts.attempts_of(event.job_id)
+    if not any(one.told_of for one in known):  # the provider's own word is worth more
+        remember(known, event.parse_job_id)
     job, attempt = jobs.find_job(event.job_id), attempts.attempt_under_way(event.job_id)
     if job is None or attempt is None or job.state in FINAL:
         if was_sent(event.job_id, event.parse_job_id):

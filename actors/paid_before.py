@@ -13,6 +13,7 @@ from actors.adoption import WHO, adopt_unknown, look_at_stray, mark_of
 from actors.outcome import complete_job, tell_webhooks
 from actors.result_ingest import expand_for, is_overdue, parsed_document
 from actors.services import LEASE, Services
+from actors.settlement import bill_of, settle_or_wait
 from actors.told import find_told
 from domain.documents import ParsedDocument
 from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable, Transient
@@ -174,7 +175,16 @@ def _take_result(look: _Look, paid: Attempt) -> bool:
     except (ProviderUnavailable, OddAnswer) as error:
         look.missed.append(error)
         return False
+    _settle_surplus(services, paid.job_id, answer)
     return _take(services, job, look.attempt, parsed, why=f"{made_id} was paid for before")
+
+
+def _settle_surplus(services: Services, job_id: UUID, answer: ParseResult) -> None:
+    """Book what a job cost that nothing is held for, before the hold of who takes its result is free for others."""
+    with jobs.owning(job_id):
+        for ended in attempts.ended_unsettled(job_id):
+            if ended.provider_job_id == answer.job.id and not ended.estimate:
+                settle_or_wait(services, ended, bill_of(answer, parsed_pages=None, price_varies=False))
 
 
 def _is_asked_again(provider: LlamaParseClient, attempt: Attempt) -> bool:

@@ -223,7 +223,10 @@ def _still_running(services: Services, job: Job, attempt: Attempt, status: JobSt
             cancel_at_provider(services, attempt, attempt.provider_job_id)
         ask_later(services, job, attempt, None)
     elif not is_overdue(services, attempt):
-        ask_later(services, job, attempt, None)
+        with jobs.owning(job.job_id) as owned:
+            # Otherwise an event was put off for this very question, and may be newer than its answer.
+            if owned.due_at == job.due_at:
+                ask_later(services, job, attempt, None)
     elif attempts.was_made_before(attempt) or is_overdue(services, attempt, CANCEL_S):
         hours = services.settings.stuck_after_seconds / 3600
         words = f"the provider's job is still {status.value} after {hours:.1f} hours"

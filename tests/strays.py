@@ -8,11 +8,13 @@ from uuid import uuid4
 
 from actors.adoption import mark_of
 from actors.clock import TOGETHER, look_round
+from domain.messages import EventMessage
 from llamaparse.schemas import Job as ProviderJob
 from llamaparse.schemas import ParseRequest
 from models import attempts, jobs
 from models.rounds import EVERY, mark_restored, read_restored
 from models.tables import Job
+from tests.stand_in import PARSE, Exchange, Hands
 from tests.world import World
 
 
@@ -71,3 +73,20 @@ def search(world: World) -> None:
     world.drain()
     assert read_restored() is None
     world.services.restored.forget()
+
+
+def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage]:
+    """A job whose paid call had its effect, of which only the provider's event tells."""
+
+    def hide(each: Exchange) -> None:
+        if (each.method, each.path) == ("GET", PARSE):
+            each.said["items"] = []
+
+    world.faults(create_500_after=1)
+    (job,) = letters(world, 1)
+    world.faults(create_500_after=0)
+    world.settle_simulator()
+    assert world.services.provider is not None
+    (made,) = world.services.provider.list_jobs().items
+    hands.tell = hide
+    return job, EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made.id)

@@ -96,13 +96,14 @@ class RateLimit(Middleware):
         if option is None:
             self._leave()
             return
-        with nothing_goes():
-            self._leave()
-            try:
+        try:
+            with nothing_goes():
+                self._leave()
                 self._admit(Route(option), message)
-            except SkipMessage:
+        except SkipMessage:
+            with nothing_goes():
                 _remember_told(message)
-                raise
+            raise
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None

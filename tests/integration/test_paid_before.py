@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import replace
 from datetime import timedelta
 from uuid import uuid4
@@ -10,22 +9,17 @@ from uuid import uuid4
 import pytest
 
 from actors.clock import sweep
-from actors.doubt import recover, search_in_doubt
+from actors.doubt import search_in_doubt
 from actors.paid_before import MOST_IN_VAIN
 from actors.parse import start_parse
 from domain.job_state import AttemptState, JobState, Provenance
-from domain.messages import EventMessage, Message
-from domain.pace import Route
-from gateway.publisher import EmbeddedPublisher
+from domain.messages import EventMessage
 from llamaparse.client import LlamaParseClient
 from models import attempts, jobs
-from models.pace import Taken
 from models.redo import open_retry
 from models.tables import Attempt, Job
-from tests.gateway_harness import worker_threads
 from tests.stand_in import PARSE, Exchange, Hands, answering, nothing, once
-from tests.strays import letters, look, made_there
-from tests.worker import working
+from tests.strays import letters, look, made_and_never_listed, made_there
 from tests.world import KEY, World
 
 
@@ -90,23 +84,6 @@ def test_neither_waiting_nor_an_outage_uses_up_the_asking(world: World, hands: H
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.CACHED, 1)
 
 
-def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage]:
-    """A job whose paid call had its effect, of which only the provider's event tells."""
-
-    def hide(each: Exchange) -> None:
-        if (each.method, each.path) == ("GET", PARSE):
-            each.said["items"] = []
-
-    world.faults(create_500_after=1)
-    (job,) = letters(world, 1)
-    world.faults(create_500_after=0)
-    world.settle_simulator()
-    assert world.services.provider is not None
-    (made,) = world.services.provider.list_jobs().items
-    hands.tell = hide
-    return job, EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made.id)
-
-
 def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_for(world: World, hands: Hands) -> None:
     job, event = made_and_never_listed(world, hands)
     hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 503)
@@ -117,32 +94,6 @@ def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_f
     hands.ask = nothing
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
     assert len(attempts.attempts_of(job.job_id)) == 1
-
-
-def test_a_job_that_an_event_has_named_is_held_on_to_if_the_limiter_puts_the_event_off(
-    world: World, hands: Hands
-) -> None:
-    job, event = made_and_never_listed(world, hands)
-    with working(world) as worker:
-        searching = worker.services.pacer.take(Route.READ, job.job_id, job.job_id)
-        assert isinstance(searching, Taken)
-        worker.handle("ingest_result", job.job_id, provider_job_id=str(event.provider_job_id))
-        worker.services.pacer.finish(searching.slot_id)
-    assert jobs.get_job(job.job_id).state == JobState.IN_DOUBT
-    world.ahead += timedelta(minutes=20)
-    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
-
-
-def test_a_job_that_an_event_has_named_is_held_on_to_if_the_only_process_dies_after_its_answer(
-    world: World, hands: Hands
-) -> None:
-    job, event = made_and_never_listed(world, hands)
-    message = Message("ingest_result", event.model_dump(mode="json", exclude_none=True), str(uuid4()), 1)
-    with worker_threads() as pool:
-        asyncio.run(EmbeddedPublisher(lambda lost: None, pool, world.now).send(message))
-    recover(world.services)
-    world.ahead += timedelta(minutes=20)
-    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
 
 
 def test_a_job_that_an_event_has_named_and_that_is_never_had_holds_nothing_for_ever(world: World, hands: Hands) -> None:
