@@ -63,6 +63,8 @@ def bind(services: Services, job_id: UUID, attempt_id: UUID, made: ProviderJob) 
             due_at=now if job.state in FINAL else attempt.due_at,
         )
         if job.state in {JobState.SUBMITTING, JobState.IN_DOUBT}:
+            # Its event has come, or would have: the provider tells only once.
+            is_told = made.status.is_final or attempt.told_of == made.id
             jobs.step(
                 job_id,
                 JobState(job.state),
@@ -70,7 +72,7 @@ def bind(services: Services, job_id: UUID, attempt_id: UUID, made: ProviderJob) 
                 who="provider",
                 why=f"made {made.id}",
                 now=now,
-                due_at=services.after(poll_wait_s(services, 0)),
+                due_at=services.after(1.0 if is_told else poll_wait_s(services, 0)),
                 message=None,
             )
             if job.has_webhooks:
@@ -207,7 +209,7 @@ def _search(services: Services, job: Job, attempt: Attempt, turn: Turn) -> None:
         likely = provider.iterate_jobs(
             created_on_or_after=listed_since(attempt), created_on_or_before=_listed_until(services, attempt)
         )
-        made = _named(services, provider, attempt) or _find(services, attempt, lease.over(likely))
+        made = _find(services, attempt, lease.over(likely))
         same_project = made is not None or is_our_project(provider, attempt)
         if made is None and same_project and is_proof(services, attempt, began):
             for _ in range(2):  # see `is_proof`
@@ -222,15 +224,6 @@ def _search(services: Services, job: Job, attempt: Attempt, turn: Turn) -> None:
         bind(services, job.job_id, attempt.attempt_id, made)
     else:
         not_listed(services, job, attempt, began)
-
-
-def _named(services: Services, provider: LlamaParseClient, attempt: Attempt) -> ProviderJob | None:
-    """The attempt's job, if an event has named it. It is asked for first: listings may leave no slot for that."""
-    try:
-        made = find_told(provider, attempt, services.instance)
-    except (Transient, Misconfigured):
-        return None  # the list may have it; if not, `not_listed` asks again
-    return made if made is not None and is_ours(services, attempt, made) else None
 
 
 def hold_on(services: Services, job: Job, attempt: Attempt) -> None:

@@ -24,8 +24,8 @@ from models.pace import Pacer, Taken
 FURTHER_WAIT_S: Final = 5.0
 """How long a further call of the same message waits for a slot of its own before it is put off."""
 LIST_WAIT_S: Final = 90.0
-"""For the next page of a list: half of one proves nothing, and the next try would begin anew. The provider's longest
-window is a minute."""
+"""For the next page of a list, and whatever is asked after one: half of it proves nothing, and the next try would begin
+anew. The provider's longest window is a minute."""
 LEAST_PAUSE_S: Final = 0.002
 
 
@@ -42,6 +42,7 @@ class Held:
     Args:
         used: its call was begun.
         ended: its end is on record.
+        has_listed: its message has begun to read a list.
     """
 
     pacer: Pacer
@@ -49,6 +50,7 @@ class Held:
     slot_id: int
     used: bool = False
     ended: bool = False
+    has_listed: bool = False
 
     def let_go(self) -> None:
         """Its message has been handled: return the slot if no call was made.
@@ -115,16 +117,13 @@ class PacedClient(LlamaParseClient):
 
     def list_jobs(self, **said: Any) -> JobPage:
         """See `LlamaParseClient.list_jobs`."""
-        with _call(Route.READ, self, LIST_WAIT_S):
+        with _call(Route.READ, self, is_listing=True):
             return super().list_jobs(**said)
 
 
 @contextmanager
-def _call(route: Route, client: PacedClient, wait_s: float = FURTHER_WAIT_S) -> Iterator[None]:
+def _call(route: Route, client: PacedClient, *, is_listing: bool = False) -> Iterator[None]:
     """One call to the provider, within a slot.
-
-    Args:
-        wait_s: how long a further call of the same message may wait for its slot.
 
     Raises:
         NoSlot: none is held, and none can be had soon.
@@ -132,7 +131,9 @@ def _call(route: Route, client: PacedClient, wait_s: float = FURTHER_WAIT_S) -> 
     slot = held.get()
     if slot is None or route not in {slot.route, Route.READ}:
         raise NoSlot(f"a {route} call without a slot is not made", retry_after_s=1.0)
+    slot.has_listed |= is_listing
     if slot.used or slot.route is not route:
+        wait_s = LIST_WAIT_S if slot.has_listed else FURTHER_WAIT_S
         slot = Held(slot.pacer, route, _further(slot.pacer, route, client.sleep, wait_s))
     slot.used = True
     try:

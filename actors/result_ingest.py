@@ -56,14 +56,16 @@ def ingest_result(services: Services, event: EventMessage) -> None:
         return
     known = attempts.attempts_of(job.job_id)
     remember(known, event.provider_job_id)
-    if any(attempt.state in ATTEMPT_FINAL for attempt in known):
-        settle_late(services, job)
-        ask_about_drifts(services, job)
     attempt = next((attempt for attempt in known if attempt.state not in ATTEMPT_FINAL), None)
     if attempt is not None:
         _look(services, job, attempt, event)
     else:
         _keep_unheeded(services, event)
+    if any(attempt.state in ATTEMPT_FINAL for attempt in known):
+        # After the result: only a message's first call is sure of a slot.
+        current = jobs.get_job(job.job_id)
+        settle_late(services, current)
+        ask_about_drifts(services, current)
     admit_after(services, job)
 
 
@@ -155,9 +157,17 @@ def ask_later(
         # An event asked about it; what is in doubt is looked for at its own time.
         return
     if job.due_at is not None:
-        jobs.postpone(job, due_at or services.after(poll_wait_s(services, job.tries + 1)), message=message)
+        jobs.postpone(job, due_at or _next_poll(services, job, attempt), message=message)
     elif attempt.due_at is not None:
         attempts.set_attempt(attempt, due_at=services.retry_at(attempt.tries), tries=attempt.tries + 1)
+
+
+def _next_poll(services: Services, job: Job, attempt: Attempt) -> datetime:
+    """However rare polls are, one is at the moment when it counts as stuck: `CANCEL_S` begins then."""
+    poll_at = services.after(poll_wait_s(services, job.tries + 1))
+    if attempt.submitted_at is None or is_overdue(services, attempt):
+        return poll_at
+    return min(poll_at, attempt.submitted_at + timedelta(seconds=services.settings.stuck_after_seconds))
 
 
 def is_overdue(services: Services, attempt: Attempt, further_s: float = 0.0) -> bool:

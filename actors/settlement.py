@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Final
 
 from actors.services import Services, log
-from domain.errors import CallRefused, Misconfigured, Transient
+from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
 from domain.job_state import AttemptState
 from domain.money import Millicredits, name_credits
 from domain.settlement import Bill, DriftKind, judge_bill
@@ -64,7 +64,12 @@ def settle_or_wait(services: Services, attempt: Attempt, bill: Bill) -> None:
 def settle_late(services: Services, job: Job) -> None:
     """Ask what closed attempts of a job cost, where the provider had not told when they ended."""
     for attempt in attempts.ended_unsettled(job.job_id):
-        answer = _ask(services, attempt)
+        try:
+            answer = _ask(services, attempt)
+        except ProviderBusy:
+            # It was not asked, so nothing is assumed of its silence.
+            attempts.set_attempt(attempt, due_at=services.retry_at(attempt.tries), tries=attempt.tries + 1)
+            continue
         bill = (
             Bill(None)
             if answer is None
@@ -79,7 +84,10 @@ def ask_about_drifts(services: Services, job: Job) -> None:
     now = services.clock()
     for drift in drifts.to_be_asked(job.job_id):
         attempt = attempts.get_attempt(drift.attempt_id)
-        answer = _ask(services, attempt)
+        try:
+            answer = _ask(services, attempt)
+        except ProviderBusy:
+            answer = None
         told = None if answer is None else answer.job.millicredits
         with jobs.owning(job.job_id):
             if told and attempts.correct(attempt, told, now=now, why="the provider has told what it cost"):
@@ -101,11 +109,18 @@ def _pages(job: Job, attempt: Attempt) -> int | None:
 
 
 def _ask(services: Services, attempt: Attempt) -> ParseResult | None:
+    """What the provider says of the cost; None if that can't be had.
+
+    Raises:
+        ProviderBusy: its pace, or our own, lets nobody ask now.
+    """
     provider = provider_for(services, attempt)
     if provider is None or attempt.provider_job_id is None:
         return None
     try:
         return provider.get_job(attempt.provider_job_id, expand=MONEY)
+    except ProviderBusy:
+        raise
     except (Transient, Misconfigured, CallRefused) as error:
         log.warning("the cost can't be had yet", job_id=str(attempt.job_id), error=str(error))
         return None

@@ -41,6 +41,21 @@ def keep(event: EventMessage) -> None:
     remember(attempts.attempts_of(event.job_id), event.provider_job_id)
 
 
+def with_webhooks(world: World) -> None:
+    """The provider is given a minute to tell before it is asked."""
+    settings = world.services.settings.model_copy(update={"public_url": "https://parsegate.example"})
+    world.services = replace(world.services, settings=settings)
+
+
+def check_taken_in_soon(world: World, job: Job) -> None:
+    """Its result is asked for a second later, not at the next poll."""
+    assert jobs.get_job(job.job_id).state == JobState.PARSING
+    world.ahead += timedelta(seconds=2)
+    sweep(world.services)
+    world.drain()
+    assert jobs.get_job(job.job_id).state == JobState.COMPLETED
+
+
 def test_the_limiter_keeps_what_an_event_names_that_it_puts_off(world: World, hands: Hands) -> None:
     job, event = made_and_never_listed(world, hands)
     with working(world) as worker:
@@ -101,15 +116,6 @@ def test_nor_one_whose_job_could_not_be_asked_for_because_of_the_pace(world: Wor
     check_paid_once(world, job)
 
 
-def test_a_job_that_was_named_is_asked_for_before_listings_use_up_the_pace(world: World, hands: Hands) -> None:
-    job, event = made_and_never_listed(world, hands)
-    keep(event)
-    asked = list[str]()
-    hands.ask = lambda each: asked.append(each.path)
-    search_in_doubt(world.services, job.job_id)
-    assert (asked, jobs.get_job(job.job_id).state) == ([f"{PARSE}/{event.provider_job_id}"], JobState.PARSING)
-
-
 def test_what_an_attempt_cost_that_was_given_up_is_booked_before_the_next_ones_money_is_free(
     world: World, hands: Hands
 ) -> None:
@@ -124,9 +130,7 @@ def test_what_an_attempt_cost_that_was_given_up_is_booked_before_the_next_ones_m
 
 
 def test_an_older_answer_does_not_undo_an_event_that_was_put_off_for_it(world: World, hands: Hands) -> None:
-    """The result is asked for a second later, not at the next poll."""
-    settings = world.services.settings.model_copy(update={"public_url": "https://parsegate.example"})
-    world.services = replace(world.services, settings=settings)
+    with_webhooks(world)
     (job,) = letters(world, 1)
     world.settle_simulator()
     with working(world) as worker:
@@ -138,8 +142,26 @@ def test_an_older_answer_does_not_undo_an_event_that_was_put_off_for_it(world: W
         hands.tell = ends_meanwhile
         worker.handle("ingest_result", job.job_id)
         hands.tell = nothing
-    assert jobs.get_job(job.job_id).state == JobState.PARSING
-    world.ahead += timedelta(seconds=2)
-    sweep(world.services)
-    world.drain()
-    assert jobs.get_job(job.job_id).state == JobState.COMPLETED
+    check_taken_in_soon(world, job)
+
+
+def test_nor_does_the_paid_calls_answer_undo_one_that_came_before_it(world: World, hands: Hands) -> None:
+    with_webhooks(world)
+
+    def ends_meanwhile(each: Exchange) -> None:
+        if (each.method, each.path) == ("POST", PARSE):
+            keep(EventMessage(job_id=Job.get().job_id, provider_job_id=each.said["id"]))
+
+    hands.tell = ends_meanwhile
+    (job,) = letters(world, 1)
+    world.settle_simulator()
+    check_taken_in_soon(world, job)
+
+
+def test_what_a_search_finds_completed_waits_for_no_event(world: World) -> None:
+    with_webhooks(world)
+    world.faults(create_500_after=1)
+    (job,) = letters(world, 1)
+    world.settle_simulator()
+    search_in_doubt(world.services, job.job_id)
+    check_taken_in_soon(world, job)
