@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
@@ -16,7 +17,7 @@ from actors.outcome import tell_webhooks
 from actors.services import LEASE, Services, log
 from actors.settlement import provider_for
 from actors.told import find_told
-from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
+from domain.errors import CallRefused, Misconfigured, ParsegateError, ProviderBusy, Transient
 from domain.job_state import FINAL, AttemptState, JobState
 from domain.money import ZERO
 from domain.settlement import Bill, DriftKind
@@ -72,7 +73,7 @@ def bind(services: Services, job_id: UUID, attempt_id: UUID, made: ProviderJob) 
                 who="provider",
                 why=f"made {made.id}",
                 now=now,
-                due_at=services.after(1.0 if is_told else poll_wait_s(services, 0)),
+                due_at=services.after(1.0) if is_told else next_poll(services, attempt, 0),
                 message=None,
             )
             if job.has_webhooks:
@@ -215,7 +216,7 @@ def _search(services: Services, job: Job, attempt: Attempt, turn: Turn) -> None:
             for _ in range(2):  # see `is_proof`
                 made = made or _find(services, attempt, lease.over(made_since(provider, listed_since(attempt), began)))
     except (Transient, Misconfigured, CallRefused) as error:
-        look_later(services, job, attempt, f"in doubt, and the list can't be had: {error}")
+        _without_list(services, job, attempt, error)
         return
     if not same_project:
         hold_on(services, job, attempt)
@@ -224,6 +225,17 @@ def _search(services: Services, job: Job, attempt: Attempt, turn: Turn) -> None:
         bind(services, job.job_id, attempt.attempt_id, made)
     else:
         not_listed(services, job, attempt, began)
+
+
+def _without_list(services: Services, job: Job, attempt: Attempt, error: ParsegateError) -> None:
+    """The list can't be had: the attempt is held, unless an event has named its job."""
+    assert services.provider is not None, "it has just been asked"
+    with suppress(Transient, Misconfigured):
+        made = find_told(services.provider, attempt, services.instance)
+        if made is not None and is_ours(services, attempt, made):
+            bind(services, job.job_id, attempt.attempt_id, made)
+            return
+    look_later(services, job, attempt, f"in doubt, and the list can't be had: {error}")
 
 
 def hold_on(services: Services, job: Job, attempt: Attempt) -> None:
@@ -354,3 +366,12 @@ def poll_wait_s(services: Services, tries: int) -> float:
     settings = services.settings
     first = float(settings.poll_after_seconds) if settings.public_url is not None else 2.0
     return float(min(first * 2.0 ** min(tries, 20), max(first, 300.0)))
+
+
+def next_poll(services: Services, attempt: Attempt, tries: int) -> datetime:
+    """When that is. However rare polls are, one is at the moment from which a job is cancelled as stuck."""
+    poll_at = services.after(poll_wait_s(services, tries))
+    if attempt.submitted_at is None:
+        return poll_at
+    stuck_at = attempt.submitted_at + timedelta(seconds=services.settings.stuck_after_seconds)
+    return min(poll_at, stuck_at) if stuck_at > services.clock() else poll_at

@@ -42,7 +42,7 @@ class Held:
     Args:
         used: its call was begun.
         ended: its end is on record.
-        has_listed: its message has begun to read a list.
+        has_listed: its message has read a page of a list.
     """
 
     pacer: Pacer
@@ -131,9 +131,9 @@ def _call(route: Route, client: PacedClient, *, is_listing: bool = False) -> Ite
     slot = held.get()
     if slot is None or route not in {slot.route, Route.READ}:
         raise NoSlot(f"a {route} call without a slot is not made", retry_after_s=1.0)
-    slot.has_listed |= is_listing
+    first = slot
     if slot.used or slot.route is not route:
-        wait_s = LIST_WAIT_S if slot.has_listed else FURTHER_WAIT_S
+        wait_s = LIST_WAIT_S if is_listing or first.has_listed else FURTHER_WAIT_S
         slot = Held(slot.pacer, route, _further(slot.pacer, route, client.sleep, wait_s))
     slot.used = True
     try:
@@ -142,6 +142,7 @@ def _call(route: Route, client: PacedClient, *, is_listing: bool = False) -> Ite
         _finish(slot, outcome_of(error), error, client.key_id)
         raise
     else:
+        first.has_listed |= is_listing
         _finish(slot, Outcome.OK, None, client.key_id)
     finally:
         # Nobody else knows of a further call's slot.

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from actors.admission import admit_after
-from actors.doubt import bind, cancel_at_provider, is_ours, poll_wait_s
+from actors.doubt import bind, cancel_at_provider, is_ours, next_poll
 from actors.evidence import keep_event, keep_late, was_sent
 from actors.local import finish_here
 from actors.next_attempt import try_again
@@ -61,11 +61,10 @@ def ingest_result(services: Services, event: EventMessage) -> None:
         _look(services, job, attempt, event)
     else:
         _keep_unheeded(services, event)
-    if any(attempt.state in ATTEMPT_FINAL for attempt in known):
+    if ended := [one.attempt_id for one in known if one.state in ATTEMPT_FINAL]:
         # After the result: only a message's first call is sure of a slot.
-        current = jobs.get_job(job.job_id)
-        settle_late(services, current)
-        ask_about_drifts(services, current)
+        settle_late(services, jobs.get_job(job.job_id), ended)
+        ask_about_drifts(services, job)
     admit_after(services, job)
 
 
@@ -157,17 +156,9 @@ def ask_later(
         # An event asked about it; what is in doubt is looked for at its own time.
         return
     if job.due_at is not None:
-        jobs.postpone(job, due_at or _next_poll(services, job, attempt), message=message)
+        jobs.postpone(job, due_at or next_poll(services, attempt, job.tries + 1), message=message)
     elif attempt.due_at is not None:
         attempts.set_attempt(attempt, due_at=services.retry_at(attempt.tries), tries=attempt.tries + 1)
-
-
-def _next_poll(services: Services, job: Job, attempt: Attempt) -> datetime:
-    """However rare polls are, one is at the moment when it counts as stuck: `CANCEL_S` begins then."""
-    poll_at = services.after(poll_wait_s(services, job.tries + 1))
-    if attempt.submitted_at is None or is_overdue(services, attempt):
-        return poll_at
-    return min(poll_at, attempt.submitted_at + timedelta(seconds=services.settings.stuck_after_seconds))
 
 
 def is_overdue(services: Services, attempt: Attempt, further_s: float = 0.0) -> bool:

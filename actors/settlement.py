@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from datetime import timedelta
 from typing import Final
+from uuid import UUID
 
 from actors.services import Services, log
 from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
@@ -61,9 +63,11 @@ def settle_or_wait(services: Services, attempt: Attempt, bill: Bill) -> None:
         services.events.report_drift(attempt, settled.drift, bill.told, now=now)
 
 
-def settle_late(services: Services, job: Job) -> None:
-    """Ask what closed attempts of a job cost, where the provider had not told when they ended."""
+def settle_late(services: Services, job: Job, attempt_ids: Collection[UUID]) -> None:
+    """Ask what these closed attempts of a job cost, where the provider had not told when they ended."""
     for attempt in attempts.ended_unsettled(job.job_id):
+        if attempt.attempt_id not in attempt_ids:
+            continue
         try:
             answer = _ask(services, attempt)
         except ProviderBusy:

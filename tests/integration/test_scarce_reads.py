@@ -6,6 +6,8 @@ from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 
+import pytest
+
 from actors.clock import sweep
 from actors.pacing import PacedClient
 from domain.job_state import AttemptState
@@ -52,7 +54,7 @@ def test_a_result_is_asked_for_before_what_an_earlier_attempt_cost(world: World,
     world.settle_simulator()
     first, second = attempts.attempts_of(job.job_id)
     asked = list[str]()
-    hands.ask, hands.tell = lambda each: asked.append(each.path), nothing
+    hands.ask = lambda each: asked.append(each.path)
     world.handle_event(EventMessage(job_id=job.job_id))
     assert asked == [f"{PARSE}/{second.provider_job_id}", f"{PARSE}/{first.provider_job_id}"]
 
@@ -77,8 +79,9 @@ def test_a_cost_is_not_assumed_for_want_of_a_slot(world: World, hands: Hands) ->
     assert [(attempt.billed, attempt.assumed) for attempt in attempts.attempts_of(job.job_id)] == [(3000, False)]
 
 
-def test_rare_polls_do_not_miss_the_time_in_which_a_stuck_job_is_sent_again(world: World) -> None:
-    said = {"public_url": "https://parsegate.example", "poll_after_seconds": 5000, "stuck_after_seconds": 7200}
+@pytest.mark.parametrize("poll_s", [5000, 8000], ids=["the second", "the first"])
+def test_rare_polls_do_not_miss_the_time_in_which_a_stuck_job_is_sent_again(world: World, poll_s: int) -> None:
+    said = {"public_url": "https://parsegate.example", "poll_after_seconds": poll_s, "stuck_after_seconds": 7200}
     world.services = replace(world.services, settings=world.services.settings.model_copy(update=said))
     world.faults(job_stuck=1)
     (job,) = letters(world, 1)

@@ -116,6 +116,17 @@ def test_nor_one_whose_job_could_not_be_asked_for_because_of_the_pace(world: Wor
     check_paid_once(world, job)
 
 
+def test_a_job_that_was_named_is_found_while_the_list_can_not_be_had(world: World, hands: Hands) -> None:
+    def no_list(each: Exchange) -> None:
+        if (each.method, each.path) == ("GET", PARSE):
+            each.status, each.said = 400, {"detail": "no"}
+
+    job, event = made_and_never_listed(world, hands)
+    keep(event)
+    hands.ask, hands.tell = no_list, nothing
+    check_paid_once(world, job)
+
+
 def test_what_an_attempt_cost_that_was_given_up_is_booked_before_the_next_ones_money_is_free(
     world: World, hands: Hands
 ) -> None:
