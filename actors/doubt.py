@@ -369,7 +369,7 @@ def poll_wait_s(services: Services, tries: int) -> float:
 
 
 def next_poll(services: Services, attempt: Attempt, tries: int) -> datetime:
-    """When that is. However rare polls are, one is at the moment from which a job is cancelled as stuck."""
+    """When a silent job is asked for next (UTC): after `poll_wait_s`, and at the latest when it begins to be stuck."""
     poll_at = services.after(poll_wait_s(services, tries))
     if attempt.submitted_at is None:
         return poll_at

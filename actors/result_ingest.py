@@ -225,7 +225,7 @@ def _still_running(services: Services, job: Job, attempt: Attempt, status: JobSt
         ask_later(services, job, attempt, None)
     elif not is_overdue(services, attempt):
         with jobs.owning(job.job_id) as owned:
-            # Otherwise an event was put off for this very question, and may be newer than its answer.
+            # An event that was put off for this very question has moved the time, and may be newer than the answer.
             if owned.due_at == job.due_at:
                 ask_later(services, job, attempt, None)
     elif attempts.was_made_before(attempt) or is_overdue(services, attempt, CANCEL_S):
