@@ -2,13 +2,13 @@
 
 import dramatiq
 
-from actors.boot import Boot
 from actors.broker import RabbitBroker
-from actors.declare import declare_actors
 from actors.middleware.chain import around_actors
-from actors.middleware.exporter import exporters
-from actors.middleware.stopping import Stopping
-from models.correlation import labels_of
+from actors.middleware.metrics import exporters
+from actors.middleware.shutdown import Stopping
+from actors.registry import declare_actors
+from actors.startup import Boot
+from models.jobs.correlation import labels_of
 
 boot = Boot()
 broker = RabbitBroker(

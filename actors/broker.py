@@ -1,6 +1,6 @@
 """The two brokers: RabbitMQ with quorum queues and publisher confirms, and the in-process one for embedded use.
 
-Both let in only what `domain.messages.admit` accepts. What is refused, or fails for good, goes to the dead letters
+Both let in only what `domain.wire.messages.admit` accepts. What is refused, or fails for good, goes to the dead letters
 with its reason in the header `x-parsegate-reason`; what could not be done now goes back to its queue.
 """
 
@@ -22,9 +22,10 @@ from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPChannelError, AMQPConnectionError, AMQPError, NackError, UnroutableError
 
 from domain.backoff import growing_wait_s
-from domain.dead_letters import REASON_HEADER, texts_of
+from domain.config.servers import BLOCKED_TIMEOUT_S, amqp_address, broker_trouble, malformed_amqp_url
 from domain.errors import ListenerFull, StoreUnavailable
-from domain.messages import (
+from domain.wire.dead_letters import REASON_HEADER, texts_of
+from domain.wire.messages import (
     EVENTS_EXCHANGE,
     MAX_BODY,
     Message,
@@ -34,8 +35,7 @@ from domain.messages import (
     declarations,
     queue_arguments,
 )
-from domain.servers import BLOCKED_TIMEOUT_S, amqp_address, broker_trouble, malformed_amqp_url
-from models.odd_headers import forgive_odd_headers
+from models.admin.pika_patch import forgive_odd_headers
 
 PUBLISH_TRIES: Final = 3
 FIRST_WAIT_S: Final = 1.0

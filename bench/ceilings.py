@@ -14,31 +14,31 @@ from statistics import median
 from typing import Final
 from uuid import UUID
 
-from actors.admission import admit_waiting
+from actors.admission.admit import admit_waiting
 from bench.kit import Spread, Table, interleaved
 from bench.races import ONE, ZONE, attempts, race
-from domain.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
-from domain.job_state import JobState
-from domain.money import Millicredits
-from domain.pace import Limits, Route
+from domain.job.states import JobState
+from domain.money.amounts import Millicredits
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
+from domain.ratelimit.policy import Limits, Route
 from domain.settings import Rate
 from llamaparse.simulator import SimulatorSettings, serve
-from models.admission import enqueue
-from models.budgets import set_budget
-from models.database import close_connection, database, open_database, transaction
-from models.jobs import get_job
-from models.ledger import reserve, settle
+from models.db.database import close_connection, database, open_database, transaction
+from models.jobs.queue import enqueue
+from models.jobs.records import get_job
 from models.migrations import migrate
-from models.pace import Pacer, Taken
+from models.money.budgets import set_budget
+from models.money.ledger import reserve, settle
+from models.ratelimit.limiter import Pacer, Taken
 from models.service_tables import Slot
-from tests.money import a_job
-from tests.servers import Postgres
-from tests.world import World, world_of
+from tests.support.money import a_job
+from tests.support.system.servers import Postgres
+from tests.support.world import World, world_of
 
 THREADS: Final = 8
 SHARDS: Final = 8
 WAITING: Final = 60
-"""Fewer than `actors.admission.AHEAD`: nobody sends them here."""
+"""Fewer than `actors.admission.admit.AHEAD`: nobody sends them here."""
 ENOUGH: Final = Rate(1_000, 1)
 """A pace that nobody waits for."""
 COUNT_A_S: Final = 160

@@ -9,7 +9,7 @@ from typing import Any, Final
 import psycopg
 from psycopg import sql
 
-from domain.budgets import BudgetKey, Period, Scope
+from domain.money.budgets import BudgetKey, Period, Scope
 
 APART: Final = timedelta(seconds=7)
 """Between the copies' orders."""

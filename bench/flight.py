@@ -20,8 +20,8 @@ import psycopg
 from bench.kit import Spread, Table, cpu_s, is_full, resident_mb, threads
 from bench.path import PROVIDER_LIMITS, Subject, installed, new_orders, starter
 from bench.scale import IN_FLIGHT, PARSE_S, QUICK
-from domain.job_state import JobState
-from tests.servers import Postgres, RabbitMQ
+from domain.job.states import JobState
+from tests.support.system.servers import Postgres, RabbitMQ
 
 STEPS: Final = 10
 LOOK_S: Final = 1.0

@@ -21,30 +21,30 @@ from zoneinfo import ZoneInfo
 
 import psycopg
 
-from actors.clock import sweep
+from actors.scheduler.loop import sweep
 from bench.copies import APART, EXHAUSTED, grow
 from bench.kit import Spread, Table, is_full, ratio
-from domain.budgets import GLOBAL_DAY
-from domain.job_state import JobState
-from domain.messages import EventMessage
-from domain.money import ZERO
-from domain.pace import limits_of
+from domain.job.states import JobState
+from domain.money.amounts import ZERO
+from domain.money.budgets import GLOBAL_DAY
+from domain.ratelimit.policy import limits_of
+from domain.wire.messages import EventMessage
 from gateway.dashboard.money import Writer, today
-from gateway.dashboard.story import story_of
+from gateway.dashboard.timeline import story_of
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from models import tokens
-from models.budgets import balances_of, set_budget
-from models.database import close_connection, database, open_database
-from models.due import claim_due, next_due
-from models.jobs import accept_order, get_job
-from models.listing import Place, Wanted, list_jobs
+from models.admin import tokens
+from models.admin.tokens import Bearer
+from models.db.database import close_connection, database, open_database
+from models.jobs.listing import Place, Wanted, list_jobs
+from models.jobs.records import accept_order, get_job
+from models.jobs.schedule import claim_due, next_due
 from models.migrations import migrate
-from models.pace_view import view_limits, view_waiting
+from models.money.budgets import balances_of, set_budget
+from models.ratelimit.status import view_limits, view_waiting
 from models.tables import Job
-from models.tokens import Bearer
-from tests.servers import Postgres
-from tests.state import an_order
-from tests.world import World, world_of
+from tests.support.database import an_order
+from tests.support.system.servers import Postgres
+from tests.support.world import World, world_of
 
 SIZES: Final = (1_000, 100_000, 1_000_000)
 WAITING: Final = 100_000

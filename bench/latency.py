@@ -23,8 +23,8 @@ from llama_cloud import AsyncLlamaCloud
 from bench.kit import Spread, Table, interleaved
 from bench.path import PACE, Message, Subject, installed, parse_all
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from llamaparse.simulator.job import Job
-from tests.servers import Postgres, RabbitMQ
+from llamaparse.simulator.provider.job import Job
+from tests.support.system.servers import Postgres, RabbitMQ
 
 IDLE, LOADED, SDK = "Parsegate, idle", "Parsegate, at half load", "SDK, polling"
 PARSE_S: Final = 0.3

@@ -22,10 +22,10 @@ import httpx
 
 from bench.kit import Spread, Table, interleaved, is_full
 from llamaparse.simulator import SimulatorSettings, serve
-from tests.processes import Program
-from tests.raw_server import Conversation, RawServer
-from tests.stand_in import PARSE, Exchange, standing_in
-from tests.waiting import until
+from tests.support.provider.proxy import PARSE, Exchange, standing_in
+from tests.support.system.processes import Program
+from tests.support.system.raw_server import Conversation, RawServer
+from tests.support.waiting import until
 
 MB: Final = 1_000_000
 PAGE_CHARS: Final = 5_000

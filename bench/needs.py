@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 
-from tests.servers import Postgres, RabbitMQ
+from tests.support.system.servers import Postgres, RabbitMQ
 
 
 def missing() -> list[str]:

@@ -25,11 +25,11 @@ from llama_cloud import APIConnectionError, APIStatusError, AsyncLlamaCloud
 from bench.kit import Spread, Table, is_full
 from bench.path import starter
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from tests.acceptance.fifty import stats_of
-from tests.acceptance.pace import order_messages
-from tests.acceptance.system import start_processes
-from tests.servers import Postgres, RabbitMQ
-from tests.waiting import until
+from tests.support.provider.rate_limit_load import order_messages
+from tests.support.samples.fifty_documents import stats_of
+from tests.support.system.installation import start_processes
+from tests.support.system.servers import Postgres, RabbitMQ
+from tests.support.waiting import until
 
 PARSEGATE: Final = "Parsegate"
 SDK: Final = {"SDK, built-in retries": 2, "SDK, no retries": 0}

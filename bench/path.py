@@ -26,13 +26,13 @@ from pika.exceptions import ChannelClosedByBroker
 from bench.kit import ROOT, Spread, Table, busy_s, cpu_s, interleaved, is_full, is_installed, ratio
 from bench.peers.steps import EVENTS, SCHEMA
 from bench.webhooks import as_module
-from domain.pace import PUBLISHED, Route
-from tests.acceptance.fifty import submit_message
-from tests.acceptance.system import start_processes
-from tests.documents import TestDocument
-from tests.processes import Program
-from tests.servers import Postgres, RabbitMQ
-from tests.waiting import until
+from domain.ratelimit.policy import PUBLISHED, Route
+from tests.support.samples.documents import TestDocument
+from tests.support.samples.fifty_documents import submit_message
+from tests.support.system.installation import start_processes
+from tests.support.system.processes import Program
+from tests.support.system.servers import Postgres, RabbitMQ
+from tests.support.waiting import until
 
 PARSEGATE, CELERY, DRAMATIQ = "Parsegate", "Celery 5, PostgreSQL", "plain Dramatiq, PostgreSQL"
 CALLS: Final = "provider calls only, no database"

@@ -12,12 +12,12 @@ from typing import Final
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
-from domain.job_state import AttemptState, Provenance
-from domain.money import Millicredits
-from models import jobs
-from models.database import close_connection, transaction
+from domain.job.states import AttemptState, Provenance
+from domain.money.amounts import Millicredits
+from models.db.database import close_connection, transaction
+from models.jobs import records
 from models.tables import Attempt
-from tests.state import an_order
+from tests.support.database import an_order
 
 ZONE: Final = ZoneInfo("UTC")
 ONE: Final = Millicredits(1)
@@ -28,7 +28,7 @@ def attempts(count: int, now: datetime) -> list[UUID]:
     """New attempts that hold nothing."""
     ids = [uuid4() for _ in range(count)]
     with transaction():
-        job = jobs.accept_order(an_order(), who="bench", now=now, due_at=now).job
+        job = records.accept_order(an_order(), who="bench", now=now, due_at=now).job
         rows = [
             {
                 "attempt_id": attempt_id,

@@ -22,8 +22,8 @@ from bench.copies import OTHERS, copy_rows
 from bench.kit import Spread, Table, interleaved, is_full, ratio, shared_once_mb, threads
 from bench.path import PROVIDER_LIMITS, Subject, installed, parse_all, rest, starter
 from bench.webhooks import purge, send, start_gateway
-from tests.processes import Program
-from tests.servers import Postgres, RabbitMQ
+from tests.support.system.processes import Program
+from tests.support.system.servers import Postgres, RabbitMQ
 
 MORE: Final = (2, 4)
 """Workers."""

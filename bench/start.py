@@ -13,8 +13,8 @@ from typing import Final
 
 from bench.kit import Spread, Table, interleaved, is_full, resident_mb
 from bench.webhooks import CONNECTIONS, send, start_parsegate
-from tests.processes import Program
-from tests.servers import RabbitMQ
+from tests.support.system.processes import Program
+from tests.support.system.servers import RabbitMQ
 
 EVENTS: Final = 100_000
 IMPORT, HELP, UP = "import parsegate", "parsegate --help", "parsegate up, ready"

@@ -26,10 +26,10 @@ import pika
 
 from bench.kit import ROOT, Spread, Table, cpu_s, interleaved, is_full, is_installed, ratio
 from bench.peers import bare, common
-from tests.acceptance.system import SECRET_KEY
-from tests.gateway_harness import sign
-from tests.processes import Program
-from tests.servers import Postgres, RabbitMQ, free_port
+from tests.support.gateway_harness import sign
+from tests.support.system.installation import SECRET_KEY
+from tests.support.system.processes import Program
+from tests.support.system.servers import Postgres, RabbitMQ, free_port
 
 PARSEGATE, WSGI, ASGI, NODE, BARE = (
     "Parsegate",

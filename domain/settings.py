@@ -25,10 +25,8 @@ from pydantic import (
     ValidationError,
 )
 
-from domain.errors import BadSetting
-from domain.prices import Override, Prices, dollar_days, parse_prices, parse_usd_per_credit, prices_at
-from domain.setting_sources import fault, read_dotenv, read_secret, unknown_names
-from domain.setting_values import (
+from domain.config.sources import fault, read_dotenv, read_secret, unknown_names
+from domain.config.values import (
     amqp_address,
     comma_separated,
     database_address,
@@ -41,6 +39,8 @@ from domain.setting_values import (
     several_secrets,
     time_zone,
 )
+from domain.errors import BadSetting
+from domain.money.prices import Override, Prices, dollar_days, parse_prices, parse_usd_per_credit, prices_at
 
 SIMULATOR_KEY: Final = "llx-simulator"
 """The API key behind `--simulator`; the real service knows no such key."""

@@ -7,44 +7,44 @@ from typing import Any, Final
 
 import falcon.asgi
 
-from domain.signatures import EVENT_ROUTE
-from gateway.artifacts import ArtifactContent, Artifacts
-from gateway.audit import Audit
-from gateway.auth import Authentication, Guarded
-from gateway.batches import BatchCancel, Batches, BatchItem
-from gateway.bodies import Allowance
-from gateway.budget import BudgetResource
-from gateway.counting import CountingDesk
+from domain.wire.signatures import EVENT_ROUTE
 from gateway.dashboard.pages import pages
 from gateway.dashboard.session import Sessions
-from gateway.dead_letters import DeadLetterItem, DeadLetterList, DeadLetterReplay
-from gateway.deliveries import Deliveries, EndpointEnable, Endpoints, Redelivery
 from gateway.dependencies import Dependencies
-from gateway.documents import DocumentJob, Documents
-from gateway.drifts import DriftExplanation, Drifts
-from gateway.erasure import JobErasure
-from gateway.events import Events
-from gateway.job_changes import JobCancel, JobRetry
-from gateway.limits import LimitsResource
+from gateway.http.auth import Authentication, Guarded
+from gateway.http.bodies import Allowance
+from gateway.http.middleware import RequestLog
+from gateway.http.problems import install
 from gateway.llamacloud.create import Creation
 from gateway.llamacloud.files import FileContent, FileItem, Files, FilesQuery
 from gateway.llamacloud.links import ArtifactDownloads, Downloads, Links
 from gateway.llamacloud.parse import ParseCancel, ParseJob, ParseJobs, ParseUpload
 from gateway.llamacloud.reader import reader_routes
 from gateway.llamacloud.versions import ParseVersions
-from gateway.metrics import Metrics
 from gateway.openapi.resource import OpenApi
-from gateway.operations import Healthz, ModeResource, Readyz
-from gateway.problems import install
-from gateway.progress import JobEvents
-from gateway.quote import Quotes
-from gateway.redo import Redo
-from gateway.rejections import RejectedWebhooks, Rejections
-from gateway.requests import RequestLog
-from gateway.results import Result
-from gateway.usage import UsageResource
-from gateway.webhooks import LlamaParseWebhook
-from gateway.webhooks_003 import Webhook003
+from gateway.v1.admin.audit import Audit
+from gateway.v1.admin.dead_letters import DeadLetterItem, DeadLetterList, DeadLetterReplay
+from gateway.v1.admin.deliveries import Deliveries, EndpointEnable, Endpoints, Redelivery
+from gateway.v1.admin.limits import LimitsResource
+from gateway.v1.admin.metrics import Metrics
+from gateway.v1.admin.operations import Healthz, ModeResource, Readyz
+from gateway.v1.documents.actions import JobCancel, JobRetry
+from gateway.v1.documents.batches import BatchCancel, Batches, BatchItem
+from gateway.v1.documents.erasure import JobErasure
+from gateway.v1.documents.progress import JobEvents
+from gateway.v1.documents.redo import Redo
+from gateway.v1.documents.resource import DocumentJob, Documents
+from gateway.v1.money.budget import BudgetResource
+from gateway.v1.money.drifts import DriftExplanation, Drifts
+from gateway.v1.money.page_counts import CountingDesk
+from gateway.v1.money.quote import Quotes
+from gateway.v1.money.usage import UsageResource
+from gateway.v1.results.artifacts import ArtifactContent, Artifacts
+from gateway.v1.results.resource import Result
+from gateway.webhooks.intake import Events
+from gateway.webhooks.llamaparse import LlamaParseWebhook
+from gateway.webhooks.pipeline_003 import Webhook003
+from gateway.webhooks.rejections import RejectedWebhooks, Rejections
 
 Event = dict[str, Any]
 Receive = Callable[[], Awaitable[Event]]

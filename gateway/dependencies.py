@@ -13,18 +13,18 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.clock import Clock
-from domain.messages import Message
 from domain.settings import Mode, Settings
-from gateway.auth import bearer_of
-from gateway.bodies import json_of, read_json_body
-from gateway.measured import RequestTimes
-from gateway.pool import run_in
-from gateway.problems import RETRY_AFTER_S, Problem
-from gateway.publisher import Publisher
-from gateway.turns import Turns
-from llamaparse.parser_pool import MOST_CHILDREN, ParserPool
-from models.correlation import labels_of, labels_of_job
-from models.store import Store
+from domain.wire.messages import Message
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import json_of, read_json_body
+from gateway.http.bulkhead import Turns
+from gateway.http.problems import RETRY_AFTER_S, Problem
+from gateway.http.request_metrics import RequestTimes
+from gateway.http.threads import run_in
+from gateway.publishing.publisher import Publisher
+from llamaparse.local.pool import MOST_CHILDREN, ParserPool
+from models.jobs.correlation import labels_of, labels_of_job
+from models.storage.store import Store
 from models.tables import Job
 
 SMALL: Final = 4 * 1024
@@ -50,7 +50,7 @@ class Dependencies:
         clock: the present moment, as all hosts agree on it; it may ask the database, so it is asked in the pool only.
         configured_mode: the mode that the settings say; it may be switched while running.
         pool: threads for the database and the store. Each keeps a database connection, which whoever wires it closes
-            in the thread (`models.database.close_connection`).
+            in the thread (`models.db.database.close_connection`).
         host_clock: this host's time, for the event loop.
         monotonic: seconds on a clock that never goes back.
         parsers: count pages, in processes of their own; whoever wires it closes them.
@@ -66,7 +66,7 @@ class Dependencies:
     pool: ThreadPoolExecutor
     host_clock: Clock = host_now
     monotonic: Callable[[], float] = time.monotonic
-    # One more than a tenant's documents take (`gateway.counting.PLACES`): it starts only when another tenant comes.
+    # One more than a tenant's documents take (`gateway.v1.money.page_counts.PLACES`): it starts only when another tenant comes.
     parsers: ParserPool = field(default_factory=lambda: ParserPool(most=MOST_CHILDREN + 1))
     times: RequestTimes = field(default_factory=RequestTimes)
     reading: Turns = field(default_factory=lambda: Turns(1))
@@ -89,7 +89,7 @@ class Dependencies:
             return await run_in(self.pool, reader)
 
     async def read_json(self, req: falcon.asgi.Request, max_bytes: int, usage: str) -> Any:
-        """What a body says that may be large; see `gateway.bodies.read_json`."""
+        """What a body says that may be large; see `gateway.http.bodies.read_json`."""
         body = await read_json_body(req, max_bytes, usage)
         return await self.read(req, len(body), lambda: json_of(body))
 

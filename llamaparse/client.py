@@ -1,7 +1,7 @@
 """The provider's client: every v2 call of LlamaParse, typed, each sent exactly once.
 
 Retries live in the database, so nothing here repeats a request. The SDK repeats POSTs by itself up to five times; a
-create has no idempotency key, so that would pay twice. What each error means is in `llamaparse.answers`.
+create has no idempotency key, so that would pay twice. What each error means is in `llamaparse.responses`.
 """
 
 from __future__ import annotations
@@ -18,11 +18,10 @@ import httpx
 
 from domain.clock import format_utc
 from domain.errors import NotFound, OddAnswer, OrderRefused
-from llamaparse.address_guard import AddressGuard
-from llamaparse.answers import Answer
 from llamaparse.downloads import Downloader
-from llamaparse.exchange import Call, Document, Exchange, Timeouts
+from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.expansions import Expansions
+from llamaparse.responses import Answer
 from llamaparse.result_body import FullResult, read_full_result
 from llamaparse.schemas import (
     Created,
@@ -36,6 +35,7 @@ from llamaparse.schemas import (
     ParseResult,
     Versions,
 )
+from llamaparse.session import Call, Document, Exchange, Timeouts
 
 __all__ = ["LlamaParseClient", "Timeouts"]
 

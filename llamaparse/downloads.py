@@ -15,10 +15,10 @@ from typing import Final
 import httpx
 
 from domain.errors import OrderRefused
-from llamaparse.address_guard import AddressGuard
-from llamaparse.exchange import Timeouts
-from llamaparse.redirects import follow_redirects
-from llamaparse.transport import DeadlineTransport, no_cookies
+from llamaparse.egress.address_guard import AddressGuard
+from llamaparse.egress.redirects import follow_redirects
+from llamaparse.egress.transport import DeadlineTransport, no_cookies
+from llamaparse.session import Timeouts
 
 MAX_FILE_BYTES: Final = 2 * 1024**3
 MIN_BYTES_PER_S: Final = 10 * 1024

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 from pydantic import Field, SkipValidation
 
-from llamaparse.answers import Answer, Reply, Rules, json_object
+from llamaparse.responses import Answer, Reply, Rules, json_object
 from llamaparse.schemas import ParseResult
 
 _DECODED: Final = ("job", "job_metadata", "markdown", "text")

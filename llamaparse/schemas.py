@@ -33,8 +33,8 @@ from domain.errors import (
     Transient,
     failure_reason,
 )
-from domain.json_text import check_text
-from domain.money import Millicredits, from_credits
+from domain.money.amounts import Millicredits, from_credits
+from domain.wire.strict_json import check_text
 
 MOST_CREDITS: Final = 10**9
 """More than this for one job is no amount but a mistake."""

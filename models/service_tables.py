@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from peewee import BigAutoField, BigIntegerField, CompositeKey, IntegerField, JSONField, TextField, UUIDField
 
-from models.database import Base, OptionalUtcField, UtcField
+from models.db.database import Base, OptionalUtcField, UtcField
 
 
 class Slot(Base):
     """One call to the provider: promised for `at`, then used, then ended. `holder` is whoever the slot belongs to.
 
-    Once it is used, `at` is when its lease was last renewed (`models.slot_leases`).
+    Once it is used, `at` is when its lease was last renewed (`models.ratelimit.permit_leases`).
     """
 
     slot_id = BigAutoField()
@@ -27,7 +27,7 @@ class Slot(Base):
 class PastCall(Base):
     """What is kept of a `Slot` for its job's story once no window counts it: the limiter's own table stays small.
 
-    Webhooks that told what was known already are here too (`models.past_calls.keep_late`).
+    Webhooks that told what was known already are here too (`models.ratelimit.call_log.keep_late`).
     """
 
     job_id = UUIDField()
@@ -42,7 +42,7 @@ class PastCall(Base):
 
 
 class PastMessage(Base):
-    """A job's messages to one actor that had the same `models.past_messages.Fate`: how many, and when."""
+    """A job's messages to one actor that had the same `models.jobs.message_log.Fate`: how many, and when."""
 
     job_id = UUIDField()
     actor = TextField()
@@ -58,8 +58,8 @@ class PastMessage(Base):
 class Pace(Base):
     """What is set and learned for a route, for all of them by the hour, and for the documents in flight.
 
-    `override` is what was set while running. `ceiling`, `cut_at`, `proven` and `window_s` are `domain.pace.Learned`;
-    `broken_at` and what follows `domain.breaker.Breaker`, with the slot of its last probe.
+    `override` is what was set while running. `ceiling`, `cut_at`, `proven` and `window_s` are `domain.ratelimit.policy.Learned`;
+    `broken_at` and what follows `domain.ratelimit.breaker.Breaker`, with the slot of its last probe.
     """
 
     name = TextField(primary_key=True)
@@ -127,7 +127,7 @@ class Token(Base):
 
 
 class Change(Base):
-    """An entry of the audit log (`models.changes`)."""
+    """An entry of the audit log (`models.admin.audit_log`)."""
 
     change_id = BigAutoField()
     at = UtcField()
@@ -139,7 +139,7 @@ class Change(Base):
 
 
 class IdempotencyKey(Base):
-    """What an `Idempotency-Key` was first sent with (`models.idempotency_keys`)."""
+    """What an `Idempotency-Key` was first sent with (`models.jobs.idempotency`)."""
 
     key_id = UUIDField(primary_key=True)
     stands_for = TextField()

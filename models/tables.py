@@ -17,7 +17,7 @@ from peewee import (
     UUIDField,
 )
 
-from models.database import Base, OptionalUtcField, UtcField
+from models.db.database import Base, OptionalUtcField, UtcField
 from models.service_tables import (
     Change,
     Endpoint,
@@ -57,22 +57,22 @@ class Job(Base):
     """One order to parse a document. `due_at` is set in every state that is not final.
 
     `pages` is what was priced; `parsed_pages` what the result has. `turn` is its place among those that wait to be
-    admitted (`models.admission`), and `waits_for` the budget that it waits for. `mode` is the order's own, if it named
-    one. `work_key` is equal for the same work (`domain.reuse`), `twin_of` the job that does it now, and `reused_from`
+    admitted (`models.jobs.queue`), and `waits_for` the budget that it waits for. `mode` is the order's own, if it named
+    one. `work_key` is equal for the same work (`domain.job.duplicates`), `twin_of` the job that does it now, and `reused_from`
     the one whose result this is a copy of; `redoes` the one that this does again. `user_metadata` is what a caller of
     LlamaCloud's interface wrote on it. `token` names the one that it was ordered with; None came as a message,
     or is from before migration 0018.
     `erased_at` is set once its document was deleted; it is there for the index of those that are kept still,
     `Document.deleted_at` is what counts.
 
-    `page_count` is the `domain.documents.PageCount` of a document whose pages are estimated. Then `pages` is the page
+    `page_count` is the `domain.job.documents.PageCount` of a document whose pages are estimated. Then `pages` is the page
     limit with headroom, and until the job is admitted `estimate` is the smallest reservation it can start with.
 
     `archive_bytes` is the size of the archive with the provider's full result, if there is one. `failed_pages` lists
     the numbers of pages that could not be parsed, and `warnings` says which parts of the result could not be fetched.
     All three are None for results stored before migration 0029.
 
-    `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader (`models.reader_jobs`).
+    `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader (`models.jobs.reader_jobs`).
 
     `message` is for people. `message_code` is set for the messages that the program must recognize later.
     """
@@ -141,7 +141,7 @@ class Attempt(Base):
     `borrowed` means that the provider's cache answered with an earlier job: this attempt did not create
     `provider_job_id`, pays nothing for it, and must never cancel or delete it. `started_at` is when the provider's job
     was first seen running, `ended_at` when it was seen completed or failed. `deadline_at` is when it counts as stuck,
-    if that was extended (`actors.deadlines`), and `cancel_requested_at` when it was first cancelled for being stuck.
+    if that was extended (`actors.results.deadlines`), and `cancel_requested_at` when it was first cancelled for being stuck.
     `unreachable_since` is set while every request for the job fails.
     """
 
@@ -237,7 +237,7 @@ class History(Base):
 
 
 class Budget(Base):
-    """A limit in force, millicredits a window; NULL is unlimited. `budget` is a `domain.budgets.BudgetKey` as text.
+    """A limit in force, millicredits a window; NULL is unlimited. `budget` is a `domain.money.budgets.BudgetKey` as text.
 
     `usd` is the limit as it was written, if that was in dollars. `extra` is granted on top until `extra_until`.
     `configured` is the setting that it was last taken from.
@@ -354,7 +354,7 @@ class MadeCall(Base):
 
 
 class JobWebhook(Base):
-    """A webhook that an order asked for (`models.job_webhooks`)."""
+    """A webhook that an order asked for (`models.outbox.job_webhooks`)."""
 
     job_id: UUID
     webhook_id = UUIDField(primary_key=True)

@@ -28,53 +28,53 @@ DEFAULT, FULL, SOAK = TIERS = ("default", "full", "soak")
 # Patterns match "folder/file.py::function". A file or folder stands for all of its tests.
 BY_NAME = {
     # One end-to-end run each: embedded, on RabbitMQ and PostgreSQL, and in the browser.
-    "acceptance/test_embedded.py::test_fifty_documents_embedded": DEFAULT,
-    "acceptance/test_distributed.py::test_fifty_documents_by_http_and_by_message": DEFAULT,
+    "acceptance/usage/test_embedded.py::test_fifty_documents_embedded": DEFAULT,
+    "acceptance/usage/test_distributed.py::test_fifty_documents_by_http_and_by_message": DEFAULT,
     "browser/test_work.py::test_a_document_is_ordered_found_read_and_its_story_told": DEFAULT,
     # Chaos
-    "acceptance/test_chaos.py": SOAK,
-    "acceptance/test_outage.py": SOAK,
+    "acceptance/faults/test_chaos.py": SOAK,
+    "acceptance/faults/test_outage.py": SOAK,
     # Load
-    "acceptance/test_fairness.py": SOAK,
-    "acceptance/test_load_limits.py": SOAK,
+    "acceptance/load/test_fairness.py": SOAK,
+    "acceptance/load/test_load_limits.py": SOAK,
     # Rate limits in real time
-    "acceptance/test_pace*.py": SOAK,
-    "integration/test_rate_limit.py::test_threads_at_a_real_pace": SOAK,
+    "acceptance/load/test_*rate_limit.py": SOAK,
+    "integration/models/ratelimit/test_middleware.py::test_threads_at_a_real_pace": SOAK,
     # Hostile requests and documents
-    "acceptance/test_hostile.py": SOAK,
-    "acceptance/test_bombs.py": SOAK,
+    "acceptance/faults/test_hostile.py": SOAK,
+    "acceptance/faults/test_bombs.py": SOAK,
     # Benchmark smoke tests
-    "acceptance/test_bench*.py": SOAK,
+    "acceptance/load/test_bench*.py": SOAK,
     # Whole installations
     "acceptance/": FULL,
     "browser/": FULL,
     "simulation/test_simulation.py::test_every_planted_mistake_is_found": FULL,
     # These need a RabbitMQ of their own, which takes 10 to 20 seconds to start.
-    "integration/test_rabbitmq_users.py": FULL,
-    "integration/test_monitoring.py::test_rabbitmq_tells_of_a_dead_letter_where_prometheus_asks": FULL,
-    "integration/test_publisher.py::test_outage_fails_at_once_and_is_over_by_itself": FULL,
-    "integration/test_publisher.py::test_unconfirmed_message_is_not_safe": FULL,
-    "integration/test_publisher.py::test_room_is_made_by_confirms_and_not_by_giving_up": FULL,
-    "integration/test_publisher.py::test_lost_connection_fails_what_is_not_confirmed": FULL,
-    "integration/test_publisher.py::test_alarm_blocks_at_once_until_it_is_over": FULL,
-    "integration/test_publisher.py::test_broker_that_comes_later_is_found": FULL,
-    "integration/test_publisher.py::test_webhook_is_204_when_in_the_queue_and_503_while_there_is_none": FULL,
+    "integration/actors/test_rabbitmq_users.py": FULL,
+    "integration/parsegate/test_monitoring.py::test_rabbitmq_tells_of_a_dead_letter_where_prometheus_asks": FULL,
+    "integration/gateway/test_publisher.py::test_outage_fails_at_once_and_is_over_by_itself": FULL,
+    "integration/gateway/test_publisher.py::test_unconfirmed_message_is_not_safe": FULL,
+    "integration/gateway/test_publisher.py::test_room_is_made_by_confirms_and_not_by_giving_up": FULL,
+    "integration/gateway/test_publisher.py::test_lost_connection_fails_what_is_not_confirmed": FULL,
+    "integration/gateway/test_publisher.py::test_alarm_blocks_at_once_until_it_is_over": FULL,
+    "integration/gateway/test_publisher.py::test_broker_that_comes_later_is_found": FULL,
+    "integration/gateway/test_publisher.py::test_webhook_is_204_when_in_the_queue_*": FULL,
     # The SDK polls once a second. test_served_results.py covers its main path in the default tier.
-    "integration/test_llamacloud_sdk.py": FULL,
+    "integration/gateway/llamacloud/test_sdk.py": FULL,
     # These measure time, or wait for timeouts in real time.
-    "integration/test_breakers.py::test_choosing_takes_less_than_a_millisecond": FULL,
-    "integration/test_broker.py::test_a_queue_that_is_lost_under_a_worker_is_declared_again": FULL,
-    "integration/test_broker.py::test_a_lost_queue_of_orders_has_its_binding_again": FULL,
-    "integration/test_client_failures.py::test_the_deadline_ends_every_call": FULL,
-    "integration/test_gateway_patience.py": FULL,
-    "integration/test_slot_leases.py::test_a_running_worker_renews_its_slots_also_after_an_outage": FULL,
+    "integration/models/ratelimit/test_breakers.py::test_choosing_takes_less_than_a_millisecond": FULL,
+    "integration/actors/test_broker.py::test_a_queue_that_is_lost_under_a_worker_is_declared_again": FULL,
+    "integration/actors/test_broker.py::test_a_lost_queue_of_orders_has_its_binding_again": FULL,
+    "integration/llamaparse/test_client_failures.py::test_the_deadline_ends_every_call": FULL,
+    "integration/gateway/test_timeouts.py": FULL,
+    "integration/models/ratelimit/test_permit_leases.py::test_a_running_worker_renews_its_slots_also_after_an_outage": FULL,
     # These fill large tables or start several processes.
-    "integration/test_monitoring.py::test_every_metric_that_is_asked_for_exists": FULL,
-    "integration/test_query_plans.py::test_no_plan_reads_a_growing_table_from_end_to_end": FULL,
+    "integration/parsegate/test_monitoring.py::test_every_metric_that_is_asked_for_exists": FULL,
+    "integration/models/test_query_plans.py::test_no_plan_reads_a_growing_table_from_end_to_end": FULL,
     "simulation/test_simulation.py::test_a_history_is_the_same_twice": FULL,
     # These take 10 seconds or more to reach a limit.
-    "unit/test_local_child.py::test_a_document_that_eats_memory_fails_alone": FULL,
-    "unit/test_local_child.py::test_a_document_that_takes_too_long_fails": FULL,
+    "unit/llamaparse/test_local_child.py::test_a_document_that_eats_memory_fails_alone": FULL,
+    "unit/llamaparse/test_local_child.py::test_a_document_that_takes_too_long_fails": FULL,
 }
 
 # These download packages: see third_party.py.
@@ -90,15 +90,15 @@ LOCK_WORDS = re.compile(
     r"_(races?|racing|concurrent(ly)?|simultaneous(ly)?|(dead)?lock(s|ed)?|threads|same_moment|migrat[a-z]+)(_|$)"
 )
 LOCK_TESTS = (
-    "integration/test_database.py",
-    "integration/test_frozen.py",
-    "integration/test_ledger_rules.py",
-    "integration/test_overtaken.py",
-    "integration/test_state.py",
-    "integration/test_wakes.py",
-    "integration/test_erasure.py::test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended",
-    "integration/test_ingest_003.py::test_of_two_results_at_once_*",
-    "integration/test_restore_orders.py::test_*_while_it_is_fetched_*",
+    "integration/models/test_database.py",
+    "integration/lifecycle/test_paused_workers.py",
+    "integration/models/test_ledger_rules.py",
+    "integration/lifecycle/test_lost_races.py",
+    "integration/lifecycle/test_state.py",
+    "integration/actors/admission/test_wakeups.py",
+    "integration/actors/steps/test_erasure.py::test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended",
+    "integration/actors/results/test_ingest_003.py::test_of_two_results_at_once_*",
+    "integration/actors/recovery/test_restore_submissions.py::test_*_while_it_is_fetched_*",
 )
 
 

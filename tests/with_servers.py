@@ -25,8 +25,8 @@ from contextlib import suppress
 from pathlib import Path
 from types import FrameType
 
-from tests.orphans import adopt_orphans, end_children
-from tests.servers import Postgres, RabbitMQ, Server, StartFailed, chromium_binary, tail
+from tests.support.system.orphan_processes import adopt_orphans, end_children
+from tests.support.system.servers import Postgres, RabbitMQ, Server, StartFailed, chromium_binary, tail
 
 TEARDOWN_S = 60.0
 BROWSER = "chromium"

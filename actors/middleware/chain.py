@@ -6,15 +6,15 @@ from collections.abc import Callable
 
 from dramatiq import Middleware
 
-from actors.boot import probe
+from actors.context import Services
 from actors.middleware.correlation import Correlation
-from actors.middleware.journal import Journal
-from actors.middleware.outcome import Outcome
+from actors.middleware.failures import Outcome
+from actors.middleware.message_log import Journal
 from actors.middleware.rate_limit import RateLimit
 from actors.middleware.tracing import Tracing
-from actors.poison import unexpected
-from actors.services import Services
-from models.correlation import labels_of
+from actors.recovery.poison import unexpected
+from actors.startup import probe
+from models.jobs.correlation import labels_of
 
 
 def around_actors(services: Callable[[], Services]) -> list[Middleware]:

@@ -15,22 +15,23 @@ from dramatiq import Broker, MessageProxy, Middleware, Worker
 from dramatiq.middleware import MiddlewareError, SkipMessage
 from peewee import DatabaseError
 
-from actors.doubt import PAID_CALL_S
-from actors.erase import may_be_removed_there
-from actors.pacing import LEAST_PAUSE_S, Held, held
-from actors.refetch import origin_of
-from actors.services import Services, log
+from actors.context import Services, log
+from actors.middleware.limited_client import LEAST_PAUSE_S, Held, held
+from actors.recovery.in_doubt import PAID_CALL_S
+from actors.results.refetch import origin_of
+from actors.steps.erase import may_be_removed_there
 from domain.errors import StoreUnavailable
-from domain.job_state import AttemptState, JobState, Provenance
-from domain.pace import RENEW_EVERY_S, Route
+from domain.job.states import AttemptState, JobState, Provenance
+from domain.ratelimit.policy import RENEW_EVERY_S, Route
 from llamaparse.router import Way
-from models import attempts, drifts, jobs
-from models.database import close_connection, transaction
-from models.pace import Promised, Taken
-from models.redo import with_result
-from models.slots import make_due, was_answered
+from models.db.database import close_connection, transaction
+from models.jobs import attempts, records
+from models.jobs.redo import with_result
+from models.money import drifts
+from models.ratelimit.limiter import Promised, Taken
+from models.ratelimit.permits import make_due, was_answered
+from models.recovery.webhook_hints import remember
 from models.tables import Attempt, Job
-from models.told import remember
 
 SHORT_WAIT_S: Final = 0.25
 """A slot that is no further away is waited for in the thread: a way over the database and the broker takes longer."""
@@ -198,7 +199,7 @@ def wanted_call(services: Services, message: MessageProxy) -> Wanted | None:
         return Wanted(document_id, None) if may_be_removed_there(services, document_id) else None
     if message.actor_name in {"reconcile", "refresh_versions"}:
         return Wanted(None, None)
-    job = jobs.find_job(UUID(str(message.kwargs["job_id"])))
+    job = records.find_job(UUID(str(message.kwargs["job_id"])))
     return None if job is None else _wanted_for(services, job, message)
 
 

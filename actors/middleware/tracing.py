@@ -10,7 +10,7 @@ from opentelemetry import context, trace
 from opentelemetry.trace import Span, SpanKind, Status, StatusCode
 from structlog.contextvars import get_contextvars
 
-from domain.traces import begin_span
+from domain.telemetry.traces import begin_span
 
 
 class _Open(threading.local):

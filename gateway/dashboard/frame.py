@@ -8,15 +8,15 @@ from typing import Any, Final
 import falcon
 import falcon.asgi
 
-from gateway.auth import bearer_of
 from gateway.dashboard.html import render, show
 from gateway.dashboard.money import Reader, Writer
 from gateway.dashboard.session import session_of
 from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.threads import run_in
 from gateway.openapi.description import Operation
-from gateway.pool import run_in
-from models import drifts
-from models.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, Scope
+from models.money import drifts
 
 NONE: Final[Mapping[str, Operation]] = {}
 """Pages are for people: ``/openapi.json`` does not describe them."""

@@ -14,36 +14,36 @@ from uuid import UUID, uuid4
 import falcon
 import falcon.asgi
 
-from domain.completeness import Completeness
-from domain.dead_letters import MALFORMED_ORDER
 from domain.errors import OrderConflict, OrderRefused
-from domain.job_state import FINAL, JobState
-from domain.json_text import check_text
-from domain.orders import Order
-from domain.pace import limits_of
-from domain.pricing import TIERS
-from gateway.auth import bearer_of
+from domain.job.completeness import Completeness
+from domain.job.states import FINAL, JobState
+from domain.job.submission import Order
+from domain.money.pricing import TIERS
+from domain.ratelimit.policy import limits_of
+from domain.wire.dead_letters import MALFORMED_ORDER
+from domain.wire.strict_json import check_text
 from gateway.dashboard.frame import NONE, Page, go_to, one_of
 from gateway.dashboard.money import Amount, Reader, Writer
 from gateway.dashboard.session import FOREIGN_FORM, FORM_KEY, read_form, session_of
-from gateway.dashboard.story import story_of
+from gateway.dashboard.timeline import story_of
 from gateway.dependencies import Dependencies
-from gateway.documents import place, uploaded_fields
-from gateway.job_changes import JobCancel, JobRetry
-from gateway.listing import MOST_SEARCHES, MOST_TEXT, cursor_of, place_at
-from gateway.orders import FIELDS, OrderDesk, text_size
-from gateway.pool import run_in
-from gateway.problems import Problem, sentence
-from gateway.results import Result
-from gateway.uploads import Upload, UploadDesk
-from gateway.visibility import visible_job
-from models.completeness import completeness_by_job, completeness_of
-from models.jobs import Accepted
-from models.listing import Wanted, list_jobs
-from models.redo import WITHOUT_RESULT, with_result
-from models.standing import queue_place_of
+from gateway.http.auth import bearer_of
+from gateway.http.authorization import visible_job
+from gateway.http.problems import Problem, sentence
+from gateway.http.threads import run_in
+from gateway.http.uploads import Upload, UploadDesk
+from gateway.v1.documents.actions import JobCancel, JobRetry
+from gateway.v1.documents.filters import MOST_SEARCHES, MOST_TEXT, cursor_of, place_at
+from gateway.v1.documents.resource import place, uploaded_fields
+from gateway.v1.documents.submission import FIELDS, OrderDesk, text_size
+from gateway.v1.results.resource import Result
+from models.admin.tokens import Bearer, Scope
+from models.jobs.listing import Wanted, list_jobs
+from models.jobs.queue_position import queue_place_of
+from models.jobs.records import Accepted
+from models.jobs.redo import WITHOUT_RESULT, with_result
+from models.storage.completeness import completeness_by_job, completeness_of
 from models.tables import Job
-from models.tokens import Bearer, Scope
 
 SHOWN: Final = 50
 """Jobs on a page of the list."""

@@ -13,19 +13,19 @@ from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from domain.budgets import GLOBAL_DAY, Period, Window, hours_of, reached, window_at
-from domain.budgets import Scope as Whose
-from domain.forecast import Forecast
-from domain.money import format_usd, name_credits, to_usd
+from domain.money.amounts import format_usd, name_credits, to_usd
+from domain.money.budgets import GLOBAL_DAY, Period, Window, hours_of, reached, window_at
+from domain.money.budgets import Scope as Whose
+from domain.money.forecast import Forecast
+from domain.money.settlement import DriftKind
 from domain.settings import SIMULATOR_KEY, Settings
-from domain.settlement import DriftKind
-from gateway.budget import may_see
-from models import drifts
-from models.budgets import Balance, balances
-from models.forecasts import forecasts
-from models.settled_sums import spent_by_hour
+from gateway.v1.money.budget import may_see
+from models.admin.tokens import Bearer, Scope
+from models.money import drifts
+from models.money.budgets import Balance, balances
+from models.money.forecasts import forecasts
+from models.money.settled_sums import spent_by_hour
 from models.tables import Drift
-from models.tokens import Bearer, Scope
 
 MOST_DRIFTS: Final = 100
 MOST_TENANTS: Final = 20

@@ -11,7 +11,6 @@ import falcon.asgi
 import structlog
 
 from domain.errors import OrderRefused
-from gateway.auth import MAX_TOKEN, Guarded, bearer_of
 from gateway.dashboard.frame import NONE, Look, Page, frame, go_to, one_of
 from gateway.dashboard.html import render, show
 from gateway.dashboard.job_pages import JOBS, JobCancelled, JobPage, JobResult, JobRetried, JobsPage
@@ -27,12 +26,13 @@ from gateway.dashboard.session import (
 )
 from gateway.dashboard.static import StaticFile
 from gateway.dependencies import Dependencies
-from gateway.drifts import MOST_WORDS, DriftDesk, word_of
-from gateway.pool import run_in
-from gateway.problems import Problem, sentence
-from gateway.rejections import Rejections
-from models import drifts
-from models.tokens import Bearer, Scope, find_bearer
+from gateway.http.auth import MAX_TOKEN, Guarded, bearer_of
+from gateway.http.problems import Problem, sentence
+from gateway.http.threads import run_in
+from gateway.v1.money.drifts import MOST_WORDS, DriftDesk, word_of
+from gateway.webhooks.rejections import Rejections
+from models.admin.tokens import Bearer, Scope, find_bearer
+from models.money import drifts
 
 REFUSED: Final = "Invalid API token. Check that it is complete and has not expired or been revoked."
 

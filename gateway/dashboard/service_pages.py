@@ -8,27 +8,27 @@ from typing import Any, Final
 import falcon
 import falcon.asgi
 
-from domain.breaker import BreakerState
 from domain.clock import parse_utc
 from domain.errors import OrderRefused
-from domain.pace import limits_of
+from domain.ratelimit.breaker import BreakerState
+from domain.ratelimit.policy import limits_of
 from domain.settings import Mode
-from gateway.auth import bearer_of
 from gateway.dashboard.frame import Page, go_to
 from gateway.dashboard.money import Reader, Writer
 from gateway.dashboard.session import read_form, session_of
-from gateway.dead_letters import DeadLetterDesk
 from gateway.dependencies import Dependencies
-from gateway.limits import LimitsResource
-from gateway.operations import ModeResource, check_mode
-from gateway.pool import run_in
-from gateway.problems import Problem, sentence
-from gateway.rejections import Rejections
-from models.breakers import view_breakers
-from models.database import server_now
-from models.pace_view import view_limits, view_waiting
-from models.rejections import counts, latest
-from models.tokens import Scope
+from gateway.http.auth import bearer_of
+from gateway.http.problems import Problem, sentence
+from gateway.http.threads import run_in
+from gateway.v1.admin.dead_letters import DeadLetterDesk
+from gateway.v1.admin.limits import LimitsResource
+from gateway.v1.admin.operations import ModeResource, check_mode
+from gateway.webhooks.rejections import Rejections
+from models.admin.rejected_webhooks import counts, latest
+from models.admin.tokens import Scope
+from models.db.database import server_now
+from models.ratelimit.breakers import view_breakers
+from models.ratelimit.status import view_limits, view_waiting
 
 MOST_WAITING: Final = 50
 MOST_LETTERS: Final = 100

@@ -24,12 +24,12 @@ import falcon.asgi
 
 from domain.clock import Clock
 from domain.errors import BadSetting
-from domain.json_text import check_text
-from domain.sealing import seal, unseal
-from gateway.bodies import media_type, read_body
-from gateway.problems import Problem
-from gateway.requests import header_text
-from models.tokens import Bearer
+from domain.wire.sealing import seal, unseal
+from domain.wire.strict_json import check_text
+from gateway.http.bodies import media_type, read_body
+from gateway.http.middleware import header_text
+from gateway.http.problems import Problem
+from models.admin.tokens import Bearer
 
 COOKIE: Final = "parsegate_session"
 HOME: Final = "/dashboard"

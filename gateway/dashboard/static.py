@@ -12,7 +12,7 @@ import falcon.asgi
 
 from domain.errors import NotFound
 from gateway.openapi.description import Operation
-from models.tokens import Scope
+from models.admin.tokens import Scope
 
 FOLDER: Final = Path(__file__).parent / "static"
 TYPES: Final[Mapping[str, str]] = {

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from domain.budgets import applicable
-from domain.documents import PageCount
 from domain.errors import OrderRefused
-from domain.orders import Order
-from domain.page_limits import plan_pages
-from domain.pricing import terms_of
-from domain.reuse import work_key_under
+from domain.job.documents import PageCount
+from domain.job.duplicates import work_key_under
+from domain.job.submission import Order
+from domain.money.budgets import applicable
+from domain.money.page_limits import plan_pages
+from domain.money.pricing import terms_of
 from domain.settings import Mode, OnExhausted
-from gateway.counting import CountingDesk
 from gateway.dependencies import Dependencies
-from gateway.pool import run_in
-from gateway.problems import Problem
-from gateway.quote import fits_of
-from gateway.uploads import Upload
-from models.control import mode_in_force
-from models.headroom import free_without_headroom
-from models.reuse import find_twin
+from gateway.http.problems import Problem
+from gateway.http.threads import run_in
+from gateway.http.uploads import Upload
+from gateway.v1.money.page_counts import CountingDesk
+from gateway.v1.money.quote import fits_of
+from models.admin.runtime_settings import mode_in_force
+from models.jobs.duplicates import find_twin
+from models.money.headroom import free_without_headroom
 
 
 class BudgetDesk:

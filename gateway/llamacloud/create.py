@@ -15,30 +15,30 @@ from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.errors import OrderRefused
-from domain.orders import Order
-from domain.pricing import OPTIONS_SCHEMA, TIERS
-from domain.reader_format import ReaderFormat
-from gateway.auth import bearer_of
-from gateway.bodies import json_of
-from gateway.counting import CountingDesk
+from domain.job.reader_format import ReaderFormat
+from domain.job.submission import Order
+from domain.money.pricing import OPTIONS_SCHEMA, TIERS
 from gateway.dependencies import Dependencies
-from gateway.documents import FIRST_LOOK, place
-from gateway.llamacloud.asked import REFUSED, Metadata, order_of
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import json_of
+from gateway.http.middleware import check_token_again, header_text
+from gateway.http.problems import Problem
+from gateway.http.threads import run_in
+from gateway.http.uploads import Upload
 from gateway.llamacloud.budget import BudgetDesk
+from gateway.llamacloud.parameters import REFUSED, Metadata, order_of
 from gateway.llamacloud.views import parsed_id
 from gateway.llamacloud.webhooks import MOST, WebhookAsked, WebhookDesk
-from gateway.orders import HttpUrl, OrderDesk
-from gateway.pool import run_in
-from gateway.problems import Problem
-from gateway.requests import check_token_again, header_text
-from gateway.uploads import Upload
-from models.files import get_file
-from models.job_webhooks import Webhook, add_webhooks
-from models.jobs import Accepted, Content, accept_order, get_job
-from models.made_calls import made_once, was_made
-from models.reader_jobs import set_format
-from models.redo import WITHOUT_RESULT
-from models.store import STAGING
+from gateway.v1.documents.resource import FIRST_LOOK, place
+from gateway.v1.documents.submission import HttpUrl, OrderDesk
+from gateway.v1.money.page_counts import CountingDesk
+from models.jobs.reader_jobs import set_format
+from models.jobs.records import Accepted, Content, accept_order, get_job
+from models.jobs.redo import WITHOUT_RESULT
+from models.jobs.repeated_calls import made_once, was_made
+from models.outbox.job_webhooks import Webhook, add_webhooks
+from models.storage.files import get_file
+from models.storage.store import STAGING
 from models.tables import Job
 
 REPEATS: Final = "x-stainless-retry-count"

@@ -9,11 +9,11 @@ from typing import Annotated, Any, Final
 
 from pydantic import Field
 
-from domain.artifacts import FILES_PART, IMAGES_PART, LINK_FIELD, Artifact, has_links
+from domain.job.artifacts import FILES_PART, IMAGES_PART, LINK_FIELD, Artifact, has_links
+from gateway.http.problems import Problem
 from gateway.llamacloud.job_metadata import as_callers, identifies_job, job_metadata
-from gateway.problems import Problem
-from gateway.result_parts import NOT_ALWAYS_ON_FAST, ResultParts, lacks_on_fast
-from models.result_archive import ResultArchive
+from gateway.v1.results.parts import NOT_ALWAYS_ON_FAST, ResultParts, lacks_on_fast
+from models.storage.result_archive import ResultArchive
 from models.tables import Job
 
 CONTENT: Final = ("markdown", "text", "items", "metadata", "forms", "markdown_full", "text_full")

@@ -15,22 +15,22 @@ from typing_extensions import TypedDict
 
 from domain.clock import parse_utc
 from domain.errors import OrderRefused
-from gateway.amounts import Time, time_text
-from gateway.auth import bearer_of
-from gateway.bodies import parse_json
 from gateway.dependencies import Dependencies
-from gateway.llamacloud.asked import MOST_PAGE, PAGES, ids, page_size, text, whole
+from gateway.http.auth import bearer_of
+from gateway.http.authorization import check_user
+from gateway.http.bodies import parse_json
+from gateway.http.problems import Problem
+from gateway.http.serializers import Time, time_text
+from gateway.http.threads import run_in
+from gateway.http.uploads import Upload, UploadDesk
 from gateway.llamacloud.links import LIFETIME_S, MOST_LIFETIME_S, Links
+from gateway.llamacloud.parameters import MOST_PAGE, PAGES, ids, page_size, text, whole
 from gateway.llamacloud.views import FileSaid, file_view, parsed_id
 from gateway.openapi.description import EMPTY, FORM, JSON, Operation, Parameter, answer
-from gateway.orders import FILE
-from gateway.pool import run_in
-from gateway.problems import Problem
-from gateway.uploads import Upload, UploadDesk
-from gateway.visibility import check_user
-from models.files import ORDERS, WantedFiles, add_file, forget_file, get_file, list_files
+from gateway.v1.documents.submission import FILE
+from models.admin.tokens import Bearer, Scope
+from models.storage.files import ORDERS, WantedFiles, add_file, forget_file, get_file, list_files
 from models.tables import UploadFile
-from models.tokens import Bearer, Scope
 
 PURPOSES: Final = ("user_data", "parse", "extract", "split", "classify", "sheet", "agent_app")
 """SDK, `FileCreateParams.purpose`."""

@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from domain.job_state import Provenance
-from models.result_archive import ResultArchive
+from domain.job.states import Provenance
+from models.storage.result_archive import ResultArchive
 from models.tables import Job
 
 _PRIVATE: Final = re.compile(

@@ -16,21 +16,21 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import NotFound
-from domain.signatures import HEX_FORM, derived_key
-from gateway.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
+from domain.wire.signatures import HEX_FORM, derived_key
 from gateway.dependencies import Dependencies
+from gateway.http.problems import Problem
+from gateway.http.threads import run_in
 from gateway.llamacloud.expansions import REBUILT_FILES, ResultLinks
 from gateway.llamacloud.views import parsed_id
 from gateway.openapi.description import JSON, Answer, Operation, Parameter
-from gateway.pool import run_in
-from gateway.problems import Problem
-from gateway.result_parts import open_parts
-from models.files import find_file
-from models.jobs import get_job
-from models.redo import with_result
-from models.store import CHUNK, Store
+from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
+from gateway.v1.results.parts import open_parts
+from models.admin.tokens import Scope
+from models.jobs.records import get_job
+from models.jobs.redo import with_result
+from models.storage.files import find_file
+from models.storage.store import CHUNK, Store
 from models.tables import Job
-from models.tokens import Scope
 
 LIFETIME_S: Final = 3600
 MOST_LIFETIME_S: Final = 7 * 24 * 3600

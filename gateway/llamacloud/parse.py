@@ -15,18 +15,19 @@ from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.errors import NotFound, OrderConflict, OrderRefused, ResultLost, StoreUnavailable
-from domain.job_state import FINAL, JobState
-from gateway.amounts import Id, Time
-from gateway.auth import bearer_of
-from gateway.bodies import parse_json, read_json_body
-from gateway.completeness import HEADERS, completeness_headers
+from domain.job.states import FINAL, JobState
 from gateway.dependencies import Dependencies
-from gateway.erasure import Eraser
-from gateway.listing import cursor_of, place_at
-from gateway.llamacloud.asked import PAGES, ids, moment, page_size, text, texts
+from gateway.http.auth import bearer_of
+from gateway.http.authorization import check_user
+from gateway.http.bodies import parse_json, read_json_body
+from gateway.http.problems import Problem
+from gateway.http.serializers import Id, Time
+from gateway.http.threads import run_in
+from gateway.http.uploads import UploadDesk
 from gateway.llamacloud.create import ByFile, ByUrl, Creation
 from gateway.llamacloud.expansions import Expansion, expand, join_fields, known_expansions, without_result
 from gateway.llamacloud.links import LIFETIME_S, Links
+from gateway.llamacloud.parameters import PAGES, ids, moment, page_size, text, texts
 from gateway.llamacloud.views import (
     STATES,
     ParseJobSaid,
@@ -39,21 +40,20 @@ from gateway.llamacloud.views import (
     with_warnings,
 )
 from gateway.openapi.description import FORM, JSON, Operation, Parameter, answer
-from gateway.orders import FILE
-from gateway.pool import run_in
-from gateway.problems import Problem
-from gateway.result_parts import open_parts
-from gateway.uploads import UploadDesk
-from gateway.visibility import check_user
-from models import attempts
-from models.cancel import cancel_job
-from models.completeness import completeness_by_job, completeness_of
-from models.control import instance_id
-from models.jobs import find_job
-from models.listing import Wanted, list_jobs
-from models.redo import with_result
+from gateway.v1.documents.erasure import Eraser
+from gateway.v1.documents.filters import cursor_of, place_at
+from gateway.v1.documents.submission import FILE
+from gateway.v1.results.completeness import HEADERS, completeness_headers
+from gateway.v1.results.parts import open_parts
+from models.admin.runtime_settings import instance_id
+from models.admin.tokens import Bearer, Scope
+from models.jobs import attempts
+from models.jobs.cancel import cancel_job
+from models.jobs.listing import Wanted, list_jobs
+from models.jobs.records import find_job
+from models.jobs.redo import with_result
+from models.storage.completeness import completeness_by_job, completeness_of
 from models.tables import Job
-from models.tokens import Bearer, Scope
 
 MAX_JSON: Final = 1024 * 1024
 USAGE: Final = 'Send a JSON body, such as {"tier": "cost_effective", "version": "latest", "file_id": "..."}.'

@@ -9,14 +9,14 @@ from typing import Final
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.pricing import TIERS
+from domain.money.pricing import TIERS
 from domain.settings import Mode
 from gateway.dependencies import Dependencies
+from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, answer
-from gateway.pool import run_in
-from models.control import mode_in_force
-from models.tokens import Scope
-from models.versions import read_versions
+from models.admin.parser_versions import read_versions
+from models.admin.runtime_settings import mode_in_force
+from models.admin.tokens import Scope
 
 REFRESH_WAIT_S: Final = 3.0
 """How long requests wait for a worker before they get the previous copy."""

@@ -9,10 +9,10 @@ from uuid import NAMESPACE_URL, UUID, uuid5
 
 from typing_extensions import TypedDict
 
-from domain.completeness import Completeness
-from domain.job_state import JobState
-from domain.money import to_credits
-from gateway.amounts import Id, Time, time_text
+from domain.job.completeness import Completeness
+from domain.job.states import JobState
+from domain.money.amounts import to_credits
+from gateway.http.serializers import Id, Time, time_text
 from models.tables import Job, UploadFile
 
 Status = Literal["PENDING", "RUNNING", "COMPLETED", "FAILED", "CANCELLED"]

@@ -10,11 +10,11 @@ from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.errors import OrderRefused
-from domain.sealing import seal
+from domain.wire.sealing import seal
 from gateway.dependencies import Dependencies
-from gateway.orders import HttpUrl
-from llamaparse.address_guard import AddressGuard
-from models.job_webhooks import EVENTS, Webhook
+from gateway.v1.documents.submission import HttpUrl
+from llamaparse.egress.address_guard import AddressGuard
+from models.outbox.job_webhooks import EVENTS, Webhook
 
 MOST: Final = 10
 MOST_HEADERS: Final = 20

@@ -13,12 +13,12 @@ from uuid import UUID
 
 from pydantic import Field
 
-from gateway.auth import Guarded
+from gateway.http.auth import Guarded
+from gateway.http.middleware import is_page
+from gateway.http.problems import MEDIA_TYPE, LlamaCloudProblem, ProblemDetails, is_llamacloud
 from gateway.openapi.description import JSON, Answer, Operation, Parameter
 from gateway.openapi.schemas import COMES, GOES, Schemas
-from gateway.problems import MEDIA_TYPE, LlamaCloudProblem, ProblemDetails, is_llamacloud
-from gateway.requests import is_page
-from models.tokens import Scope
+from models.admin.tokens import Scope
 
 Json = dict[str, Any]
 

@@ -11,11 +11,11 @@ from typing import Any
 import falcon
 import falcon.asgi
 
-from gateway.auth import Guarded
+from gateway.http.auth import Guarded
+from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, answer
 from gateway.openapi.document import document
-from gateway.pool import run_in
-from models.tokens import Scope
+from models.admin.tokens import Scope
 
 
 class OpenApi:

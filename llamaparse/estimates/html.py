@@ -6,11 +6,11 @@ import re
 from html.parser import HTMLParser
 from typing import Final
 
-from domain.documents import PageCount
-from llamaparse.ceilings import spreadsheet_count
+from domain.job.documents import PageCount
 from llamaparse.estimates.layout import Layout, number
 from llamaparse.estimates.package import Package, resolve
 from llamaparse.estimates.text import decode, without_inline_data
+from llamaparse.estimates.upper_bounds import spreadsheet_count
 
 POINTS_PER_PIXEL: Final = 0.75
 FONT_PT: Final = 12.0

@@ -7,8 +7,8 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from domain.documents import PageCount
-from domain.page_ranges import PROVIDER_MAX_PAGES
+from domain.job.documents import PageCount
+from domain.job.page_ranges import PROVIDER_MAX_PAGES
 
 FONT_PT: Final = 11.0
 CHARACTER_EM: Final = 0.5

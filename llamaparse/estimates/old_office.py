@@ -15,9 +15,9 @@ from typing import BinaryIO, Final
 import olefile
 import xlrd
 
-from domain.documents import PageCount
-from llamaparse.ceilings import spreadsheet_count
+from domain.job.documents import PageCount
 from llamaparse.estimates.layout import Layout, slide_count
+from llamaparse.estimates.upper_bounds import spreadsheet_count
 
 _PAGE_COUNT_PROPERTY: Final = 14
 _SLIDE_RECORD: Final = 1006

@@ -7,11 +7,11 @@ import re
 from dataclasses import dataclass, replace
 from typing import Final
 
-from domain.documents import PageCount
-from llamaparse.ceilings import spreadsheet_count
+from domain.job.documents import PageCount
 from llamaparse.estimates.html import lay_out_html
 from llamaparse.estimates.layout import FONT_PT, Layout, number, slide_count
 from llamaparse.estimates.package import CHUNK, Attributes, Package, XmlReader, resolve
+from llamaparse.estimates.upper_bounds import spreadsheet_count
 
 EMU_PER_POINT: Final = 12_700
 XML_CELL_BYTES: Final = 25

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import BinaryIO, Final
 
-from domain.documents import PageCount
-from llamaparse.ceilings import spreadsheet_count
+from domain.job.documents import PageCount
 from llamaparse.estimates.layout import FONT_PT, Layout, number, slide_count
 from llamaparse.estimates.package import Attributes, Package, XmlReader, read_xml
+from llamaparse.estimates.upper_bounds import spreadsheet_count
 
 _LENGTH: Final = re.compile(r"([0-9.]{1,20})(cm|mm|in|pt)")
 _POINTS: Final = {"cm": 72 / 2.54, "mm": 72 / 25.4, "in": 72.0, "pt": 1.0}

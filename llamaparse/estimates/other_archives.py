@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from domain.documents import PageCount
-from llamaparse.ceilings import count_by_size, spreadsheet_count
+from domain.job.documents import PageCount
 from llamaparse.estimates.layout import slide_count
 from llamaparse.estimates.package import Package
+from llamaparse.estimates.upper_bounds import count_by_size, spreadsheet_count
 
 TILE_CELL_BYTES: Final = 6
 """An assumed minimum for a cell in the compressed tiles of a Numbers table."""

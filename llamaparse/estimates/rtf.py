@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import Final
 
-from domain.documents import PageCount
+from domain.job.documents import PageCount
 from llamaparse.estimates.layout import Layout
 
 _TOKEN: Final = re.compile(rb"\\([a-z]{1,32})(-?[0-9]{1,10})? ?|\\('..|.)|([{}])|([^\\{}]+)", re.S)

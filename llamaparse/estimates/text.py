@@ -10,9 +10,9 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from domain.documents import PageCount
-from llamaparse.ceilings import spreadsheet_count
+from domain.job.documents import PageCount
 from llamaparse.estimates.layout import EXTRA_HEADROOM, MAX_PAGE_CHARACTERS, Layout
+from llamaparse.estimates.upper_bounds import spreadsheet_count
 
 _BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),

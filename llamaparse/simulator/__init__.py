@@ -12,7 +12,7 @@ a job answers 402. Faults: `FAULTS`. Truth: ``GET /_sim/stats``.
 
 from __future__ import annotations
 
-from llamaparse.simulator.app import create_simulator
+from llamaparse.simulator.api.app import create_simulator
 from llamaparse.simulator.faults import FAULTS
 from llamaparse.simulator.server import RunningSimulator, run, serve
 from llamaparse.simulator.settings import SimulatorSettings

@@ -14,10 +14,10 @@ from typing import Any, Final
 import uvicorn
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
-from llamaparse.simulator.app import create_simulator
+from llamaparse.simulator.api.app import create_simulator
+from llamaparse.simulator.api.network_faults import Connection
 from llamaparse.simulator.settings import SimulatorSettings
 from llamaparse.simulator.simulator import Simulator
-from llamaparse.simulator.wire import Connection
 
 LOOPBACK: Final = "127.0.0.1"
 BACKLOG: Final = 2048

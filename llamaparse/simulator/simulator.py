@@ -9,19 +9,19 @@ from dataclasses import asdict, dataclass
 from functools import lru_cache
 from typing import Final
 
-from llamaparse.simulator.asgi import AsgiApp
-from llamaparse.simulator.background import Background
+from llamaparse.simulator.api.asgi import AsgiApp
+from llamaparse.simulator.api.parse_request import ParseOrder
 from llamaparse.simulator.errors import ApiError
 from llamaparse.simulator.faults import Faults
-from llamaparse.simulator.files import FileStore, StoredFile
-from llamaparse.simulator.job import Job, JobStatus
-from llamaparse.simulator.jobs import Jobs
-from llamaparse.simulator.limits import SlidingWindow, WindowPeak
-from llamaparse.simulator.links import Links
-from llamaparse.simulator.orders import ParseOrder
-from llamaparse.simulator.outputs import Outputs
+from llamaparse.simulator.provider.background import Background
+from llamaparse.simulator.provider.files import FileStore, StoredFile
+from llamaparse.simulator.provider.job import Job, JobStatus
+from llamaparse.simulator.provider.jobs import Jobs
+from llamaparse.simulator.provider.links import Links
+from llamaparse.simulator.provider.rate_limit import SlidingWindow, WindowPeak
+from llamaparse.simulator.provider.webhooks import Webhooks
+from llamaparse.simulator.results.outputs import Outputs
 from llamaparse.simulator.settings import Limit, SimulatorSettings
-from llamaparse.simulator.webhooks import Webhooks
 
 RENDERED_RESULTS: Final = 32
 """How many results keep their rendered outputs between a GET and the downloads that follow it."""

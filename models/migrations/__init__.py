@@ -20,7 +20,7 @@ from peewee import DatabaseError, OperationalError, ProgrammingError
 
 from domain.clock import format_utc
 from domain.errors import WrongSchema
-from models.database import database, is_postgres, reading, transaction
+from models.db.database import database, is_postgres, reading, transaction
 
 _LOCK: Final = 0x70617273
 """The PostgreSQL advisory lock that migrating processes take (an arbitrary constant)."""

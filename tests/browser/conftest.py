@@ -11,13 +11,13 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
 
-from models.tokens import Scope, create_token
+from models.admin.tokens import Scope, create_token
 from tests.browser.day import NOON, a_day
 from tests.browser.hands import Hands
-from tests.dead_letters import Graves, graves_of
-from tests.gateway_harness import Gateway, running_gateway, settings_of
-from tests.servers import chromium_binary
-from tests.state import state_of
+from tests.support.database import state_of
+from tests.support.dead_letters import Graves, graves_of
+from tests.support.gateway_harness import Gateway, running_gateway, settings_of
+from tests.support.system.servers import chromium_binary
 
 WIDE: Final = {"width": 1280, "height": 900}
 NARROW: Final = {"width": 375, "height": 812}

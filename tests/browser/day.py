@@ -8,18 +8,20 @@ from typing import Any, Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from domain.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable
-from domain.messages import Message
-from domain.money import Millicredits
-from domain.settlement import DriftKind
-from models import attempts, drifts, jobs, ledger, rejections
-from models.budgets import grant_extra, set_budget
-from models.database import transaction
-from models.rejections import Rejection
+from domain.money.amounts import Millicredits
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable
+from domain.money.settlement import DriftKind
+from domain.wire.messages import Message
+from models.admin import rejected_webhooks
+from models.admin.rejected_webhooks import Rejection
+from models.db.database import transaction
+from models.jobs import attempts, records
+from models.money import drifts, ledger
+from models.money.budgets import grant_extra, set_budget
 from models.tables import Attempt, Document
-from tests.dead_letters import Graves
-from tests.money import a_job, attempt_of
-from tests.state import an_order
+from tests.support.database import an_order
+from tests.support.dead_letters import Graves
+from tests.support.money import a_job, attempt_of
 
 BERLIN: Final = ZoneInfo("Europe/Berlin")
 NOON: Final = datetime(2026, 11, 24, 13, 20, tzinfo=UTC)
@@ -59,11 +61,11 @@ def troubles(graves: Graves, now: datetime = NOON) -> None:
     """Somebody who waits, webhooks that were not let in, and dead letters."""
     for minutes, filename in ((1, "claim-0412.pdf"), (2, "claim-0413.pdf")):
         job = a_job(now, tenant="northlight", filename=filename)
-        jobs.postpone(job, now + timedelta(minutes=minutes), message="The provider returned HTTP 503. Retrying.")
+        records.postpone(job, now + timedelta(minutes=minutes), message="The provider returned HTTP 503. Retrying.")
     forged = [("User-Agent", "curl/7.88.1"), ("Content-Type", "application/json")]
     for minutes, reason in ((3, "signature_wrong"), (9, "signature_missing")):
         at = now - timedelta(minutes=minutes)
-        rejections.keep([Rejection(at, "/webhooks/llamaparse/{job_id}", reason, str(USER), forged)])
+        rejected_webhooks.keep([Rejection(at, "/webhooks/llamaparse/{job_id}", reason, str(USER), forged)])
     order = an_order().model_dump(mode="json", exclude_unset=True)
     graves.bury(
         "submit",

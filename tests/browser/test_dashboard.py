@@ -14,14 +14,14 @@ from typing import Any, Final
 import pytest
 from playwright.sync_api import Page, expect
 
-from domain.settlement import DriftKind
+from domain.money.settlement import DriftKind
 from gateway.dashboard.money import KINDS
-from models import drifts
-from models.listing import Wanted, list_jobs
-from models.tokens import Scope, create_token, revoke_token
+from models.admin.tokens import Scope, create_token, revoke_token
+from models.jobs.listing import Wanted, list_jobs
+from models.money import drifts
 from tests.browser.conftest import NARROW, WIDE, Visit
 from tests.browser.day import NOON, drifted, spend, troubles
-from tests.dead_letters import Graves
+from tests.support.dead_letters import Graves
 
 DRAWN: Final = "document.querySelector('#chart canvas').toDataURL()"
 SOON_MS: Final = 15_000

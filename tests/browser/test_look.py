@@ -11,7 +11,7 @@ from PIL import Image
 
 from tests.browser.conftest import NARROW, WIDE, Visit
 from tests.browser.day import troubles
-from tests.dead_letters import Graves
+from tests.support.dead_letters import Graves
 
 LOOKS: Final = [
     pytest.param({"viewport": size, "color_scheme": scheme}, id=f"{name}-{scheme}")

@@ -9,28 +9,28 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from domain.breaker import BreakerState
-from domain.documents import ParsedPage
-from domain.job_state import JobState
-from domain.messages import Message
-from domain.pace import Route
+from domain.job.documents import ParsedPage
+from domain.job.states import JobState
+from domain.ratelimit.breaker import BreakerState
+from domain.ratelimit.policy import Route
 from domain.settings import Mode
+from domain.wire.messages import Message
 from gateway.dashboard.frame import NOTICES
 from gateway.dashboard.service_pages import USED
-from models.cancel import cancel_job
-from models.control import set_mode
-from models.jobs import get_job
-from models.listing import Wanted, list_jobs
-from models.rejections import Rejection, keep
-from models.tokens import Scope
-from parsegate.sample_documents import SAMPLES, sample_path
+from models.admin.rejected_webhooks import Rejection, keep
+from models.admin.runtime_settings import set_mode
+from models.admin.tokens import Scope
+from models.jobs.cancel import cancel_job
+from models.jobs.listing import Wanted, list_jobs
+from models.jobs.records import get_job
+from parsegate.demo.documents import SAMPLES, sample_path
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON
 from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE, SOON_MS
-from tests.dead_letters import Graves
-from tests.gateway_harness import complete, stop_endpoint
-from tests.money import a_job
-from tests.state import an_order
+from tests.support.database import an_order
+from tests.support.dead_letters import Graves
+from tests.support.gateway_harness import complete, stop_endpoint
+from tests.support.money import a_job
 
 LETTER: Path = sample_path(SAMPLES[0])
 

@@ -22,7 +22,7 @@ from tests.chaos.run import run
 from tests.chaos.scenarios import DISTRIBUTED, EMBEDDED, LONG, Scenario
 from tests.chaos.site import distributed, embedded
 from tests.chaos.truth import Row
-from tests.servers import StartFailed
+from tests.support.system.servers import StartFailed
 
 GROUPS: Final[Sequence[tuple[Any, Sequence[Scenario[Any]]]]] = (
     (distributed, (*DISTRIBUTED, *LONG)),

@@ -15,9 +15,9 @@ from typing import Final
 
 from tests.chaos.scenarios import RESTARTED_S, USUAL_S, Scenario, Struck, again_and_again, event_is_answered, now
 from tests.chaos.site import Distributed, processes_over, start_together
-from tests.line import line_to
-from tests.servers import Postgres, RabbitMQ
-from tests.waiting import until
+from tests.support.system.servers import Postgres, RabbitMQ
+from tests.support.system.tcp_proxy import line_to
+from tests.support.waiting import until
 
 
 class Member(RabbitMQ):

@@ -13,8 +13,8 @@ from uuid import UUID
 
 import httpx
 
-from tests.acceptance.system import SECRET_KEY
-from tests.gateway_harness import sign
+from tests.support.gateway_harness import sign
+from tests.support.system.installation import SECRET_KEY
 
 EVERY_S: Final = 0.1
 

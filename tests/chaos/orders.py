@@ -17,9 +17,9 @@ import pika
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError
 
-from llamaparse.page_count import count_pages
-from tests.acceptance.fifty import submit_message, tier_of
-from tests.documents import TestDocument, make_documents
+from llamaparse.estimates.page_count import count_pages
+from tests.support.samples.documents import TestDocument, make_documents
+from tests.support.samples.fifty_documents import submit_message, tier_of
 
 PRICES: Final = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 45}
 """Credits a page, from the provider's price list."""

@@ -15,7 +15,7 @@ from zlib import crc32
 
 import httpx
 
-from domain.job_state import JobState
+from domain.job.states import JobState
 from tests.chaos.forgeries import Forgeries, forging
 from tests.chaos.orders import Order, UploadService, by_way, make_orders
 from tests.chaos.scenarios import Scenario, Struck, now

@@ -16,13 +16,13 @@ from uuid import UUID
 
 import psycopg
 
-from actors.doubt import PAID_CALL_S
-from actors.services import LEASE
-from tests.acceptance.system import SECRET_KEY
+from actors.context import LEASE
+from actors.recovery.in_doubt import PAID_CALL_S
 from tests.chaos.site import SETTINGS, Distributed, Site
-from tests.gateway_harness import sign
-from tests.processes import Program
-from tests.waiting import until
+from tests.support.gateway_harness import sign
+from tests.support.system.installation import SECRET_KEY
+from tests.support.system.processes import Program
+from tests.support.waiting import until
 
 _S = TypeVar("_S", bound=Site)
 USUAL_S: Final = 30.0

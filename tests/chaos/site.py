@@ -11,12 +11,12 @@ from typing import Any, Final
 
 import httpx
 
-from tests.acceptance.system import SECRET_KEY, start_processes
 from tests.chaos.supervisor import Supervisor
-from tests.line import Line, line_to
-from tests.noon import noon_zone
-from tests.servers import Postgres, RabbitMQ, Server, free_port
-from tests.waiting import until
+from tests.support.system.installation import SECRET_KEY, start_processes
+from tests.support.system.servers import Postgres, RabbitMQ, Server, free_port
+from tests.support.system.tcp_proxy import Line, line_to
+from tests.support.time_zone import noon_zone
+from tests.support.waiting import until
 
 DAILY: Final = "global/day"
 BUDGET_S: Final = 60.0

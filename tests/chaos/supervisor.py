@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Self
 
-from tests.processes import Program
+from tests.support.system.processes import Program
 
 KEPT: Final = frozenset({"gateway", "worker", "clock", "up"})
 """The commands that run until they are told to end."""

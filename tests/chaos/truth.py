@@ -9,8 +9,8 @@ from typing import Any
 
 import httpx
 
-from tests.acceptance.fifty import judge
 from tests.chaos.orders import Order
+from tests.support.samples.fifty_documents import judge
 
 Job = Mapping[str, Any]
 

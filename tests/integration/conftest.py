@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from models import audit
-from tests.stand_in import Hands, standing_in
-from tests.state import state_of
-from tests.world import World, world_of
+from models.money import ledger_check
+from tests.support.database import state_of
+from tests.support.provider.proxy import Hands, standing_in
+from tests.support.world import World, world_of
 
 
 @pytest.fixture
@@ -40,4 +40,4 @@ def world(simulator: RunningSimulator, hands: Hands, tmp_path: Path) -> Iterator
     ):
         yield built
         assert hands.failed == []
-        assert audit.find_faults() == []
+        assert ledger_check.find_faults() == []

@@ -24,14 +24,15 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from domain.budgets import GLOBAL_DAY, BudgetKey, Period, applicable, window_at
-from domain.job_state import AttemptState, Provenance
-from domain.money import Millicredits, from_usd, to_usd
-from models import attempts, audit, budgets, jobs, ledger
-from models.database import database, transaction
-from models.ledger import Refusal
+from domain.job.states import AttemptState, Provenance
+from domain.money.amounts import Millicredits, from_usd, to_usd
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, applicable, window_at
+from models.db.database import database, transaction
+from models.jobs import attempts, records
+from models.money import budgets, ledger, ledger_check
+from models.money.ledger import Refusal
 from models.tables import TABLES, Attempt, BudgetWindow, LedgerEntry
-from tests.state import KINDS, an_order, state_of
+from tests.support.database import KINDS, an_order, state_of
 
 ZONE: Final = ZoneInfo("Europe/Berlin")
 START: Final = datetime(2026, 10, 24, 20, 0, tzinfo=UTC)
@@ -133,7 +134,7 @@ class Ledger(RuleBasedStateMachine):
     )
     def reserve(self, tenant: str, user: UUID, token: str | None, amount: Millicredits) -> None:
         order = an_order(tenant=tenant, user_id=user)
-        job = jobs.accept_order(order, who="t", now=self.now, due_at=self.now, token=token).job
+        job = records.accept_order(order, who="t", now=self.now, due_at=self.now, token=token).job
         keys = applicable(tenant, user, token)
         concerned = [str(key) for key in keys if str(key) in self.limits]
         refusal, attempt_id = _reserve(job, amount, keys, self.now)
@@ -233,7 +234,7 @@ class Ledger(RuleBasedStateMachine):
         window = window_at(key.period, self.now, ZONE)
         place = str(key), window.name
         for attempt in attempts.by_ids(list(self.held)).values():
-            job, held = jobs.get_job(attempt.job_id), self.held[attempt.attempt_id]
+            job, held = records.get_job(attempt.job_id), self.held[attempt.attempt_id]
             if key not in applicable(job.tenant, job.document.user_id, job.token):
                 continue
             if not held.settled:
@@ -281,7 +282,7 @@ class Ledger(RuleBasedStateMachine):
 
     @invariant()
     def everything_adds_up(self) -> None:
-        assert audit.find_faults() == []
+        assert ledger_check.find_faults() == []
         for entry in LedgerEntry.select().where(LedgerEntry.kind == "reserve", ~LedgerEntry.carried):
             assert entry.limit_then is None or entry.reserved_after + entry.spent_after <= entry.limit_then
 

@@ -21,19 +21,19 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from domain.breaker import PROBE_LIMIT, PROBE_PAUSE, REFUSED_OPEN
-from domain.job_state import AttemptState, JobState, Provenance
-from domain.pace import ABANDONED_AFTER, Limits, Outcome, Route
+from domain.job.states import AttemptState, JobState, Provenance
+from domain.ratelimit.breaker import PROBE_LIMIT, PROBE_PAUSE, REFUSED_OPEN
+from domain.ratelimit.policy import ABANDONED_AFTER, Limits, Outcome, Route
 from domain.settings import Rate, parse_rates
-from models import jobs
-from models.breakers import Change
-from models.database import database
-from models.limits import change
-from models.pace import WORTH_MOVING, Pacer, Taken
+from models.db.database import database
+from models.jobs import records
+from models.ratelimit.breakers import Change
+from models.ratelimit.limiter import WORTH_MOVING, Pacer, Taken
+from models.ratelimit.overrides import change
+from models.ratelimit.permits import GRACE, LONGEST_CALL
 from models.service_tables import Pace, Slot
-from models.slots import GRACE, LONGEST_CALL
 from models.tables import Attempt, Job
-from tests.state import KINDS, an_order, state_of
+from tests.support.database import KINDS, an_order, state_of
 
 START: Final = datetime(2026, 11, 24, 12, tzinfo=UTC)
 EXAMPLES: Final = {"sqlite": 130, "postgresql": 80}
@@ -244,7 +244,7 @@ class Windows(RuleBasedStateMachine):
 def make_holders() -> None:
     """Attempts that are about to be sent, each of a job of its own."""
     for holder in HOLDERS:
-        job = jobs.accept_order(an_order(), who="test", now=START, due_at=START).job
+        job = records.accept_order(an_order(), who="test", now=START, due_at=START).job
         Job.update(state=JobState.RESERVED).where(Job.job_id == job.job_id).execute()
         Attempt.create(
             attempt_id=holder,

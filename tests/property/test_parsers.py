@@ -20,16 +20,16 @@ from hypothesis import strategies as st
 from pydantic import BaseModel
 
 from domain.errors import ParsegateError
-from domain.job_state import Provenance
-from domain.messages import ACTORS, QUEUES, Message, admit
-from domain.results import decode_pages, encode_pages
-from domain.signatures import job_secret, lc_signature
-from domain.webhook_003 import Malformed003, parse_003
-from gateway.bodies import Allowance
-from gateway.events import Events
-from gateway.problems import Problem, install
-from gateway.webhooks import MAX_EVENT, LlamaParseWebhook
-from llamaparse.answers import Answer, Reply, Rules, json_object, judge
+from domain.job.results import decode_pages, encode_pages
+from domain.job.states import Provenance
+from domain.wire.messages import ACTORS, QUEUES, Message, admit
+from domain.wire.signatures import job_secret, lc_signature
+from domain.wire.webhook_003 import Malformed003, parse_003
+from gateway.http.bodies import Allowance
+from gateway.http.problems import Problem, install
+from gateway.webhooks.intake import Events
+from gateway.webhooks.llamaparse import MAX_EVENT, LlamaParseWebhook
+from llamaparse.responses import Answer, Reply, Rules, json_object, judge
 from llamaparse.schemas import Deleted, File, Job, JobPage, ParseResult, Versions, failure
 
 JOB: Final = "0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001"
@@ -167,7 +167,7 @@ def read_answer(body: bytes) -> None:
 
 
 class NoToken:
-    """What `gateway.auth` says of a request to a route that needs no token."""
+    """What `gateway.http.auth` says of a request to a route that needs no token."""
 
     async def process_request(self, req: Any, resp: Any) -> None:
         req.context.look_again = None

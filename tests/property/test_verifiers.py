@@ -19,7 +19,7 @@ from nacl.exceptions import BadSignatureError
 from nacl.signing import SigningKey, VerifyKey
 from standardwebhooks.webhooks import Webhook, WebhookVerificationError
 
-from domain.signatures import (
+from domain.wire.signatures import (
     BadSignature,
     callback_secret,
     event_public_key,

@@ -11,14 +11,14 @@ from typing import Any, BinaryIO, Final
 
 from peewee import OperationalError, SqliteDatabase
 
-from domain.documents import PageCount, ParsedDocument
 from domain.errors import StoreUnavailable
-from domain.messages import Message
-from llamaparse.local_parser import parse_locally
-from llamaparse.page_count import count_pages
-from models.database import database
-from models.engines import COMPILED_STATEMENTS
-from models.store import Store
+from domain.job.documents import PageCount, ParsedDocument
+from domain.wire.messages import Message
+from llamaparse.estimates.page_count import count_pages
+from llamaparse.local.parser import parse_locally
+from models.db.database import database
+from models.db.engines import COMPILED_STATEMENTS
+from models.storage.store import Store
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
 
@@ -112,7 +112,7 @@ class SimDatabase(SqliteDatabase):
         return cursor
 
     def ask(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
-        """See `models.engines.ServerDatabase.ask`."""
+        """See `models.db.engines.ServerDatabase.ask`."""
         return self.execute_sql(sql, parameters)
 
     def begin(self, lock_type: str | None = None) -> None:
@@ -186,11 +186,11 @@ class Parsers:
     """The local parser without its children."""
 
     def parse(self, content: BinaryIO, filename: str, **said: Any) -> ParsedDocument:
-        """See `llamaparse.parser_pool.ParserPool.parse`."""
+        """See `llamaparse.local.pool.ParserPool.parse`."""
         return parse_locally(content, filename, **said)
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
-        """See `llamaparse.parser_pool.ParserPool.count`."""
+        """See `llamaparse.local.pool.ParserPool.count`."""
         return count_pages(content, filename)
 
     def get_ready(self) -> None:

@@ -20,14 +20,14 @@ from uuid import uuid4
 
 import structlog
 
-from actors import list_turn
+from actors.recovery import search_lease
 from domain.errors import ParsegateError
-from domain.messages import Message
 from domain.settings import Settings, read_settings
-from models.database import close_connection, database, open_database
+from domain.wire.messages import Message
+from models.db.database import close_connection, database, open_database
+from models.db.startup import configure_budget
 from models.migrations import migrate
-from models.starting import configure_budget
-from models.store import Store
+from models.storage.store import Store
 from tests.simulation.adapters import Faults, Network, SimDatabase
 from tests.simulation.fibers import Fiber, Fibers
 from tests.simulation.invariants import Broken, Invariants
@@ -348,7 +348,7 @@ def run_history(seed: int, *, keep_log: bool = False) -> Ended:
     (folder / "sources").mkdir()
     broken: str | None = None
     # A few documents make no long list: in every other history searches take turns all the same.
-    with _chance(seed), mock.patch.object(list_turn, "LONG_LIST", 1 if seed % 2 else list_turn.LONG_LIST):
+    with _chance(seed), mock.patch.object(search_lease, "LONG_LIST", 1 if seed % 2 else search_lease.LONG_LIST):
         history = History(seed, folder, keep_log=keep_log)
         try:
             history.run()

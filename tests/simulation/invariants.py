@@ -12,12 +12,12 @@ from typing import Any, Final
 from uuid import UUID
 from zipfile import ZipFile, is_zipfile
 
-from domain.events import EventType
-from domain.job_state import ATTEMPT_FINAL, FINAL, AttemptState, JobState, may_step
+from domain.job.states import ATTEMPT_FINAL, FINAL, AttemptState, JobState, may_step
 from domain.settings import OnExhausted
-from models.audit import find_faults
-from models.database import database
-from models.prepared import Prepared
+from domain.wire.events import EventType
+from models.db.compiled_queries import Prepared
+from models.db.database import database
+from models.money.ledger_check import find_faults
 from models.tables import Attempt, BudgetWindow, Delivery, Erasure, History, Job, Result
 from tests.simulation.people import People
 from tests.simulation.profile import Profile

@@ -10,15 +10,15 @@ from typing import Any, Final
 from uuid import UUID, uuid4
 
 from domain.errors import OrderConflict
-from domain.messages import Message
 from domain.settings import Mode
-from models.cancel import cancel_job
-from models.control import set_mode
-from models.database import reading
-from models.erasures import get_erasure, open_erasure, remove_stored
-from models.prepared import Prepared
-from models.redo import open_retry
-from models.store import Store
+from domain.wire.messages import Message
+from models.admin.runtime_settings import set_mode
+from models.db.compiled_queries import Prepared
+from models.db.database import reading
+from models.jobs.cancel import cancel_job
+from models.jobs.redo import open_retry
+from models.storage.erasures import get_erasure, open_erasure, remove_stored
+from models.storage.store import Store
 from models.tables import Job
 from tests.simulation.adapters import Network
 from tests.simulation.fibers import Fibers

@@ -16,27 +16,27 @@ from dramatiq.middleware import SkipMessage
 from peewee import OperationalError
 
 from actors.broker import Delivered, for_dramatiq
-from actors.clock import AHEAD, IDLE_S, run_clock
-from actors.declare import declare_actors
-from actors.doubt import recover
-from actors.fair_turns import FairTurns
-from actors.middleware.outcome import Outcome
+from actors.context import Services
+from actors.middleware.failures import Outcome
+from actors.middleware.limited_client import PacedClient
 from actors.middleware.rate_limit import RateLimit
-from actors.pacing import PacedClient
-from actors.poison import unexpected
-from actors.services import Services
+from actors.parser_bulkhead import FairTurns
+from actors.recovery.in_doubt import recover
+from actors.recovery.poison import unexpected
+from actors.registry import declare_actors
+from actors.scheduler.loop import AHEAD, IDLE_S, run_clock
 from domain.errors import StoreUnavailable
-from domain.messages import Message, admit
-from domain.pace import limits_of
+from domain.ratelimit.policy import limits_of
 from domain.settings import Settings
-from llamaparse.parser_pool import ParserPool
-from models.breakers import view_breakers
-from models.control import Cached, CachedMode, read_account
-from models.database import database, reading
-from models.due import next_due, next_waiting_due
-from models.pace import Pacer
-from models.rounds import read_restored
-from models.service_events import ServiceEvents
+from domain.wire.messages import Message, admit
+from llamaparse.local.pool import ParserPool
+from models.admin.runtime_settings import Cached, CachedMode, read_account
+from models.db.database import database, reading
+from models.jobs.schedule import next_due, next_waiting_due
+from models.outbox.service_events import ServiceEvents
+from models.ratelimit.breakers import view_breakers
+from models.ratelimit.limiter import Pacer
+from models.recovery.checkpoint import read_restored
 from tests.simulation.adapters import Faults, Letter, Network, Parsers, SimStore
 from tests.simulation.fibers import Fiber, Fibers, Process
 from tests.simulation.provider import BASE_URL, Provider

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Final
 
-from domain.job_state import JobState
+from domain.job.states import JobState
 from domain.settings import Mode, OnExhausted
 
 LONG_S: Final = 150.0

@@ -9,12 +9,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from gateway.auth import Guarded
 from gateway.dependencies import Dependencies
+from gateway.http.auth import Guarded
+from gateway.http.uploads import UploadDesk
 from gateway.llamacloud.create import Creation
 from gateway.llamacloud.reader.jobs import ReaderJobItem, ReaderUpload
 from gateway.llamacloud.reader.results import ReaderImage, ReaderRawResult, ReaderResult
-from gateway.uploads import UploadDesk
 
 MAX_FORM_PARTS: Final = 160
 """Older readers send every option, whether it is set or not."""

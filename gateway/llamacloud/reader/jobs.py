@@ -10,28 +10,28 @@ from uuid import UUID
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, create_model
 
-from domain.completeness import Completeness
 from domain.errors import OrderRefused
-from domain.job_state import JobState
-from gateway.amounts import Id
-from gateway.auth import bearer_of
-from gateway.bodies import check_text, media_type, read_body
+from domain.job.completeness import Completeness
+from domain.job.states import JobState
 from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import check_text, media_type, read_body
+from gateway.http.problems import Problem
+from gateway.http.serializers import Id
+from gateway.http.threads import run_in
+from gateway.http.uploads import Upload, UploadDesk
 from gateway.llamacloud.create import Creation
 from gateway.llamacloud.parse import MAX_JSON, visible
 from gateway.llamacloud.reader.options import OPTIONS
 from gateway.llamacloud.reader.translation import translate
 from gateway.llamacloud.views import job_view, parsed_id
 from gateway.openapi.description import FORM, Operation, answer
-from gateway.orders import FILE, text_size
-from gateway.pool import run_in
-from gateway.problems import Problem
-from gateway.uploads import Upload, UploadDesk
-from models.reader_jobs import mark_finished
-from models.reader_results import reader_completeness
-from models.redo import with_result
+from gateway.v1.documents.submission import FILE, text_size
+from models.admin.tokens import Scope
+from models.jobs.reader_jobs import mark_finished
+from models.jobs.redo import with_result
+from models.storage.reader_results import reader_completeness
 from models.tables import Job
-from models.tokens import Scope
 
 URL_ENCODED: Final = "application/x-www-form-urlencoded"
 """How the reader sends a form that has `input_url` and no file."""

@@ -7,8 +7,8 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from gateway.rebuilt_parts import REBUILT
-from models.reader_results import ReaderResult, by_page
+from gateway.v1.results.rebuilt_parts import REBUILT
+from models.storage.reader_results import ReaderResult, by_page
 
 Json = dict[str, Any]
 

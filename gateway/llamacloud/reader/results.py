@@ -9,23 +9,23 @@ from uuid import UUID
 
 import falcon.asgi
 
-from domain.artifacts import IMAGE
-from domain.job_state import JobState
-from gateway.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
-from gateway.auth import bearer_of
+from domain.job.artifacts import IMAGE
+from domain.job.states import JobState
 from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.problems import Problem
+from gateway.http.threads import run_in
 from gateway.llamacloud.job_metadata import job_metadata
 from gateway.llamacloud.parse import visible
 from gateway.llamacloud.reader.json_pages import json_pages
 from gateway.llamacloud.views import STATUS, parsed_id
 from gateway.openapi.description import JSON, Answer, Operation
-from gateway.pool import run_in
-from gateway.problems import Problem
-from gateway.results import MEDIA_TYPES
-from models.reader_results import Content, open_reader_result
-from models.redo import with_result
+from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
+from gateway.v1.results.resource import MEDIA_TYPES
+from models.admin.tokens import Scope
+from models.jobs.redo import with_result
+from models.storage.reader_results import Content, open_reader_result
 from models.tables import Job
-from models.tokens import Scope
 
 TEXTS: Final[Mapping[str, Content]] = {"markdown": "md", "text": "text"}
 """The result types that are one text, and the page field that each is made of."""

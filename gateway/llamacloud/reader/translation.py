@@ -9,11 +9,11 @@ from difflib import get_close_matches
 from typing import Any, Final
 
 from domain.errors import OrderRefused
-from domain.options import check_options
-from domain.page_ranges import take_target_pages
-from domain.pricing import DEFAULT_TIER
-from domain.reader_format import ReaderFormat
-from gateway.llamacloud.asked import OWN_FIELDS
+from domain.job.options import check_options
+from domain.job.page_ranges import take_target_pages
+from domain.job.reader_format import ReaderFormat
+from domain.money.pricing import DEFAULT_TIER
+from gateway.llamacloud.parameters import OWN_FIELDS
 from gateway.llamacloud.reader.options import (
     AUTO_MODE,
     IMAGES,

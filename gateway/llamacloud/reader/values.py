@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from domain.json_text import parse_json
+from domain.wire.strict_json import parse_json
 
 MAX_TEMPLATE: Final = 1000
 """Characters in a separator, prefix or suffix, which is repeated on every page."""

@@ -1,0 +1,1 @@
+"""Admission: waiting jobs get their budget reservation, in order."""

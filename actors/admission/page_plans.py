@@ -1,0 +1,30 @@
+"""A job's page limits and what they cost today; prices may change while a job waits."""
+
+from __future__ import annotations
+
+from actors.context import Services
+from domain.errors import OrderRefused
+from domain.job.documents import PageCount
+from domain.money.amounts import Millicredits
+from domain.money.page_limits import PagePlan, plan_again
+from models.tables import Job
+
+
+def plan_of(services: Services, job: Job) -> PagePlan:
+    """The plan of a job that was counted. One that can't be priced any more keeps its last price."""
+    pages, prices = job.pages or 1, services.settings.prices_at(services.clock())
+    try:
+        return plan_again(pages, job.page_count, job.tier, job.options, prices)
+    except OrderRefused:
+        return PagePlan(pages, pages, pages, job.estimate or 0, pages)
+
+
+def least_price(services: Services, job: Job) -> Millicredits:
+    """The smallest reservation that a job can start with. The queue compares this with what a budget has left."""
+    plan = plan_of(services, job)
+    return plan.amount(plan.least)
+
+
+def is_spreadsheet(job: Job) -> bool:
+    """True if a job is priced by sheets and cells."""
+    return job.page_count is not None and PageCount(**job.page_count).sheets > 0

@@ -1,0 +1,208 @@
+"""The provider's client that makes no call without a slot, but for cancelling: what nobody waits for costs money.
+
+`actors.middleware.rate_limit` takes a message's slot before its actor runs. Whatever goes wrong there, the client is
+the second guard: a call for which no slot is held is not made.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any, BinaryIO, Final
+from uuid import uuid4
+
+from actors.context import log
+from domain.errors import CallRefused, CredentialRefused, ParsegateError, ProviderBusy, StoreUnavailable, Transient
+from domain.ratelimit.policy import Outcome, Route
+from llamaparse.client import LlamaParseClient
+from llamaparse.result_body import FullResult
+from llamaparse.schemas import Created, Deleted, File, FilePage, JobPage, ParseRequest, ParseResult, Versions
+from models.ratelimit.limiter import Pacer, Taken
+
+FURTHER_WAIT_S: Final = 5.0
+"""How long a further call of the same message waits for a slot of its own before it is put off."""
+LIST_WAIT_S: Final = 90.0
+"""For the next page of a list, and whatever is asked after one: half of it proves nothing, and the next try would begin
+anew. The provider's longest window is a minute."""
+LEAST_PAUSE_S: Final = 0.002
+
+
+class NoSlot(ProviderBusy):
+    """The request was not sent because Parsegate's own rate limit had no permit for it."""
+
+    reason = "no_slot"
+
+
+@dataclass
+class Held:
+    """The slot that the message in this thread has taken.
+
+    Args:
+        used: its call was begun.
+        ended: its end is on record.
+        has_listed: its message has read a page of a list.
+    """
+
+    pacer: Pacer
+    route: Route
+    slot_id: int
+    used: bool = False
+    ended: bool = False
+    has_listed: bool = False
+
+    def let_go(self) -> None:
+        """Its message has been handled: return the slot if no call was made.
+
+        Raises:
+            StoreUnavailable: the database is away; the slot counts as under way until its lease runs out.
+        """
+        if self.ended:
+            return
+        if self.used:
+            self.pacer.finish(self.slot_id, Outcome.UNKNOWN)
+        else:
+            self.pacer.give_back(self.slot_id)
+
+
+held: Final[ContextVar[Held | None]] = ContextVar("held", default=None)
+"""What the message in this thread has taken."""
+
+
+class PacedClient(LlamaParseClient):
+    """Makes the calls that are paced only with a slot, and tells the limiter how they ended."""
+
+    sleep: Callable[[float], None] = staticmethod(time.sleep)
+
+    def upload_file(self, content: BinaryIO, filename: str, **said: Any) -> File:
+        """See `LlamaParseClient.upload_file`."""
+        with _call(Route.UPLOAD, self):
+            return super().upload_file(content, filename, **said)
+
+    def create_job(self, request: ParseRequest, *, until: float | None = None) -> Created:
+        """See `LlamaParseClient.create_job`."""
+        with _call(Route.CREATE, self):
+            return super().create_job(request, until=until)
+
+    def upload_and_create(self, content: BinaryIO, filename: str, request: ParseRequest, **said: Any) -> Created:
+        """See `LlamaParseClient.upload_and_create`."""
+        with _call(Route.CREATE, self):
+            return super().upload_and_create(content, filename, request, **said)
+
+    def get_job(self, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
+        """See `LlamaParseClient.get_job`."""
+        with _call(Route.READ, self):
+            return super().get_job(job_id, expand)
+
+    def get_result(self, job_id: str, expand: Sequence[str]) -> FullResult:
+        """See `LlamaParseClient.get_result`."""
+        with _call(Route.READ, self):
+            return super().get_result(job_id, expand)
+
+    def get_file(self, file_id: str) -> File:
+        """See `LlamaParseClient.get_file`."""
+        with _call(Route.READ, self):
+            return super().get_file(file_id)
+
+    def list_files(self, **said: Any) -> FilePage:
+        """See `LlamaParseClient.list_files`."""
+        with _call(Route.READ, self):
+            return super().list_files(**said)
+
+    def delete_job(self, job_id: str) -> Deleted:
+        """See `LlamaParseClient.delete_job`."""
+        with _call(Route.READ, self):
+            return super().delete_job(job_id)
+
+    def delete_file(self, file_id: str) -> None:
+        """See `LlamaParseClient.delete_file`."""
+        with _call(Route.READ, self):
+            super().delete_file(file_id)
+
+    def versions(self) -> Versions:
+        """See `LlamaParseClient.versions`."""
+        with _call(Route.READ, self):
+            return super().versions()
+
+    def list_jobs(self, **said: Any) -> JobPage:
+        """See `LlamaParseClient.list_jobs`."""
+        with _call(Route.READ, self, is_listing=True):
+            return super().list_jobs(**said)
+
+
+@contextmanager
+def _call(route: Route, client: PacedClient, *, is_listing: bool = False) -> Iterator[None]:
+    """One call to the provider, within a slot.
+
+    Raises:
+        NoSlot: none is held, and none can be had soon.
+    """
+    slot = held.get()
+    if slot is None or route not in {slot.route, Route.READ}:
+        raise NoSlot(f"The {route} request was not sent because it has no rate-limit permit.", retry_after_s=1.0)
+    first = slot
+    if slot.used or slot.route is not route:
+        wait_s = LIST_WAIT_S if is_listing or first.has_listed else FURTHER_WAIT_S
+        slot = Held(slot.pacer, route, _further(slot.pacer, route, client.sleep, wait_s))
+    slot.used = True
+    try:
+        yield
+    except ParsegateError as error:
+        if isinstance(error, CredentialRefused) and error.status == HTTPStatus.FORBIDDEN and not is_listing:
+            # A 403 may be about one file or job. The list names neither, so it fails only if the key is refused.
+            _finish(slot, Outcome.UNKNOWN, error, client.key_id)
+            with suppress(CallRefused):
+                client.list_jobs(page_size=1)
+            raise CallRefused(str(error), status=error.status) from None
+        _finish(slot, outcome_of(error), error, client.key_id)
+        raise
+    else:
+        first.has_listed |= is_listing
+        _finish(slot, Outcome.OK, None, client.key_id)
+    finally:
+        # Nobody else knows of a further call's slot.
+        slot.pacer.leases.release(slot.slot_id)
+
+
+def outcome_of(error: ParsegateError) -> Outcome:
+    """What a call that failed says of the provider: whoever refuses an order or has no credits left is well."""
+    match error:
+        case ProviderBusy():
+            return Outcome.BUSY
+        case CredentialRefused():
+            return Outcome.REFUSED
+        case StoreUnavailable():
+            return Outcome.UNKNOWN
+        case Transient():
+            return Outcome.FAILED
+        case _:
+            return Outcome.OK
+
+
+def _finish(slot: Held, outcome: Outcome, error: ParsegateError | None, key_id: str) -> None:
+    retry_after_s = error.retry_after_s if isinstance(error, ProviderBusy) else None
+    try:
+        slot.pacer.finish(slot.slot_id, outcome, retry_after_s=retry_after_s, said=str(error or ""), key_id=key_id)
+        slot.ended = True
+    except StoreUnavailable as error:
+        # What the call itself did must not be lost over this; the slot is let go with the message, or runs out.
+        log.warning("could not record the end of a provider call", route=slot.route.value, error=str(error))
+
+
+def _further(pacer: Pacer, route: Route, sleep: Callable[[float], None], left_s: float) -> int:
+    """A slot for a further call of the same message: the next page of a list, another attempt's cost."""
+    holder = uuid4()
+    while True:
+        answer = pacer.take(route, holder)
+        if isinstance(answer, Taken):
+            return answer.slot_id
+        wait_s = max(LEAST_PAUSE_S, pacer.seconds_until(answer.at))
+        if wait_s > left_s:
+            raise NoSlot(
+                f"No {route} permit is available until {answer.at:%H:%M:%S} UTC: {answer.why}", retry_after_s=wait_s
+            )
+        sleep(wait_s)
+        left_s -= wait_s

@@ -1,0 +1,1 @@
+"""Recovery after lost responses, crashes and restores, without paying twice."""

@@ -1,0 +1,128 @@
+"""The actors themselves: thin shells around one plain function each."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import dramatiq
+from dramatiq import Broker
+
+from actors.aging import AgingActor
+from actors.context import Services
+from actors.recovery.in_doubt import search_in_doubt
+from actors.recovery.reconcile import reconcile
+from actors.results.ingest import ingest_result
+from actors.results.ingest_003 import ingest_003
+from actors.results.refetch import refetch_result
+from actors.steps.budget_check import check_budget, check_waiting
+from actors.steps.erase import erase_document
+from actors.steps.notify import notify
+from actors.steps.send import start_parse, upload_file
+from actors.steps.submit import fetch_source, submit_document
+from actors.steps.versions import refresh_versions
+from domain.errors import ParsegateError
+from domain.job.submission import Order
+from domain.wire.messages import ACTORS, DeliveryMessage, DocumentMessage, Event003Message, EventMessage, JobMessage
+
+_JobStep = Callable[[Services, Any], None]
+
+_JOB_STEPS: Final[dict[str, _JobStep]] = {
+    "fetch_source": fetch_source,
+    "check_budget": check_budget,
+    "upload_file": upload_file,
+    "start_parse": start_parse,
+    "search_in_doubt": search_in_doubt,
+    "refetch_result": refetch_result,
+}
+
+
+YIELDS_MS: Final[dict[str, int]] = {
+    "start_parse": 0,
+    "upload_file": 400,
+    "ingest_result": 800,
+    "ingest_003": 800,
+    "search_in_doubt": 800,
+    "reconcile": 800,
+    "refresh_versions": 800,
+    "notify": 1200,
+    "check_budget": 1600,
+    "check_waiting": 1800,
+    "fetch_source": 2000,
+    "submit_document": 2000,
+    "refetch_result": 2400,
+    "erase_document": 2400,
+}
+"""The actors' priorities: milliseconds for which a message that has reached a busy worker lets the most urgent ones go
+before it, and no longer (`AgingActor`). A slot that has come is the most urgent."""
+RATE_LIMITS: Final[dict[str, str]] = {
+    "upload_file": "upload",
+    "start_parse": "create",
+    "search_in_doubt": "read",
+    "reconcile": "read",
+    "ingest_result": "read",
+    "refetch_result": "read",
+    "refresh_versions": "read",
+    "erase_document": "read",
+}
+"""The routes of the provider that actors call (`actors.middleware.rate_limit`)."""
+
+
+def declare_actors(broker: Broker, services: Callable[[], Services]) -> None:
+    """Declare every actor on `broker`.
+
+    Args:
+        services: what they work with; asked for with every message, since it is there only once a process has booted.
+    """
+
+    def submit(**kwargs: Any) -> None:
+        submit_document(services(), Order.model_validate(kwargs))
+
+    def ingest(**kwargs: Any) -> None:
+        ingest_result(services(), EventMessage.model_validate(kwargs))
+
+    def ingest_old(**kwargs: Any) -> None:
+        ingest_003(services(), Event003Message.model_validate(kwargs))
+
+    def tell(**kwargs: Any) -> None:
+        notify(services(), DeliveryMessage.model_validate(kwargs).delivery_id)
+
+    def erase(**kwargs: Any) -> None:
+        erase_document(services(), DocumentMessage.model_validate(kwargs).document_id)
+
+    shells: dict[str, Callable[..., None]] = {
+        "submit_document": submit,
+        "check_waiting": lambda: check_waiting(services()),
+        "reconcile": lambda: reconcile(services()),
+        "refresh_versions": lambda: refresh_versions(services()),
+        "ingest_result": ingest,
+        "ingest_003": ingest_old,
+        "notify": tell,
+        "erase_document": erase,
+    }
+    for name, step in _JOB_STEPS.items():
+        shells[name] = _shell(services, step)
+    for name, spec in ACTORS.items():
+        declared = dramatiq.actor(
+            actor_class=AgingActor,
+            actor_name=name,
+            queue_name=spec.queue,
+            priority=YIELDS_MS[name],
+            broker=broker,
+            throws=ParsegateError,
+            **_options(name, broker),
+        )
+        declared(shells[name])
+
+
+def _options(name: str, broker: Broker) -> dict[str, Any]:
+    # A broker without the limiter knows no such option; its actors make no call that needs a slot (`PacedClient`).
+    limited = name in RATE_LIMITS and "rate_limit" in broker.actor_options
+    return {"rate_limit": RATE_LIMITS[name]} if limited else {}
+
+
+def _shell(services: Callable[[], Services], step: _JobStep) -> Callable[..., None]:
+    def run(**kwargs: Any) -> None:
+        step(services(), JobMessage.model_validate(kwargs).job_id)
+
+    return run

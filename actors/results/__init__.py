@@ -1,0 +1,1 @@
+"""Fetching, storing and settling the provider's results."""

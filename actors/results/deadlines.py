@@ -1,0 +1,109 @@
+"""When a job at the provider counts as stuck.
+
+A job gets `PARSEGATE_STUCK_AFTER_SECONDS` from its submission. Small plans run a few jobs at once and queue the rest,
+so that period restarts for a pending job whenever a job ahead of it makes progress. A running job gets its own timeout.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import Final
+
+from actors.context import Services, log
+from actors.results.settlement import provider_for
+from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
+from llamaparse.schemas import Job as ProviderJob
+from llamaparse.schemas import JobStatus
+from models.jobs import attempts
+from models.recovery.sent_attempts import last_progress_before
+from models.tables import Attempt, Job
+
+PAGES_PER_PERIOD: Final = 100
+"""A running job gets one `PARSEGATE_STUCK_AFTER_SECONDS` for every so many pages, and at least one."""
+DEFAULT_BASE_TIMEOUT_S: Final = 1800
+"""The provider's documented default for `processing_control.timeouts.base_in_seconds`."""
+TIMEOUT_GRACE_S: Final = 300
+"""Time for the provider to enforce a requested timeout itself."""
+MAX_PERIODS_BEHIND_OTHERS: Final = 12
+"""Other clients' jobs extend a pending job's wait to at most so many `PARSEGATE_STUCK_AFTER_SECONDS`."""
+OPERATOR_WAIT: Final = timedelta(days=30)
+"""How long a job that may be paid for waits for an operator, for example to restore the key that it was sent with."""
+
+
+def deadline_of(services: Services, attempt: Attempt) -> datetime | None:
+    """When an attempt's job counts as stuck unless it makes progress; None if it was not sent."""
+    if attempt.submitted_at is None:
+        return None
+    return attempt.deadline_at or attempt.submitted_at + _period(services)
+
+
+def is_overdue(services: Services, attempt: Attempt, further_s: float = 0.0) -> bool:
+    """True if an attempt's deadline passed at least `further_s` seconds ago."""
+    deadline = deadline_of(services, attempt)
+    return deadline is not None and services.clock() >= deadline + timedelta(seconds=further_s)
+
+
+def running_timeout_s(job: Job, stuck_after_s: int) -> float:
+    """How long a job may run at the provider, in seconds: by its size, and at least as long as it asked for."""
+    pages = job.pages or 1
+    by_size = stuck_after_s * max(1.0, pages / PAGES_PER_PERIOD)
+    control = job.options.get("processing_control")
+    timeouts = control.get("timeouts") if isinstance(control, dict) else None
+    if not isinstance(timeouts, dict):
+        return by_size
+    # Jobs stored by earlier versions have options that were not validated.
+    given = {name: value for name, value in timeouts.items() if isinstance(value, int | float) and 0 <= value <= 86_400}
+    if not given:
+        return by_size
+    base_s = given.get("base_in_seconds", DEFAULT_BASE_TIMEOUT_S)
+    return max(by_size, base_s + given.get("extra_time_per_page_in_seconds", 0) * pages + TIMEOUT_GRACE_S)
+
+
+def start_timeout(services: Services, job: Job, attempt: Attempt, status: JobStatus) -> Attempt:
+    """Start a job's own timeout when it is first seen running. Returns the current attempt."""
+    if status is not JobStatus.RUNNING or attempt.started_at is not None or attempt.cancel_requested_at is not None:
+        return attempt
+    deadline = services.after(running_timeout_s(job, services.settings.stuck_after_seconds))
+    attempts.set_attempt(attempt, started_at=services.clock(), deadline_at=deadline)
+    return attempts.get_attempt(attempt.attempt_id)
+
+
+def extend_if_queued(services: Services, attempt: Attempt, made: ProviderJob) -> Attempt:
+    """Extend an overdue pending job's deadline if jobs ahead of it are making progress. Returns the current attempt.
+
+    Raises:
+        ProviderBusy: a rate limit prevents the check now.
+    """
+    is_pending = made.status is JobStatus.PENDING and attempt.cancel_requested_at is None
+    if not is_pending or not is_overdue(services, attempt):
+        return attempt
+    now, period = services.clock(), _period(services)
+    progress_at = last_progress_before(attempt, since=now - period, now=now)
+    progress_at = progress_at or _listed_progress(services, attempt, made)
+    if progress_at is None or progress_at + period <= now:
+        return attempt
+    attempts.set_attempt(attempt, deadline_at=progress_at + period)
+    return attempts.get_attempt(attempt.attempt_id)
+
+
+def _listed_progress(services: Services, attempt: Attempt, made: ProviderJob) -> datetime | None:
+    """When an earlier job in the provider's list last made progress: other clients share the plan's queue."""
+    assert attempt.submitted_at is not None, "it is overdue"
+    provider, now = provider_for(services, attempt), services.clock()
+    if provider is None or now >= attempt.submitted_at + MAX_PERIODS_BEHIND_OTHERS * _period(services):
+        return None
+    try:
+        page = provider.list_jobs(status=JobStatus.RUNNING, created_on_or_before=made.created_at)
+    except ProviderBusy:
+        raise
+    except (Transient, Misconfigured, CallRefused) as error:
+        log.warning("could not list the provider's running jobs", job_id=str(attempt.job_id), reason=error.reason)
+        return None
+    times = [row.updated_at for row in page.items if row.status is JobStatus.RUNNING and row.updated_at is not None]
+    if not times:
+        return None
+    return now - max((page.server_date or now) - max(times), timedelta())
+
+
+def _period(services: Services) -> timedelta:
+    return timedelta(seconds=services.settings.stuck_after_seconds)

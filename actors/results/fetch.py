@@ -1,0 +1,143 @@
+"""Fetching a provider job's result, and collecting everything that belongs to it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import timedelta
+from http import HTTPStatus
+from typing import Final
+
+from actors.context import LEASE, Services, log
+from actors.results.linked_files import stage_archive
+from domain.errors import CallRefused, OddAnswer, ProviderBusy, ProviderUnavailable
+from domain.job.documents import ParsedDocument, ParsedPage, StagedArchive
+from llamaparse.client import LlamaParseClient
+from llamaparse.downloads import DownloadFailed
+from llamaparse.expansions import ResultRequest
+from llamaparse.result_body import FullResult
+from llamaparse.schemas import ParseResult
+from models.jobs import attempts, records
+from models.tables import Attempt, Job
+
+MAX_DOWNLOAD_FAILURES: Final = 5
+"""How often a result is postponed because a file fails, for about a minute in all, before it is stored without it."""
+_MAY_CONCERN_ONE_PART: Final = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.UNPROCESSABLE_ENTITY}
+FIRST_RENEWAL: Final = timedelta(seconds=1)
+
+
+def fetch_result(provider: LlamaParseClient, job: Job, provider_job_id: str) -> FullResult:
+    """Get a provider job with its cost and, once it is completed, everything that the provider made for it."""
+    request, expansions = ResultRequest(provider_job_id, job.tier, job.options), provider.expansions
+    provider_is_up = False
+    while True:
+        expand = expansions.choose(request)
+        try:
+            result = provider.get_result(provider_job_id, sorted(expand))
+        except CallRefused as error:
+            # A 404 may be about a file that the job never made. If the job is gone, the narrowest request fails too.
+            message = "" if error.status == HTTPStatus.NOT_FOUND else str(error)
+            if error.status not in _MAY_CONCERN_ONE_PART or not expansions.narrow(request, expand, message):
+                raise
+        except ProviderUnavailable:
+            # One broken part must not cost the whole result, and an outage must not cost any part. So narrow only if
+            # the request fails again right after a minimal one has succeeded.
+            if not provider_is_up:
+                provider_is_up = expansions.keeps_failing(request) and _has_text(provider, provider_job_id)
+                if not provider_is_up:
+                    raise
+            elif not expansions.narrow(request, expand, ""):
+                raise
+        else:
+            expansions.forget(request)
+            return result.model_copy(update={"expand": sorted(expand), "lacking": request.lacking(expand)})
+
+
+def _has_text(provider: LlamaParseClient, provider_job_id: str) -> bool:
+    return provider.get_result(provider_job_id, ["text"]).text is not None
+
+
+@contextmanager
+def collect_result(services: Services, job: Job, attempt: Attempt, answer: ParseResult) -> Iterator[ParsedDocument]:
+    """The result of a completed provider job, ready for `actors.steps.finish.complete_job` inside the block.
+
+    Args:
+        attempt: the job's current attempt, which counts failed downloads.
+        answer: from `fetch_result`.
+
+    Raises:
+        OddAnswer: the answer holds no usable result.
+        ProviderBusy: a linked file could not be downloaded; fetch the result again after `retry_after_s`.
+    """
+    parsed, failures = parsed_document(answer, job.tier), attempt.download_failures
+    assert isinstance(answer, FullResult), "only `fetch_result` asks for pages"
+    assert services.provider is not None, "the answer came from it"
+    try:
+        archive = stage_archive(
+            services,
+            services.provider,
+            job,
+            answer,
+            allow_missing=failures >= MAX_DOWNLOAD_FAILURES,
+            on_progress=_keeping_lease(services, job),
+        )
+    except DownloadFailed as error:
+        attempts.set_attempt(attempt, download_failures=failures + 1)
+        log.warning("could not download result file", job_id=str(job.job_id), error=str(error))
+        wait_s = (services.retry_at(failures) - services.clock()).total_seconds()
+        raise ProviderBusy(f"A result file could not be downloaded: {error}", retry_after_s=wait_s) from None
+    with with_archive(services, parsed, archive) as complete:
+        yield complete
+
+
+@contextmanager
+def with_archive(services: Services, parsed: ParsedDocument, archive: StagedArchive) -> Iterator[ParsedDocument]:
+    """The pages together with their archive, which is deleted afterwards unless the block has put it in place."""
+    try:
+        yield replace(parsed, archive=archive, warnings=archive.warnings)
+    finally:
+        services.store.delete(archive.path)
+
+
+def _keeping_lease(services: Services, job: Job) -> Callable[[], None]:
+    """A callback that keeps the scheduler from starting a second download while this one makes progress."""
+    renew_at = services.clock() + FIRST_RENEWAL
+
+    def renew() -> None:
+        nonlocal renew_at
+        if (now := services.clock()) >= renew_at:
+            records.postpone(job, now + LEASE, counts=False)
+            renew_at = now + LEASE / 4
+
+    return renew
+
+
+def parsed_document(answer: ParseResult, tier: str) -> ParsedDocument:
+    """The provider's pages in our own form.
+
+    Raises:
+        OddAnswer: a completed job without pages, the same page twice, or text or Markdown that was asked for missing.
+    """
+    marked, plain = answer.markdown_pages, answer.text_pages
+    if plain is None or (marked is None and tier != "fast"):
+        raise OddAnswer("The provider job completed, but part of its result is missing.")
+    texts = {page.page_number: page.text for page in plain}
+    if not texts and not marked:
+        raise OddAnswer("The provider job completed, but its result has no pages.")
+    if marked is None:
+        pages = {number: ParsedPage(number, text=text) for number, text in texts.items()}
+    else:
+        pages = {
+            page.page_number: ParsedPage(
+                page.page_number,
+                markdown=page.markdown or "",
+                text=texts.get(page.page_number, "") if page.success else "",
+                success=page.success,
+                error=page.error,
+            )
+            for page in marked
+        }
+    if len(pages) != len(plain if marked is None else marked):
+        raise OddAnswer("The provider's result contains the same page twice.")
+    return ParsedDocument(tuple(pages[number] for number in sorted(pages)))

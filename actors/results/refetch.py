@@ -1,0 +1,93 @@
+"""Fetching a lost, damaged or incomplete result again, for as long as the provider keeps it. That is free."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, suppress
+from dataclasses import replace
+from datetime import timedelta
+from hashlib import sha256
+from uuid import UUID
+
+from actors.context import Services, log
+from actors.results.fetch import fetch_result, parsed_document, with_archive
+from actors.results.linked_files import links_of, stage_archive
+from actors.results.settlement import CACHE_HOURS, provider_for
+from actors.steps.finish import replace_files
+from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
+from domain.job.documents import ParsedDocument
+from domain.job.states import AttemptState, JobState
+from llamaparse.result_body import FullResult
+from models.jobs import attempts, duplicates, records
+from models.jobs.redo import with_result
+from models.storage.result_archive import ResultArchive, open_archive
+from models.storage.results import is_whole
+from models.tables import Attempt, Job
+
+
+def refetch_result(services: Services, job_id: UUID) -> None:
+    """Store a completed job's result again, if the provider still has it with the same checksum.
+
+    A request that finds something missing sends the message, so what can't be done now is left to the next request.
+
+    Raises:
+        StoreUnavailable: our own store or database can't be used now.
+    """
+    asked = records.find_job(job_id)
+    if asked is None:
+        return
+    job = with_result(asked)
+    made = origin_of(job)
+    provider = None if made is None else provider_for(services, made)
+    if made is None or provider is None or (not job.warnings and is_whole(services.store, job)):
+        return
+    try:
+        result = fetch_result(provider, job, str(made.provider_job_id))
+        parsed = _as_stored(job, parsed_document(result, job.tier))
+    except StoreUnavailable:
+        raise
+    except (Transient, Misconfigured, CallRefused, NotFound) as error:
+        log.error("lost result could not be fetched again", job_id=str(job_id), error=str(error))
+        return
+    if parsed is None:
+        log.error("lost result not restored, the provider's copy differs", job_id=str(job_id))
+        return
+    with ExitStack() as stack:
+        earlier = None
+        with suppress(ResultLost):
+            if (stored := stack.enter_context(open_archive(services.store, job))) is not None:
+                stored.verify()
+                earlier = stored
+        if earlier is not None and not (job.warnings and _covers(result, earlier)):
+            # Only the Markdown or the pages were lost, or the provider has less now than the archive.
+            replace_files(services, job, parsed)
+        else:
+            archive = stage_archive(services, provider, job, result, allow_missing=True, earlier=earlier)
+            replace_files(services, job, stack.enter_context(with_archive(services, parsed, archive)))
+    log.warning("lost result fetched again", job_id=str(job_id))
+
+
+def _as_stored(job: Job, parsed: ParsedDocument) -> ParsedDocument | None:
+    """The pages in the form that has the job's checksum, if any: a `fast` result may have been stored as text alone."""
+    text_only = ParsedDocument(tuple(replace(page, markdown="") for page in parsed.pages))
+    forms = (parsed, text_only) if job.tier == "fast" else (parsed,)
+    return next((form for form in forms if sha256(form.markdown.encode()).hexdigest() == job.parsed_sha256), None)
+
+
+def _covers(result: FullResult, earlier: ResultArchive) -> bool:
+    """True if the provider still offers every part and file of an archive."""
+    offered = {artifact.name for artifact in links_of(result)[0]}
+    return set(earlier.parts) <= set(result.parts) and set(earlier.artifacts) <= offered
+
+
+def origin_of(job: Job) -> Attempt | None:
+    """The attempt whose job at the provider made a job's result, or what that is a copy of; None if none did."""
+    if job.state != JobState.COMPLETED or job.document.deleted_at is not None:
+        return None
+    first = job if job.reused_from is None else records.get_job(job.reused_from)
+    known = [
+        *attempts.attempts_of(first.job_id),
+        # It may have taken what was paid for a job that ended too soon (`actors.recovery.orphans.take_paid_result`).
+        *attempts.paid_without_result(first.document_id),
+        *duplicates.abandoned_attempts(first, first.created_at - timedelta(hours=CACHE_HOURS)),
+    ]
+    return next((one for one in known if one.state == AttemptState.COMPLETED and one.provider_job_id), None)

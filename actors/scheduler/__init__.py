@@ -1,0 +1,1 @@
+"""The scheduler: it enqueues due work and runs periodic upkeep."""

@@ -1,0 +1,166 @@
+"""Starting who does the work: the services are built from the settings, and the actors wired to them."""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+import time
+import traceback
+from collections.abc import Callable
+from datetime import UTC, datetime
+from random import Random
+from typing import Any
+
+import httpx
+from dramatiq import Broker, Middleware
+from dramatiq.worker import WorkerThread
+
+from actors.broker import RabbitBroker
+from actors.context import EventSink, Services, log
+from actors.middleware.limited_client import PacedClient
+from domain.config.servers import place
+from domain.errors import ParsegateError, StoreUnavailable
+from domain.ratelimit.policy import limits_of
+from domain.settings import Settings, read_settings
+from domain.telemetry.logs import configure_logs
+from domain.telemetry.traces import configure_traces
+from domain.wire.messages import Message
+from llamaparse.egress.transport import guarded_client
+from models.admin.runtime_settings import CachedMode, check_writable, configure_mode, instance_id
+from models.db.database import DatabaseClock, server_now
+from models.db.startup import configure_budget, open_shared_state, store_url, wait_for
+from models.outbox.service_events import ServiceEvents
+from models.ratelimit.limiter import Pacer
+from models.storage.store import Store
+
+
+def build_services(
+    settings: Settings,
+    *,
+    send: Callable[[Message], None],
+    emit: EventSink | None,
+) -> Services:
+    """Everything the actors work with. The database is open and its schema known.
+
+    Raises:
+        BadSetting: a setting that is needed is unset or malformed.
+        StoreUnavailable: the database is away.
+    """
+    clock = DatabaseClock()
+    configure_budget(settings, clock())
+    instance = instance_id(clock())
+    provider, told = None, ServiceEvents(instance, exchange=emit is not None)
+    pacer = Pacer(limits_of(settings), server_now, slow_s=settings.slow_call_seconds, on_change=told.breaker_changed)
+    if settings.api_key is not None:
+        provider = PacedClient(settings.base_url, settings.api_key.get_secret_value())
+        pacer.close_breakers(other_key_than=provider.key_id)
+    return Services(
+        settings=settings,
+        clock=clock,
+        store=Store(store_url(settings)),
+        mode=CachedMode(settings.effective_mode, time.monotonic),
+        provider=provider,
+        send=send,
+        emit=emit,
+        http=guarded_client(settings.private_hosts, timeout=httpx.Timeout(30.0, connect=10.0)),
+        instance=instance,
+        pacer=pacer,
+        random=Random(),  # noqa: S311 - scatters waits, guards nothing
+    )
+
+
+def tell_mode(services: Services) -> None:
+    """The settings of who does the work say which mode is configured, for every process.
+
+    Raises:
+        StoreUnavailable: the database is away.
+    """
+    configure_mode(services.settings.effective_mode, now=services.clock())
+
+
+def close_services(services: Services) -> None:
+    """Close what the services hold open."""
+    services.http.close()
+    services.parsers.close()
+    if services.provider is not None:
+        services.provider.close()
+
+
+def probe(services: Services) -> None:
+    """Check that our own database and store can be used.
+
+    Raises:
+        StoreUnavailable: one can't.
+    """
+    check_writable(services.clock())
+    services.store.write_bytes("probe", datetime.now(UTC).isoformat().encode())
+
+
+class Boot(Middleware):
+    """Wires the actors when a worker process boots, so that ``dramatiq actors`` is a plain Dramatiq worker."""
+
+    def __init__(self) -> None:
+        self._services: Services | None = None
+        self._end_traces: Callable[[], None] = lambda: None
+
+    def services(self) -> Services:
+        """What the actors work with.
+
+        Raises:
+            StoreUnavailable: the process has not booted.
+        """
+        if self._services is None:
+            raise StoreUnavailable("The worker has not finished starting.")
+        return self._services
+
+    def start(self, broker: RabbitBroker, settings: Settings) -> Services:
+        """Connect to RabbitMQ and the database, and wire the services.
+
+        Raises:
+            BadSetting, StoreUnavailable, WrongSchema: with one sentence that says what to do.
+        """
+        open_shared_state(settings)
+        url = settings.amqp_url_with_vhost()
+        broker.connect_to(url)
+        wait_for(f"RabbitMQ at {place(url)}", broker.declare_topology, settings.start_wait_seconds)
+        self._services = build_services(settings, send=broker.send, emit=broker.emit_event)
+        return self._services
+
+    def after_process_boot(self, broker: Broker) -> None:
+        """Boot a process of Dramatiq's command line; a failed start ends it with one line.
+
+        This is the top of that process: what is raised here Dramatiq would log, and go on without any services.
+        """
+        assert isinstance(broker, RabbitBroker)
+        configure_logs()
+        try:
+            self._end_traces = configure_traces("worker")
+            services = self.start(broker, read_settings())
+            tell_mode(services)
+            mode = services.mode().value
+        except ParsegateError as error:
+            print(f"parsegate worker: {error}", file=sys.stderr, flush=True)
+            sys.exit(1)
+        except Exception as error:  # noqa: BLE001 - see above
+            if os.environ.get("PARSEGATE_DEBUG"):
+                traceback.print_exc()
+            words = f"Unexpected {type(error).__name__}: {error} (set PARSEGATE_DEBUG=1 for a traceback)"
+            print(f"parsegate worker: {words}", file=sys.stderr, flush=True)
+            sys.exit(1)
+        log.info("worker ready", mode=mode)
+
+    def before_worker_boot(self, broker: Broker, worker: Any) -> None:
+        """Strangers' servers get a share of the threads that there are."""
+        if self._services is not None:
+            self._services.strangers.share(worker.worker_threads)
+
+    def after_worker_shutdown(self, broker: Broker, worker: Any) -> None:
+        """Close what was opened, unless a thread that was left behind works with it: it ends with the process.
+
+        With its client closed under it, it would count a failure, and bury a message that goes back to its queue.
+        """
+        is_used = any(isinstance(thread, WorkerThread) for thread in threading.enumerate())
+        if self._services is not None and not is_used:
+            close_services(self._services)
+        self._end_traces()

@@ -1,0 +1,1 @@
+"""Submissions, job states and results."""

@@ -1,0 +1,56 @@
+"""A result as the store keeps it: JSON, page by page."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from domain.job.documents import ParsedDocument, ParsedPage
+from domain.job.states import Provenance
+
+
+def encode_pages(parsed: ParsedDocument, provenance: Provenance, truncated: bool) -> bytes:
+    """The stored form."""
+    return b"".join(page_chunks(parsed, provenance, truncated))
+
+
+def page_chunks(parsed: ParsedDocument, provenance: Provenance, truncated: bool) -> Iterator[bytes]:
+    """The stored form, a page at a time."""
+    yield f'{{"provenance":"{provenance.value}","truncated":{json.dumps(truncated)},"pages":['.encode()
+    for index, page in enumerate(parsed.pages):
+        fields = {
+            "page_number": page.page_number,
+            "markdown": page.markdown,
+            "text": page.text,
+            "success": page.success,
+            "error": page.error,
+        }
+        yield (("," if index else "") + json.dumps(fields, ensure_ascii=False, separators=(",", ":"))).encode()
+    yield b"]}"
+
+
+def decode_pages(stored: bytes) -> ParsedDocument:
+    """The pages in a stored form.
+
+    Raises:
+        ValueError: it is none.
+    """
+    return pages_of(json.loads(stored))
+
+
+def pages_of(said: dict[str, Any]) -> ParsedDocument:
+    """The same of a stored form whose JSON was read.
+
+    Raises:
+        ValueError: it is none.
+    """
+    try:
+        return ParsedDocument(
+            tuple(
+                ParsedPage(page["page_number"], page["markdown"], page["text"], page["success"], page["error"])
+                for page in said["pages"]
+            )
+        )
+    except (KeyError, TypeError) as error:
+        raise ValueError(f"invalid stored result: {type(error).__name__} {error}") from None

@@ -1,0 +1,188 @@
+"""Budgets: whose they are, how long their windows last, and which of them an attempt must fit into.
+
+Budgets stack. An attempt is held in every one that applies to it, or in none. A day or month begins at local midnight
+of `PARSEGATE_BUDGET_TIMEZONE`; with daylight saving a day has 23, 24 or 25 hours, and windows always tile time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from enum import StrEnum
+from functools import lru_cache
+from math import ceil
+from typing import Final
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+from domain.errors import OrderRefused
+from domain.money.amounts import MILLI, USD_PER_CREDIT, Millicredits, format_usd, from_usd
+
+MOST_USD: Final = Decimal(1_000_000)
+MOST_CREDITS: Final = MOST_USD * 800
+
+
+class Scope(StrEnum):
+    """What a budget applies to: all spending, a tenant, a user or a token."""
+
+    GLOBAL = "global"
+    TENANT = "tenant"
+    USER = "user"
+    TOKEN = "token"
+
+
+class Period(StrEnum):
+    """How often a budget resets."""
+
+    DAY = "day"
+    MONTH = "month"
+
+
+@dataclass(frozen=True, order=True)
+class BudgetKey:
+    """One budget. As text: ``global/day``, ``tenant:acme/month``, ``user:<uuid>/day``, ``token:uploads/day``.
+
+    Args:
+        subject: the tenant's or the token's name, or the user's UUID; empty for the global budget.
+    """
+
+    scope: Scope
+    period: Period
+    subject: str = ""
+
+    def __str__(self) -> str:
+        whose = f"{self.scope.value}:{self.subject}" if self.subject else self.scope.value
+        return f"{whose}/{self.period.value}"
+
+    @property
+    def words(self) -> str:
+        """For people: ``the daily budget of tenant acme``."""
+        adjective = "daily" if self.period is Period.DAY else "monthly"
+        if self.scope is Scope.GLOBAL:
+            return f"the {adjective} budget"
+        return f"the {adjective} budget of {self.scope.value} {self.subject}"
+
+    @property
+    def is_private(self) -> bool:
+        """True for a token's: what others may read names it, but not its numbers."""
+        return self.scope is Scope.TOKEN
+
+
+GLOBAL_DAY: Final = BudgetKey(Scope.GLOBAL, Period.DAY)
+
+
+def parse_budget_key(text: str) -> BudgetKey:
+    """The budget that a text names; without a period, its daily one.
+
+    A name with a slash in it needs its period: ``tenant:a/week`` is rather a period that there is not.
+
+    Raises:
+        OrderRefused: malformed.
+    """
+    has_period = text.endswith(("/day", "/month"))
+    whose, _, period = text.rpartition("/") if has_period else (text, "", Period.DAY.value)
+    scope, _, subject = whose.partition(":")
+    known = scope in {item.value for item in Scope}
+    is_odd = len(subject) > 255 or ("/" in subject and not has_period)
+    if not known or is_odd or (scope == Scope.GLOBAL) == bool(subject):
+        raise OrderRefused(
+            f"Invalid budget {text[:80]!r}. "
+            "Use global, tenant:NAME, user:UUID or token:NAME, optionally followed by /day or /month."
+        )
+    if scope == Scope.USER:
+        try:
+            subject = str(UUID(subject))
+        except ValueError:
+            raise OrderRefused(f"Invalid budget {text[:80]!r}. The user id {subject[:40]!r} must be a UUID.") from None
+    return BudgetKey(Scope(scope), Period(period), subject)
+
+
+def applicable(tenant: str, user_id: UUID, token: str | None) -> Sequence[BudgetKey]:
+    """Every budget that may limit an attempt, whether it is set or not, in the order in which they are locked.
+
+    Args:
+        token: the name of the token that it was ordered with; None if it came as a message.
+    """
+    whose = [(Scope.GLOBAL, ""), (Scope.TENANT, tenant), (Scope.USER, str(user_id))]
+    if token is not None:
+        whose.append((Scope.TOKEN, token))
+    keys = [BudgetKey(scope, period, subject) for scope, subject in whose for period in Period]
+    return sorted(keys, key=str)
+
+
+@dataclass(frozen=True)
+class Window:
+    """One day or month of a budget: its local name (``2026-11-24``, ``2026-11``) and when it is, aware UTC."""
+
+    name: str
+    starts_at: datetime
+    ends_at: datetime
+
+
+def window_at(period: Period, moment: datetime, zone: ZoneInfo) -> Window:
+    """The window of a period that `moment` lies in: ``starts_at <= moment < ends_at``."""
+    first = _first_day(period, moment.astimezone(zone).date())
+    # Where clocks go back over midnight the local date goes back too; windows don't.
+    while moment < _window(period, first, zone).starts_at:
+        first = _first_day(period, first - timedelta(days=1))
+    while moment >= (window := _window(period, first, zone)).ends_at:
+        first = _next(period, first)
+    return window
+
+
+@lru_cache
+def _window(period: Period, first: date, zone: ZoneInfo) -> Window:
+    name = f"{first:%Y-%m-%d}" if period is Period.DAY else f"{first:%Y-%m}"
+    return Window(name, _midnight(first, zone), _midnight(_next(period, first), zone))
+
+
+def parse_limit(text: str, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits | None:
+    """A limit as a person writes it: ``12.50`` or ``12.50usd`` dollars, ``8000credits``, or ``unlimited`` (None).
+
+    Raises:
+        OrderRefused: not a number, negative, not finite, or over a million dollars.
+    """
+    said = text.strip().lower()
+    if said == "unlimited":
+        return None
+    number, unit = (
+        (said.removesuffix("credits"), "credits") if said.endswith("credits") else (said.removesuffix("usd"), "")
+    )
+    try:
+        amount = Decimal(number.strip().removeprefix("$"))
+    except ArithmeticError:
+        raise OrderRefused(
+            f"Invalid amount {text[:40]!r}. Use dollars (12.50), credits (8000credits) or 'unlimited'."
+        ) from None
+    if not amount.is_finite() or amount < 0 or amount > (MOST_CREDITS if unit else MOST_USD):
+        allowed = f"0 to {MOST_CREDITS:,} credits" if unit else f"$0.00 to {format_usd(MOST_USD)}"
+        raise OrderRefused(f"Invalid amount {text[:40]!r}. Use an amount from {allowed}.")
+    return Millicredits(int(amount * MILLI)) if unit else from_usd(amount, usd_per_credit)
+
+
+def reached(thresholds: Sequence[int], taken: int, limit: int) -> list[int]:
+    """Those thresholds, in percent, that what is spent or held has reached of a limit above 0."""
+    return [percent for percent in thresholds if taken * 100 >= limit * percent]
+
+
+def hours_of(day: Window) -> list[datetime]:
+    """When each hour of a day begins. A day has 23 to 25 of them; the last one may be shorter."""
+    count = ceil((day.ends_at - day.starts_at) / timedelta(hours=1))
+    return [day.starts_at + timedelta(hours=number) for number in range(count)]
+
+
+def _first_day(period: Period, day: date) -> date:
+    return day if period is Period.DAY else day.replace(day=1)
+
+
+def _next(period: Period, first: date) -> date:
+    if period is Period.DAY:
+        return first + timedelta(days=1)
+    return (first + timedelta(days=32)).replace(day=1)
+
+
+def _midnight(day: date, zone: ZoneInfo) -> datetime:
+    # A midnight that clocks skip is the moment of the skip; of one that comes twice, the first counts (PEP 495).
+    return datetime(day.year, day.month, day.day, tzinfo=zone).astimezone(UTC)

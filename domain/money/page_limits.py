@@ -1,0 +1,86 @@
+"""The page limit that a job reserves and sends to the provider: its estimate, plus the headroom the budget allows."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from domain.errors import OrderRefused
+from domain.job.documents import PageCount
+from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
+from domain.money.amounts import ZERO, Millicredits
+from domain.money.prices import Prices
+from domain.money.pricing import Terms, terms_of
+
+
+@dataclass(frozen=True)
+class PagePlan:
+    """The page limits that a job can run with, and their prices. For a counted document all three are equal.
+
+    Args:
+        estimated: the pages that the request probably selects. If their price exceeds a budget, the job is rejected.
+        least: the lowest limit. One page above the estimate, so that a complete result ends below it.
+        wanted: the limit with full headroom, or the caller's own.
+        price: millicredits for `priced_pages` pages.
+        floor: millicredits that no page limit saves: the price of a whole spreadsheet.
+    """
+
+    estimated: int
+    least: int
+    wanted: int
+    price: int
+    priced_pages: int = 1
+    floor: Millicredits = ZERO
+    is_estimate: bool = False
+
+    @property
+    def estimate(self) -> Millicredits:
+        """What the job is expected to cost, without headroom."""
+        return self.amount(self.estimated)
+
+    def amount(self, pages: int) -> Millicredits:
+        """The reservation for a limit of `pages` pages."""
+        return Millicredits(max(self.floor, -(-pages * self.price // self.priced_pages)))
+
+    def limit_within(self, free: int) -> int | None:
+        """The highest useful limit that `free` millicredits cover; None if they don't cover the lowest."""
+        if self.amount(self.least) > free:
+            return None
+        return min(self.wanted, free * self.priced_pages // self.price) if self.price else self.wanted
+
+
+def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
+    """The plan for a document under a request's page ranges and prices.
+
+    Raises:
+        OrderRefused: the pages were counted exactly, and the request selects none of them.
+    """
+    estimated = billable_pages(count.pages, terms.ranges)
+    if not count.guessed:
+        if not estimated:
+            raise OrderRefused(
+                f"target_pages selects no pages. The document's last page is {count.pages}.", reason="no_such_pages"
+            )
+        return PagePlan(estimated, estimated, estimated, terms.page_price)
+    wanted = requested_pages(terms.ranges) or count.pages + count.headroom
+    least = min(estimated + 1, wanted)
+    wanted = max(least, min(wanted, PROVIDER_MAX_PAGES))
+    if not count.sheets:
+        return PagePlan(max(1, estimated), least, wanted, terms.page_price, is_estimate=True)
+    whole = count.sheets * terms.sheet_price + (count.pages - count.sheets) * terms.cells_price
+    return PagePlan(max(1, estimated), least, wanted, whole, count.pages, floor=Millicredits(whole), is_estimate=True)
+
+
+def plan_again(
+    pages: int, page_count: Mapping[str, Any] | None, tier: str, options: Mapping[str, Any], prices: Prices
+) -> PagePlan:
+    """The plan of a stored job. Without a `page_count`, `pages` is exact, or the fixed limit of an earlier version.
+
+    Raises:
+        OrderRefused: it can't be priced any more.
+    """
+    terms = terms_of(tier, options, prices)
+    if page_count is None:
+        return PagePlan(pages, pages, pages, terms.page_price)
+    return plan_pages(PageCount(**page_count), terms)

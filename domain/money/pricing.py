@@ -1,0 +1,144 @@
+"""What a document can cost at most, before anything is sent.
+
+Prices: the provider's price page (credits per page, by tier). The most expensive tier that the options can reach is
+priced, with every surcharge on every page. `domain.job.options` rejects what can't be priced.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from domain.job.options import OPTIONS_SCHEMA, check_options, check_tier
+from domain.job.page_ranges import billable_pages, count_target_pages, parse_target_pages, take_target_pages
+from domain.money.amounts import Millicredits, to_credits
+from domain.money.prices import LATEST, Prices
+
+__all__ = [
+    "DEFAULT_TIER",
+    "OPTIONS_SCHEMA",
+    "TIERS",
+    "Quote",
+    "Terms",
+    "billable_pages",
+    "check_options",
+    "count_target_pages",
+    "has_mixed_prices",
+    "parse_target_pages",
+    "price",
+    "price_counted",
+    "take_target_pages",
+    "terms_of",
+]
+
+TIERS: Final[Mapping[str, int]] = {tier: int(to_credits(amount)) for tier, amount in LATEST.tiers.items()}
+"""The provider's newest list: credits a page. What is in force is `domain.money.prices.prices_at`."""
+
+DEFAULT_TIER: Final = "cost_effective"
+OPTIMIZER_TIER: Final = "cost_effective"
+"""The tier at which `cost_optimizer` bills simple pages."""
+
+
+@dataclass(frozen=True)
+class Quote:
+    """A price ceiling.
+
+    Args:
+        tier: the tier asked for.
+        pages: how many pages may be parsed and billed at most.
+        page_price: millicredits a page, for the dearest tier that the options can reach.
+    """
+
+    tier: str
+    pages: int
+    page_price: Millicredits
+
+    @property
+    def amount(self) -> Millicredits:
+        """Millicredits for the whole document."""
+        return Millicredits(self.pages * self.page_price)
+
+
+@dataclass(frozen=True)
+class Terms:
+    """What is the same for all documents that are ordered alike, and worked out once: there may be ten thousand.
+
+    Args:
+        page_price: as in `Quote`.
+        ranges: the order's `page_ranges`.
+        sheet_price, cells_price: millicredits for each sheet of a spreadsheet, and for each 1,000 non-empty cells.
+    """
+
+    tier: str
+    page_price: Millicredits
+    ranges: Mapping[str, Any]
+    sheet_price: Millicredits
+    cells_price: Millicredits
+
+    def quote(self, pages: int) -> Quote:
+        """The most that a document of `pages` pages can cost."""
+        return Quote(self.tier, billable_pages(pages, self.ranges), self.page_price)
+
+
+def price(pages: int, tier: str, options: Mapping[str, Any], prices: Prices = LATEST) -> Quote:
+    """Validate the options, and return the most that a document of `pages` pages can cost.
+
+    Raises:
+        OrderRefused: see `check_options`.
+    """
+    check_options(tier, options, prices.tiers)
+    return terms_of(tier, options, prices).quote(pages)
+
+
+def terms_of(tier: str, options: Mapping[str, Any], prices: Prices) -> Terms:
+    """What documents cost with options that were validated before, possibly by an earlier version.
+
+    Args:
+        tier: one of `prices.tiers`.
+        options: the request's options, as the provider's create call takes them.
+        prices: those of the day on which it is sent.
+
+    Raises:
+        OrderRefused: a tier has no price.
+    """
+    processing = options.get("processing_options") or {}
+    tiers = {tier, *(rule["parsing_conf"].get("tier") or tier for rule in _auto_rules(processing))}
+    if _is_optimized(processing):
+        tiers.add(OPTIMIZER_TIER)
+    for name in tiers:
+        check_tier(name, prices.tiers)
+    surcharge = prices.high_confidence if processing.get("confidence_score_effort") == "high" else 0
+    surcharge += prices.forms if processing.get("forms") == "enrich" else 0
+    page_price = Millicredits(max(prices.tiers[name] for name in tiers) + surcharge)
+    return Terms(
+        tier,
+        page_price,
+        options.get("page_ranges") or {},
+        sheet_price=page_price if prices.sheet is None else Millicredits(prices.sheet + surcharge),
+        cells_price=page_price if prices.thousand_cells is None else prices.thousand_cells,
+    )
+
+
+def price_counted(pages: int, tier: str, options: Mapping[str, Any], prices: Prices) -> Quote:
+    """As `price`, for a document that was counted before: `pages` is what the order's page ranges left.
+
+    Raises:
+        OrderRefused: it can't be priced any more.
+    """
+    return Quote(tier, pages, terms_of(tier, options, prices).page_price)
+
+
+def has_mixed_prices(options: Mapping[str, Any]) -> bool:
+    """True if the options let the provider bill single pages at different prices."""
+    processing = options.get("processing_options") or {}
+    return bool(_auto_rules(processing)) or _is_optimized(processing) or processing.get("forms") == "enrich"
+
+
+def _auto_rules(processing: Mapping[str, Any]) -> list[Any]:
+    return processing.get("auto_mode_configuration") or []
+
+
+def _is_optimized(processing: Mapping[str, Any]) -> bool:
+    optimizer = processing.get("cost_optimizer")
+    return isinstance(optimizer, Mapping) and bool(optimizer.get("enable"))

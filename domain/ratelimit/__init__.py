@@ -1,0 +1,1 @@
+"""The rules of the rate limiter and the circuit breakers."""

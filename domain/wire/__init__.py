@@ -1,0 +1,1 @@
+"""Message and event formats, and their signatures."""

@@ -1,0 +1,298 @@
+"""Message formats for each queue, and their validation.
+
+The format is Dramatiq's plain JSON, so any language can publish a message. Dramatiq runs whichever actor a body names
+and trusts its options, so `admit` accepts only the messages that belong on a queue.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Annotated, Any, Final
+from uuid import UUID, uuid4
+
+from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
+
+from domain.errors import OrderRefused
+from domain.job.submission import Order
+from domain.wire.strict_json import parse_json, write_json
+from domain.wire.webhook_003 import MOST_WORDS, Status003
+
+MAX_BODY: Final = 1024 * 1024
+"""Bytes. Messages carry ids, not documents."""
+
+STAGED_003: Final = "staging/{job_id}.003-{event_id}"
+"""Where the result of an "003" event waits in the store for its message: under its job's id, as a deletion expects."""
+SUBMIT_EXCHANGE: Final = "parsegate.submit"
+EVENTS_EXCHANGE: Final = "parsegate.events"
+DELIVERY_LIMIT: Final = 50
+"""How often RabbitMQ hands a message out before it is a dead letter. Every crash of a worker counts against all the
+messages it had prefetched, and every ten minutes of waiting for the database count too: 50 leaves room for both."""
+
+UNLIMITED: Final = 2**31 - 1
+"""As many deliveries as a limit can say; RabbitMQ 3 knows no word for none."""
+
+
+class MessageRefused(OrderRefused):
+    """An invalid message. It is dead-lettered with this reason."""
+
+    reason = "message_refused"
+
+
+class JobMessage(BaseModel):
+    """Asks an actor to process one job."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    job_id: UUID
+
+
+class QueueMessage(BaseModel):
+    """Asks an actor to process everything that is due."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+
+MOST_TEXT: Final = 200
+"""Characters of a text in the provider's event that are passed on: the gateway cuts it, and a message has no more."""
+BodyHash = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{64}$")]
+"""The SHA-256 of an event's body, in hex: the evidence of one that can't be meant."""
+
+
+class EventMessage(JobMessage):
+    """Asks an actor to check a job after a verified webhook from the provider.
+
+    Args:
+        event_id: the provider's id of the event.
+        event_type: such as ``parse.success``; unknown names are accepted.
+        provider_job_id: the provider's job id, which is verified with a `GET`.
+    """
+
+    event_id: Annotated[str, StringConstraints(max_length=MOST_TEXT)] | None = None
+    event_type: Annotated[str, StringConstraints(max_length=MOST_TEXT)] | None = None
+    provider_job_id: Annotated[str, StringConstraints(max_length=MOST_TEXT)] | None = None
+    body_sha256: BodyHash | None = None
+
+
+class Event003Message(JobMessage):
+    """A verified "003" webhook for a job.
+
+    Args:
+        parse_job_id: the parser's job id.
+        result_path: the store path of the staged result.
+        error: why the parse failed.
+    """
+
+    status: Status003
+    parse_job_id: Annotated[str, StringConstraints(max_length=MOST_WORDS)] | None = None
+    result_path: Annotated[str, StringConstraints(pattern=r"^staging/[0-9a-f-]{36}\.003-[0-9a-f-]{36}$")] | None = None
+    error: Annotated[str, StringConstraints(max_length=MOST_WORDS)] | None = None
+    body_sha256: BodyHash | None = None
+
+
+class DeliveryMessage(BaseModel):
+    """Asks an actor to send a callback delivery that is due."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    delivery_id: UUID
+
+
+class DocumentMessage(BaseModel):
+    """Asks an actor to process one document."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    document_id: UUID
+
+
+@dataclass(frozen=True)
+class ActorSpec:
+    """Which queue an actor listens on and what its messages carry."""
+
+    queue: str
+    payload: type[BaseModel]
+
+
+ACTORS: Final[Mapping[str, ActorSpec]] = {
+    "submit_document": ActorSpec("submit", Order),
+    "fetch_source": ActorSpec("submit", JobMessage),
+    "check_budget": ActorSpec("budget-check", JobMessage),
+    "check_waiting": ActorSpec("budget-check", QueueMessage),
+    "upload_file": ActorSpec("parse", JobMessage),
+    "start_parse": ActorSpec("parse", JobMessage),
+    "search_in_doubt": ActorSpec("parse", JobMessage),
+    "reconcile": ActorSpec("parse", QueueMessage),
+    "ingest_result": ActorSpec("result-ingest", EventMessage),
+    "ingest_003": ActorSpec("result-ingest", Event003Message),
+    "refetch_result": ActorSpec("result-ingest", JobMessage),
+    "refresh_versions": ActorSpec("result-ingest", QueueMessage),
+    "erase_document": ActorSpec("result-ingest", DocumentMessage),
+    "notify": ActorSpec("notify", DeliveryMessage),
+}
+_NONE: Final[Mapping[str, str]] = {}
+QUEUES: Final = ("submit", "budget-check", "parse", "result-ingest", "notify")
+
+
+@dataclass(frozen=True)
+class Message:
+    """One Dramatiq message.
+
+    Args:
+        actor_name: one of `ACTORS`.
+        kwargs: JSON values.
+        message_id: unique.
+        message_timestamp: milliseconds since 1970, UTC.
+        labels: what people are told of the order that it is about, such as its tenant; nothing reads them.
+    """
+
+    actor_name: str
+    kwargs: Mapping[str, Any]
+    message_id: str
+    message_timestamp: int
+    labels: Mapping[str, str] = field(default_factory=dict, compare=False)
+    queue_name: str = field(init=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "queue_name", ACTORS[self.actor_name].queue)
+
+    @classmethod
+    def nudge(cls, actor_name: str, now: datetime, labels: Mapping[str, str] = _NONE, /, **ids: UUID) -> Message:
+        """A message that lets an actor look at something now; the clock would, later."""
+        kwargs = {name: str(value) for name, value in ids.items()}
+        return cls(actor_name, kwargs, str(uuid4()), int(now.timestamp() * 1000), labels)
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """For who looks at a queue: the job, and the labels."""
+        job_id = self.kwargs.get("job_id")
+        return dict(self.labels) if job_id is None else {"job_id": str(job_id), **self.labels}
+
+    def encode(self) -> bytes:
+        """The body, which Dramatiq's JSON encoder reads."""
+        body = {
+            "queue_name": self.queue_name,
+            "actor_name": self.actor_name,
+            "args": [],
+            "kwargs": dict(self.kwargs),
+            "options": {},
+            "message_id": self.message_id,
+            "message_timestamp": self.message_timestamp,
+        }
+        return write_json(body)
+
+
+def admit(body: bytes, queue: str, exchange: str = "") -> Message:
+    """The message in a body that came from `queue`, with options built anew.
+
+    Args:
+        body: as it came.
+        queue: the delivering queue; a delay queue (``.DQ``) counts as its own queue, and its delay is not kept:
+            waiting happens in the database.
+        exchange: where it was published to: who may write to `SUBMIT_EXCHANGE` alone may order, and nothing else.
+
+    Raises:
+        MessageRefused: with one sentence saying what is wrong.
+    """
+    fields = _decode(body)
+    queue = queue.removesuffix(".DQ")
+    actor_name = fields.get("actor_name")
+    spec = ACTORS.get(actor_name) if isinstance(actor_name, str) else None
+    if spec is None or spec.queue != queue:
+        raise MessageRefused(f"actor_name {_show(actor_name)} is not an actor of queue {queue!r}")
+    if exchange == SUBMIT_EXCHANGE and spec.payload is not Order:
+        raise MessageRefused(f"actor_name {_show(actor_name)} is not allowed on the exchange {exchange}")
+    named = fields.get("queue_name")
+    if not isinstance(named, str) or named.removesuffix(".DQ") != queue:
+        raise MessageRefused(f"queue_name {_show(named)} does not match the delivering queue {queue!r}")
+    if fields.get("args", []) != []:
+        raise MessageRefused("args must be an empty list; pass all arguments in kwargs")
+    if not isinstance(fields.get("options", {}), dict):
+        raise MessageRefused("options must be an object")
+    message_id, timestamp = fields.get("message_id", ""), fields.get("message_timestamp", 0)
+    if not isinstance(message_id, str) or len(message_id) > 200:
+        raise MessageRefused("message_id must be a string of at most 200 characters")
+    if not isinstance(timestamp, int) or isinstance(timestamp, bool):
+        raise MessageRefused("message_timestamp must be a whole number of milliseconds")
+    return Message(str(actor_name), check_payload(spec, fields.get("kwargs")), message_id, timestamp)
+
+
+def check_payload(spec: ActorSpec, kwargs: object) -> dict[str, Any]:
+    """`kwargs` as JSON values, ids in canonical form.
+
+    Raises:
+        MessageRefused: a field is missing, unknown or malformed.
+    """
+    if not isinstance(kwargs, dict):
+        raise MessageRefused("kwargs must be an object")
+    try:
+        payload = spec.payload.model_validate(kwargs)
+    except ValidationError as error:
+        raise MessageRefused(describe(error)) from None
+    if isinstance(payload, Order) and payload.source is None:
+        raise MessageRefused("kwargs.source is required; set it to the document's URL")
+    if isinstance(payload, Order) and payload.mode is not None:
+        raise MessageRefused("kwargs.mode is not allowed in a message; set it over HTTP with an admin token")
+    try:
+        return payload.model_dump(mode="json", exclude_unset=True)
+    except (ValueError, RecursionError, OverflowError) as error:
+        raise MessageRefused(f"kwargs cannot be serialized as JSON: {type(error).__name__}") from None
+
+
+def describe(error: ValidationError) -> str:
+    """One sentence about the first thing wrong, without the value, which may be a secret."""
+    first = error.errors(include_url=False, include_context=False, include_input=False)[0]
+    where = ".".join(str(part) for part in first["loc"]) or "the body"
+    return f"{where}: {first['msg'][0].lower()}{first['msg'][1:]}"
+
+
+def queue_arguments(queue: str) -> dict[str, Any]:
+    """How a queue and its delay queue are declared: quorum, and what is refused or fails too often goes to ``.XQ``."""
+    return {
+        "x-queue-type": "quorum",
+        "x-delivery-limit": DELIVERY_LIMIT,
+        "x-overflow": "reject-publish",
+        "x-dead-letter-strategy": "at-least-once",
+        "x-dead-letter-exchange": "",
+        "x-dead-letter-routing-key": f"{queue}.XQ",
+    }
+
+
+def dead_letter_arguments() -> dict[str, Any]:
+    """How the dead letters of a queue (``.XQ``) are declared.
+
+    To look at one is to take it and give it back, which counts as a delivery. From RabbitMQ 4.0 on, a quorum queue that
+    names no limit deletes what was handed out 20 times.
+    """
+    return {"x-queue-type": "quorum", "x-delivery-limit": UNLIMITED}
+
+
+def declarations() -> Iterator[tuple[str, dict[str, Any]]]:
+    """Every exchange, queue and binding, as (channel method, arguments), dead letters first.
+
+    Dead letters are never deleted silently, so ``.XQ`` has no time to live.
+    """
+    for queue in QUEUES:
+        yield "queue_declare", {"queue": f"{queue}.XQ", "durable": True, "arguments": dead_letter_arguments()}
+        for name in (queue, f"{queue}.DQ"):
+            yield "queue_declare", {"queue": name, "durable": True, "arguments": queue_arguments(queue)}
+    yield "exchange_declare", {"exchange": SUBMIT_EXCHANGE, "exchange_type": "fanout", "durable": True}
+    yield "exchange_declare", {"exchange": EVENTS_EXCHANGE, "exchange_type": "topic", "durable": True}
+    yield "queue_bind", {"queue": "submit", "exchange": SUBMIT_EXCHANGE}
+
+
+def _decode(body: bytes) -> dict[str, Any]:
+    if len(body) > MAX_BODY:
+        raise MessageRefused(f"the body is {len(body):,} bytes, over the limit of {MAX_BODY:,}")
+    try:
+        fields = parse_json(body)
+    except ValueError as error:
+        raise MessageRefused(f"the body is invalid: {error}") from None
+    if not isinstance(fields, dict):
+        raise MessageRefused("the body is not a JSON object")
+    return fields
+
+
+def _show(value: object) -> str:
+    return repr(value)[:80]

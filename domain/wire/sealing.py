@@ -1,0 +1,54 @@
+"""What only we may read while others keep it, or a copy of the database: sealed with a key derived from our own.
+
+NaCl's secret box: XSalsa20 and Poly1305.
+"""
+
+from __future__ import annotations
+
+import json
+from base64 import b64decode, b64encode
+from collections.abc import Sequence
+from typing import Any, Final
+
+from nacl.exceptions import CryptoError
+from nacl.secret import SecretBox
+
+from domain.errors import BadSetting
+from domain.wire.signatures import derived_key
+
+SECRETS: Final = "parsegate-seal"
+"""The purpose of a seal unless another is named: secrets of others, at rest."""
+
+
+def seal(secret_keys: Sequence[bytes], value: Any, purpose: str = SECRETS) -> str:
+    """A JSON value as text that only an installation with this key can read.
+
+    Args:
+        secret_keys: newest first; the newest seals.
+        purpose: what was sealed for one is not opened for another.
+
+    Raises:
+        BadSetting: there is none.
+    """
+    if not secret_keys:
+        raise BadSetting("PARSEGATE_SECRET_KEY is not set, and it is required to encrypt stored secrets")
+    sealed: bytes = bytes(_box(secret_keys[0], purpose).encrypt(json.dumps(value).encode()))
+    return b64encode(sealed).decode()
+
+
+def unseal(secret_keys: Sequence[bytes], sealed: str, purpose: str = SECRETS) -> Any:
+    """The value again.
+
+    Raises:
+        BadSetting: no key in force opens it.
+    """
+    for key in secret_keys:
+        try:
+            return json.loads(_box(key, purpose).decrypt(b64decode(sealed)))
+        except (CryptoError, ValueError):
+            continue
+    raise BadSetting("cannot decrypt a stored secret; add the key that encrypted it to PARSEGATE_SECRET_KEY")
+
+
+def _box(secret_key: bytes, purpose: str) -> SecretBox:
+    return SecretBox(derived_key(secret_key, purpose))

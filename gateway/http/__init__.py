@@ -1,0 +1,1 @@
+"""What all routes share: authentication, request bodies, errors and middleware."""

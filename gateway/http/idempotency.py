@@ -1,0 +1,113 @@
+"""The header `Idempotency-Key` (draft-ietf-httpapi-idempotency-key-header): what is sent again is ordered once.
+
+The key stands for an id, which an order without one gets; so its record is the order itself. Where the order names an
+id of its own, the key is held to that (`models.jobs.idempotency`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from datetime import datetime
+from typing import Annotated, Final
+from uuid import UUID, uuid5
+
+import falcon.asgi
+from pydantic import Field
+
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.middleware import header_text, raw_headers
+from gateway.http.problems import Problem
+from gateway.http.threads import run_in
+from gateway.openapi.description import Parameter
+from models.db.database import transaction
+from models.jobs.idempotency import begin_key, end_key, hold_key
+
+MAX_KEY: Final = 255
+_PRINTABLE: Final = "!-~\u00a1-\u00ac\u00ae-\u00ff"
+KEY: Final = Parameter(
+    "Idempotency-Key",
+    Annotated[str, Field(pattern=f"^[{_PRINTABLE}]([ {_PRINTABLE}]{{0,{MAX_KEY - 2}}}[{_PRINTABLE}])?$")],
+    "Makes the request safe to retry. "
+    "The same key with the same request returns the same response, whatever has happened to the job since.",
+    "header",
+)
+
+
+def derived_id(req: falcon.asgi.Request) -> UUID | None:
+    """The id that stands for the request's `Idempotency-Key`: the same for the same token and key.
+
+    Raises:
+        Problem: 400 for more than one key, or an odd one.
+    """
+    if not raw_headers(req, b"idempotency-key"):
+        return None
+    key = header_text(req, "Idempotency-Key")
+    if key is None or not 0 < len(key) <= MAX_KEY or not key.isprintable():
+        raise Problem(400, "bad_idempotency_key", f"Send one Idempotency-Key of 1 to {MAX_KEY} printable characters.")
+    return uuid5(bearer_of(req).token_id, key)
+
+
+@contextmanager
+def holding(key_id: UUID | None, stands_for: str, now: datetime) -> Iterator[None]:
+    """A transaction that makes what a request asks for, and holds the request's key, if it has one, to it.
+
+    Args:
+        key_id: `derived_id`.
+
+    Raises:
+        OrderConflict: the key was sent with something else.
+        StoreUnavailable: the database is away.
+    """
+    with transaction():
+        if key_id is not None:
+            hold_key(key_id, stands_for, now)
+        yield
+
+
+class InFlight:
+    """Keys whose first request is still being worked on: here and, where there may be several, at every gateway."""
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._ids: set[UUID] = set()
+        self._pool, self._clock = dependencies.pool, dependencies.clock
+        self._is_alone = dependencies.settings.amqp_url is None
+
+    @asynccontextmanager
+    async def hold(self, req: falcon.asgi.Request) -> AsyncIterator[None]:
+        """For as long as the request is worked on.
+
+        Raises:
+            Problem: 400 an odd key, 409 another request with this key is being worked on (section 2.6 of the draft).
+            StoreUnavailable: 503.
+        """
+        key_id = derived_id(req)
+        if key_id is None:
+            yield
+            return
+        if key_id in self._ids:
+            raise _in_flight()
+        self._ids.add(key_id)
+        try:
+            async with self._held_everywhere(key_id):
+                yield
+        finally:
+            self._ids.discard(key_id)
+
+    @asynccontextmanager
+    async def _held_everywhere(self, key_id: UUID) -> AsyncIterator[None]:
+        if self._is_alone:
+            yield
+            return
+        if not await run_in(self._pool, lambda: begin_key(key_id, self._clock())):
+            raise _in_flight()
+        try:
+            yield
+        finally:
+            await run_in(self._pool, end_key, key_id)
+
+
+def _in_flight() -> Problem:
+    words = "A request with this Idempotency-Key is still in progress. Try again after it finishes."
+    return Problem(409, "request_in_flight", words, headers={"Retry-After": "1"})

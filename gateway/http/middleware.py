@@ -1,0 +1,171 @@
+"""What belongs to every request: its correlation id, its line in the log, and its headers as they came."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
+from typing import Any, Final
+from uuid import UUID
+
+import falcon.asgi
+import structlog
+from opentelemetry.trace import SpanKind
+
+from domain.ids import UUID_TEXT, new_id
+from domain.telemetry.logs import Several
+from domain.telemetry.traces import begin_span, is_traced
+from gateway.http.request_metrics import RequestTimes
+
+VOUCHED: Final = "parsegate.vouched"
+"""In a request's scope: what is to be called with the id of the token in force that it has shown."""
+SECURITY_HEADERS: Final = {
+    "X-Content-Type-Options": "nosniff",
+    "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",
+    "X-Frame-Options": "DENY",
+    "Referrer-Policy": "no-referrer",
+    "Cross-Origin-Resource-Policy": "same-origin",
+    "Cache-Control": "no-store",
+}
+"""What every answer says, unless it says otherwise itself (OWASP, HTTP Headers Cheat Sheet)."""
+
+_TRACE_PARENT: Final = re.compile(rb"00-(?!0{32})([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}")
+_UNTRACED: Final = {"/healthz", "/readyz", "/metrics"}
+"""Asked by machines all the time, about no order."""
+_CORRELATION_ID: Final = "parsegate.correlation_id"
+
+log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
+
+
+class RequestLog:
+    """Gives every answer its `Correlation-Id` and `SECURITY_HEADERS`, and every request one line in the log.
+
+    The line has the route's template, not the path, and no header, query or body: those may hold secrets.
+
+    Args:
+        monotonic: seconds on a clock that never goes back.
+        times: where each is noted too.
+    """
+
+    def __init__(self, monotonic: Callable[[], float], times: RequestTimes) -> None:
+        self.monotonic, self._times, self._log = monotonic, times, log.bind()
+        self._is_traced = is_traced()
+
+    async def process_request(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Before routing."""
+        req.context.started = self.monotonic()
+
+    async def process_response(
+        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, resource: object, req_succeeded: bool
+    ) -> None:
+        """After everything else, errors included."""
+        resp.set_header("Correlation-Id", correlation_id(req))
+        for name, value in SECURITY_HEADERS.items():
+            if resp.get_header(name) is None:
+                resp.set_header(name, value)
+        problem: str | None = getattr(req.context, "problem", None)
+        # Falcon may refuse a request before it begins.
+        started: float = getattr(req.context, "started", self.monotonic())
+        self.write(req.method, req.uri_template or "-", resp.status_code, started, problem, correlation_id(req))
+
+    def write(self, method: str, route: str, status: int, started: float, problem: str | None, request_id: str) -> None:
+        """The one line of a request.
+
+        Args:
+            route: its template.
+            started: when it began, on the monotonic clock.
+            problem: the reason of what went wrong.
+            request_id: its correlation id.
+        """
+        self.write_all(method, route, status, started, problem, (request_id,))
+
+    def write_all(
+        self, method: str, route: str, status: int, started: float, problem: str | None, ids: Sequence[str]
+    ) -> None:
+        """The lines of requests that were worked on together, one for each correlation id, written at once."""
+        seconds = self.monotonic() - started
+        self._times.note(method, route, status, seconds, len(ids))
+        if self._is_traced and route not in _UNTRACED:
+            self._trace(method, route, status, seconds, ids)
+        self._log.info(
+            "request",
+            method=method,
+            route=route,
+            status=status,
+            ms=round(seconds * 1000, 1),
+            problem=problem,
+            correlation_id=ids[0] if len(ids) == 1 else Several(ids),
+        )
+
+    def _trace(self, method: str, route: str, status: int, seconds: float, ids: Sequence[str]) -> None:
+        said: dict[str, str | int] = {
+            "http.request.method": method,
+            "http.route": route,
+            "http.response.status_code": status,
+        }
+        for request_id in ids:
+            begin_span(f"{method} {route}", request_id, SpanKind.SERVER, said, ago_s=seconds).end()
+
+
+def route_of(req: falcon.asgi.Request) -> str:
+    """The template of a request's route; its path if it has none. Falcon routes ``//a`` as ``/a``: the path may lie."""
+    return req.uri_template or req.path
+
+
+def is_page(path: str) -> bool:
+    """True for the dashboard: pages for people, who log in there, and whose errors are pages too."""
+    return path == "/dashboard" or path.startswith("/dashboard/")
+
+
+def correlation_id(req: falcon.asgi.Request) -> str:
+    """The request's id: its `Correlation-Id` header if that is one UUID, else its trace's, else one of our own."""
+    return correlation_id_of(req.scope)
+
+
+def correlation_id_of(scope: MutableMapping[str, Any]) -> str:
+    """`correlation_id`, of an ASGI scope, which keeps it."""
+    known: str | None = scope.get(_CORRELATION_ID)
+    if known is None:
+        said = [value.decode("latin-1").lower() for value in values_of(scope, b"correlation-id")]
+        known = said[0] if len(said) == 1 and UUID_TEXT.fullmatch(said[0]) else trace_id_of(scope) or new_id()
+        scope[_CORRELATION_ID] = known
+    return known
+
+
+def trace_id_of(scope: Mapping[str, Any]) -> str | None:
+    """The trace that the caller's request belongs to (W3C Trace Context, `traceparent`), written as a UUID."""
+    said = [_TRACE_PARENT.fullmatch(value) for value in values_of(scope, b"traceparent")]
+    return str(UUID(said[0][1].decode())) if len(said) == 1 and said[0] is not None else None
+
+
+async def check_token_again(req: falcon.asgi.Request) -> None:
+    """Refuse a request whose token was revoked, or has expired, while its body came. Call it when all of that is here.
+
+    Raises:
+        Problem: 401.
+        StoreUnavailable: the token can't be looked up now.
+        AttributeError: the request did not pass `Authentication`, which says how to look, or that it needs no token.
+    """
+    look_again: Callable[[], Awaitable[object]] | None = req.context.look_again
+    if look_again is not None:
+        await look_again()
+
+
+def raw_headers(req: falcon.asgi.Request, name: bytes) -> list[bytes]:
+    """Every header of that name as it came; Falcon itself merges them.
+
+    Args:
+        name: in lower case.
+    """
+    return values_of(req.scope, name)
+
+
+def values_of(scope: Mapping[str, Any], name: bytes) -> list[bytes]:
+    """`raw_headers`, of an ASGI scope."""
+    headers: list[tuple[bytes, bytes]] = scope["headers"]
+    return [value for header, value in headers if header == name]
+
+
+def header_text(req: falcon.asgi.Request, name: str) -> str | None:
+    """The one header of that name; None if there is none or more than one."""
+    values: list[Any] = raw_headers(req, name.lower().encode())
+    return values[0].decode("latin-1").strip() if len(values) == 1 else None

@@ -1,0 +1,1 @@
+"""Publishing messages from the gateway, with confirms."""

@@ -1,0 +1,407 @@
+"""How messages leave the gateway: confirmed by RabbitMQ, or committed and handed to the in-process broker."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import AsyncIterator, Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
+from datetime import timedelta
+from random import Random
+from typing import Any, Final, Protocol
+from uuid import UUID
+
+import structlog
+
+from domain.backoff import growing_wait_s
+from domain.clock import Clock
+from domain.errors import StoreUnavailable
+from domain.wire.messages import Message
+from gateway.http.threads import run_in
+from gateway.publishing.amqp_session import AmqpSession, Verdict, amqp_parameters
+from models.recovery.webhook_hints import outlast_event
+
+ANSWER_S: Final = 8.0
+"""Seconds in which a message is safe, or its sender told that it may not be: the provider gives up soon."""
+NUDGE_TIMEOUT_S: Final = 2.0
+SOON_S: Final = 4.0
+"""What is begun and not confirmed by then is sent again, with all the patience that there is."""
+HEAD_START: Final = timedelta(seconds=10)
+"""An event makes its job due no sooner than that: its message, which may bring a result, is to come first."""
+FIRST_WAIT_S: Final = 0.5
+MOST_WAIT_S: Final = 10.0
+MAX_OUTSTANDING: Final = 1000
+"""Unconfirmed messages of `send` and `nudge`, who wait for room then, and again as many of `begin`, who does not."""
+REPEAT_AFTER_S: Final = (0.05, 0.2)
+"""A quorum queue that has just been declared refuses messages until it has a leader: what was refused is repeated."""
+LASTING_S: Final = 10.0
+"""For so long a queue refuses before a new connection is tried. A channel that first speaks to a queue while its
+leader's node is gone is refused until that is back, whoever leads meanwhile (RabbitMQ 3.10,
+`rabbit_fifo_client:enqueue`). A full queue refuses too, so it is not tried more often."""
+
+log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
+
+
+@asynccontextmanager
+async def in_time() -> AsyncIterator[None]:
+    """What makes an event safe has so long, and no longer.
+
+    Raises:
+        StoreUnavailable: it took longer; whether the event is safe is not known, and taking it twice is harmless.
+    """
+    try:
+        async with asyncio.timeout(ANSWER_S):
+            yield
+    except TimeoutError:
+        raise StoreUnavailable("the event could not be stored in time") from None
+
+
+class Publisher(Protocol):
+    """Where messages go."""
+
+    @property
+    def ready(self) -> bool:
+        """True if `send` would work now."""
+
+    async def start(self) -> None:
+        """Begin to connect, in the running loop; `ready` says when it is done."""
+
+    async def stop(self) -> None:
+        """Let go of everything."""
+
+    async def send(self, message: Message) -> None:
+        """Return only when the message is safe, within `ANSWER_S`.
+
+        Raises:
+            StoreUnavailable: it is not, or nobody knows; sending it again does no harm.
+        """
+
+    def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
+        """Begin to send in the running loop, and return; False if that can't be done at once: send them otherwise.
+
+        Args:
+            then: called once, later: True if all are safe; otherwise nobody knows, and they must be sent again.
+        """
+
+    async def nudge(self, message: Message) -> None:
+        """Try to send. A failure is logged and no more: what is unfinished is due again anyway."""
+
+
+class Batch:
+    """Messages that are published together, and whose sender is told once."""
+
+    def __init__(self, size: int, then: Callable[[bool], None]) -> None:
+        self._left, self._then, self._has_ended = size, then, False
+        self._timer = asyncio.get_running_loop().call_later(SOON_S, self._end, False)
+
+    def settle(self, verdict: Verdict) -> None:
+        """The broker's verdict on one of them."""
+        self._left -= 1
+        if verdict is not Verdict.TAKEN:
+            self._end(False)
+        elif not self._left:
+            self._end(True)
+
+    def _end(self, are_safe: bool) -> None:
+        if not self._has_ended:
+            self._has_ended = True
+            self._timer.cancel()
+            asyncio.get_running_loop().call_soon(self._then, are_safe)
+
+
+class AmqpPublisher:
+    """Publishes to RabbitMQ over one connection that is kept up; confirms are pipelined.
+
+    Args:
+        url: ``amqp://user:password@host:port/vhost``, or ``amqps``.
+        random: scatters the waits between attempts to connect.
+        confirm_timeout_s: how long `send` waits for the broker's confirm.
+        max_outstanding: how many messages may be unconfirmed at once.
+
+    Raises:
+        BadSetting: the URL is malformed.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        *,
+        random: Random | None = None,
+        confirm_timeout_s: float = ANSWER_S,
+        max_outstanding: int = MAX_OUTSTANDING,
+    ) -> None:
+        self._parameters = amqp_parameters(url)
+        self._random = random or Random()  # noqa: S311 (it only scatters waits)
+        self._confirm_timeout_s = confirm_timeout_s
+        self._max_outstanding, self._room = max_outstanding, asyncio.Semaphore(max_outstanding)
+        self._session: AmqpSession | None = None
+        self._keeper: asyncio.Task[None] | None = None
+        self._tried = threading.Event()
+        self._trouble: StoreUnavailable | None = None
+        self._is_stale = asyncio.Event()
+        self._refusals: dict[str, tuple[float, float]] = {}
+        """By queue, the first and the last of those that follow each other, in the loop's time."""
+
+    def __repr__(self) -> str:
+        return f"AmqpPublisher({self._where})"
+
+    @property
+    def ready(self) -> bool:
+        """True while connected, declared and not blocked by an alarm of the broker."""
+        return self._session is not None and not self._session.closed.done() and not self._session.blocked
+
+    @property
+    def is_running(self) -> bool:
+        """True while somebody sees to the connection; False once that has ended, for whatever reason."""
+        return self._keeper is not None and not self._keeper.done()
+
+    def check(self) -> None:
+        """For another thread: wait until connecting was tried once, then say whether that helped.
+
+        Raises:
+            StoreUnavailable: why `ready` is False.
+        """
+        self._tried.wait()
+        if not self.ready:
+            raise self._trouble or StoreUnavailable("RabbitMQ is blocking publishers because of a memory or disk alarm")
+
+    async def start(self) -> None:
+        """Begin to connect, and keep doing so until `stop`."""
+        self._keeper = asyncio.create_task(self._keep_connected())
+        self._keeper.add_done_callback(self._keeper_ended)
+
+    async def stop(self) -> None:
+        """Disconnect. What is not confirmed by then raises in its `send`."""
+        if self._keeper is not None:
+            self._keeper.cancel()
+            await asyncio.wait({self._keeper})
+        session, self._session = self._session, None
+        if session is not None:
+            await session.close()
+
+    async def send(self, message: Message) -> None:
+        """Return when the broker has confirmed the message.
+
+        Raises:
+            StoreUnavailable: not connected, blocked, refused, or no confirm in time.
+        """
+        await self._publish(message, self._confirm_timeout_s)
+
+    def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
+        """Publish without a task, if there is a connection with room in it; see `Publisher.begin`."""
+        session = self._session
+        if session is None or not self.ready or session.unconfirmed + len(messages) > self._max_outstanding:
+            return False
+        batch = Batch(len(messages), then)
+        try:
+            for message in messages:
+                session.publish(message, message.encode(), batch.settle)
+        except StoreUnavailable:
+            return False
+        session.flush()
+        return True
+
+    async def nudge(self, message: Message) -> None:
+        """Publish if that is possible within two seconds; otherwise say so in the log."""
+        try:
+            await self._publish(message, min(NUDGE_TIMEOUT_S, self._confirm_timeout_s))
+        except StoreUnavailable as error:
+            job_id = message.kwargs.get("job_id")
+            log.warning(
+                "could not enqueue message, the scheduler will retry",
+                actor=message.actor_name,
+                job_id=job_id,
+                error=str(error),
+            )
+
+    async def _publish(self, message: Message, timeout_s: float) -> None:
+        ends_at, verdict = asyncio.get_running_loop().time() + timeout_s, Verdict.LOST
+        for pause_s in (*REPEAT_AFTER_S, None):
+            verdict = await self._publish_once(message, ends_at)
+            if verdict is Verdict.TAKEN:
+                self._refusals.pop(message.queue_name, None)
+                return
+            if verdict in {Verdict.LOST, Verdict.LATE} or pause_s is None:
+                break
+            await asyncio.sleep(pause_s)
+        if verdict is Verdict.REFUSED:
+            self._note_refusal(message.queue_name)
+        if verdict is Verdict.LATE:
+            raise StoreUnavailable(f"RabbitMQ did not confirm a message within {timeout_s:g} s")
+        raise StoreUnavailable(f"cannot publish to {message.queue_name}: {verdict.value}")
+
+    def _note_refusal(self, queue: str) -> None:
+        """Have a new connection opened if the queue has refused for long; the present one serves until then."""
+        now = asyncio.get_running_loop().time()
+        first, last = self._refusals.get(queue, (now, now))
+        self._refusals[queue] = (first if now - last < LASTING_S else now), now
+        if now - self._refusals[queue][0] > LASTING_S:
+            log.warning("broker keeps rejecting messages, reconnecting", queue=queue)
+            self._refusals.clear()
+            self._is_stale.set()
+
+    async def _publish_once(self, message: Message, ends_at: float) -> Verdict:
+        """Publish, and wait for the verdict until the loop's time is `ends_at`."""
+        body = message.encode()
+        session = await self._with_room(ends_at)
+        if session is None:
+            return Verdict.LATE
+        seen, future = session.declared, asyncio.get_running_loop().create_future()
+
+        def settle(verdict: Verdict) -> None:
+            # Room is made by the broker's verdict, not by who gives up waiting: what is unconfirmed uses memory.
+            self._room.release()
+            if not future.done():
+                future.set_result(verdict)
+
+        is_sent = False
+        try:
+            session.publish(message, body, settle)
+            is_sent = True
+        finally:
+            if not is_sent:
+                self._room.release()
+        try:
+            async with asyncio.timeout_at(ends_at):
+                verdict: Verdict = await future
+        except TimeoutError:
+            return Verdict.LATE
+        if verdict is Verdict.RETURNED:
+            log.warning("queue missing, redeclaring the topology", queue=message.queue_name)
+            try:
+                async with asyncio.timeout_at(ends_at):
+                    await session.declare(seen)
+            except TimeoutError:
+                return Verdict.LATE
+        return verdict
+
+    async def _with_room(self, ends_at: float) -> AmqpSession | None:
+        """The session with room for one more unconfirmed message, which is taken; None if there is none in time."""
+        session = self._usable()
+        if not self._room.locked():
+            await self._room.acquire()
+            return session
+        try:
+            async with asyncio.timeout_at(ends_at):
+                await self._room.acquire()
+        except TimeoutError:
+            return None
+        try:
+            return self._usable()
+        except StoreUnavailable:
+            self._room.release()
+            raise
+
+    def _usable(self) -> AmqpSession:
+        if self._session is None or self._session.closed.done():
+            raise StoreUnavailable("RabbitMQ is not connected")
+        if self._session.blocked:
+            raise StoreUnavailable("RabbitMQ is blocking publishers because of a memory or disk alarm")
+        return self._session
+
+    async def _keep_connected(self) -> None:
+        tries = 0
+        while True:
+            try:
+                session = await AmqpSession.open(self._parameters)
+            except StoreUnavailable as error:
+                self._trouble = error
+            else:
+                tries, self._trouble = 0, None
+                log.info("connected to RabbitMQ", where=self._where)
+                await self._use(session)
+                if not session.closed.done():
+                    continue
+                self._trouble = session.closed.result()
+            if self._session is not None and self._session.closed.done():
+                self._session = None
+            self._tried.set()
+            wait_s = growing_wait_s(tries, first_s=FIRST_WAIT_S, most_s=MOST_WAIT_S, random=self._random)
+            reason = str(self._trouble)
+            words = (
+                "cannot connect to RabbitMQ, retrying"
+                if self._session is None
+                else "reconnect failed, keeping the old connection"
+            )
+            log.warning(words, where=self._where, reason=reason, wait_s=round(wait_s, 1))
+            tries += 1
+            await asyncio.sleep(wait_s)
+
+    async def _use(self, session: AmqpSession) -> None:
+        """Publish over this connection until it is closed or stale; what is under way over a former one may end."""
+        former, self._session = self._session, session
+        self._is_stale.clear()
+        self._tried.set()
+        if former is not None:
+            await self._part_from(former, session)
+        stale = asyncio.create_task(self._is_stale.wait())
+        ends: set[asyncio.Future[Any]] = {session.closed, stale}
+        try:
+            await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            stale.cancel()
+
+    async def _part_from(self, former: AmqpSession, session: AmqpSession) -> None:
+        """Let what is under way over the former connection end; it serves on if the new one does not last so long."""
+        try:
+            await asyncio.wait({session.closed}, timeout=ANSWER_S)
+        finally:
+            if session.closed.done() and not former.closed.done():
+                self._session = former
+            else:
+                await former.close()
+
+    def _keeper_ended(self, keeper: asyncio.Task[None]) -> None:
+        error = None if keeper.cancelled() else keeper.exception()
+        if error is not None:
+            self._trouble = StoreUnavailable(f"the RabbitMQ reconnect task stopped: {error!r}")
+            log.error(str(self._trouble), exc_info=error)
+        self._tried.set()
+
+    @property
+    def _where(self) -> str:
+        return f"{self._parameters.host}:{self._parameters.port}/{self._parameters.virtual_host}"
+
+
+class EmbeddedPublisher:
+    """For one process with everything in it: the commit makes a message safe, the in-process queue makes it fast.
+
+    Args:
+        enqueue: hands a message to the in-process broker; it must not block.
+        pool: where the database is used.
+        clock: the time that the clock's sweep goes by; it is asked in the pool.
+    """
+
+    def __init__(self, enqueue: Callable[[Message], None], pool: ThreadPoolExecutor, clock: Clock) -> None:
+        self._enqueue, self._pool, self._clock = enqueue, pool, clock
+
+    @property
+    def ready(self) -> bool:
+        """Always: there is nothing to connect to."""
+        return True
+
+    async def start(self) -> None:
+        """Nothing to do."""
+
+    async def stop(self) -> None:
+        """Nothing to do."""
+
+    async def send(self, message: Message) -> None:
+        """Commit what an event names and that its job is due soon, then enqueue it.
+
+        Raises:
+            StoreUnavailable: the database is away.
+        """
+        job_id, named = UUID(str(message.kwargs["job_id"])), message.kwargs.get("provider_job_id")
+        async with in_time():
+            await run_in(self._pool, lambda: outlast_event(job_id, named, self._clock() + HEAD_START))
+        self._enqueue(message)
+
+    def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
+        """Never: a commit has to wait for the disk."""
+        return False
+
+    async def nudge(self, message: Message) -> None:
+        """Enqueue."""
+        self._enqueue(message)

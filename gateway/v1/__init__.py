@@ -1,0 +1,1 @@
+"""Parsegate's own HTTP API."""

@@ -1,0 +1,88 @@
+"""``GET /v1/audit``: who changed what about the service."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import falcon.asgi
+from typing_extensions import TypedDict
+
+from gateway.dependencies import Dependencies
+from gateway.http.parameters import Choice, Whole
+from gateway.http.serializers import Time, time_text
+from gateway.http.threads import run_in
+from gateway.openapi.description import Operation, answer
+from models.admin.audit_log import What, list_changes
+from models.admin.tokens import Scope
+from models.service_tables import Change
+
+WHAT: Final = Choice("what", What, "Return only changes of this kind.")
+LIMIT: Final = Whole("limit", 100, 1, 1000, "Maximum number of changes to return.")
+MOST_ID: Final = 9_223_372_036_854_775_807
+BEFORE: Final = Whole("before", MOST_ID, 1, 999_999_999_999_999_999, "Return only changes older than this `change_id`.")
+
+
+class ChangeSaid(TypedDict):
+    """An audit log entry. `before` and `after` are the old and new values, or null if there is none."""
+
+    change_id: int
+    at: Time
+    who: str
+    what: What
+    subject: str
+    before: Any
+    after: Any
+
+
+class ChangesSaid(TypedDict):
+    """A page of the audit log, newest first. `next_before` is null on the last page."""
+
+    items: list[ChangeSaid]
+    next_before: int | None
+
+
+class Audit:
+    """``GET /v1/audit``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation(
+            "listChanges",
+            {200: answer(ChangesSaid)},
+            fails=(400,),
+            parameters=[WHAT.described, BEFORE.described, LIMIT.described],
+        )
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool = dependencies.pool
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """List audit log entries.
+
+        Returns changes to budgets, the mode, rate limits, tokens and keys, and manual settlements, newest first.
+
+        Raises:
+            Problem: 400, a parameter is malformed.
+        """
+        limit, before, what = LIMIT.of(req), BEFORE.of(req), WHAT.of(req)
+        found = await run_in(self._pool, lambda: list_changes(limit + 1, what=what, before=before))
+        shown = found[:limit]
+        page: ChangesSaid = {
+            "items": [_view(change) for change in shown],
+            "next_before": shown[-1].change_id if len(found) > limit else None,
+        }
+        resp.media = page
+
+
+def _view(change: Change) -> ChangeSaid:
+    return {
+        "change_id": change.change_id,
+        "at": time_text(change.at),
+        "who": change.who,
+        "what": What(change.what),
+        "subject": change.subject,
+        "before": change.before,
+        "after": change.after,
+    }

@@ -1,0 +1,121 @@
+"""``GET /metrics``: the installation in numbers, as Prometheus reads them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+import falcon.asgi
+from prometheus_client import CollectorRegistry, Gauge
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
+from prometheus_client.registry import Collector
+
+from domain.errors import StoreUnavailable
+from domain.money.amounts import to_credits
+from domain.money.settlement import DriftKind
+from domain.ratelimit.breaker import BreakerState
+from gateway.dependencies import Dependencies
+from gateway.http.threads import run_in
+from gateway.openapi.description import Answer, Operation
+from models.admin.gauges import Gauges, read_gauges
+from models.admin.tokens import Scope
+
+UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
+
+
+class Metrics:
+    """``GET /metrics``. Needs no token, and contains no tenant, user or document names."""
+
+    scopes: Mapping[str, Scope] | None = None
+    operations: Mapping[str, Operation] = {"GET": Operation("getMetrics", {200: Answer({CONTENT_TYPE_LATEST: str})})}
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._clock = dependencies.pool, dependencies.clock
+        self._zone, self._times = dependencies.settings.budget_timezone, dependencies.times
+        self._reading: asyncio.Future[bytes] | None = None
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Get Prometheus metrics.
+
+        While the database is unavailable, only the metrics of this process are returned.
+        """
+        if self._reading is None or self._reading.done():
+            # Anybody may ask: who does meanwhile gets the same numbers, not a thread each.
+            self._reading = asyncio.ensure_future(run_in(self._pool, self._read))
+        resp.data = await asyncio.shield(self._reading)
+        resp.content_type = CONTENT_TYPE_LATEST
+
+    def _read(self) -> bytes:
+        registry = CollectorRegistry()
+        has_database = Gauge("parsegate_database_up", "1 if the database is reachable, else 0.", registry=registry)
+        try:
+            registry.register(moment_of(read_gauges(self._clock(), self._zone)))
+            has_database.set(1)
+        except StoreUnavailable:
+            has_database.set(0)
+        return generate_latest(registry) + generate_latest(self._times.registry)
+
+
+def moment_of(gauges: Gauges) -> Collector:
+    """What `gauges` say, for a registry."""
+    return _Moment(gauges)
+
+
+class _Moment(Collector):
+    def __init__(self, gauges: Gauges) -> None:
+        self._gauges = gauges
+
+    def collect(self) -> Iterator[Metric]:
+        """Every metric."""
+        gauges = self._gauges
+        jobs = GaugeMetricFamily("parsegate_unfinished_jobs", "Number of unfinished jobs.", labels=["state"])
+        for state, count in gauges.unfinished.items():
+            jobs.add_metric([state], count)
+        yield jobs
+        drifts = GaugeMetricFamily(
+            "parsegate_unexplained_drifts", "Number of unexplained billing discrepancies.", labels=["kind"]
+        )
+        for kind in DriftKind:
+            drifts.add_metric([kind.value], gauges.drifts.get(kind.value, 0))
+        yield drifts
+        for name, words in (("limit", "allowed"), ("spent", "spent"), ("reserved", "reserved")):
+            family = GaugeMetricFamily(
+                f"parsegate_budget_{name}_credits", f"Credits {words} in the current budget window.", labels=["budget"]
+            )
+            for balance in gauges.budgets:
+                amount: int | None = getattr(balance, name)
+                family.add_metric([str(balance.key)], float("inf") if amount is None else float(to_credits(amount)))
+            yield family
+        endpoints = GaugeMetricFamily(
+            "parsegate_endpoint_up",
+            "Circuit breaker of a provider endpoint: 1 available, 0.5 testing recovery, 0 stopped.",
+            labels=["endpoint"],
+        )
+        for route, state in gauges.endpoints.items():
+            endpoints.add_metric([route], UP[state])
+        yield endpoints
+        yield from self._flow()
+
+    def _flow(self) -> Iterator[Metric]:
+        """Whether things move, and how calls end."""
+        yield GaugeMetricFamily(
+            "parsegate_overdue_seconds",
+            "Age of the oldest overdue work. Grows when no scheduler or no worker is running.",
+            self._gauges.overdue_s,
+        )
+        calls = GaugeMetricFamily(
+            "parsegate_provider_calls",
+            "Provider calls that finished in the last five minutes. The outcome busy means HTTP 429.",
+            labels=["endpoint", "outcome"],
+        )
+        for (route, outcome), count in self._gauges.calls.items():
+            calls.add_metric([route, outcome], count)
+        yield calls
+        rejected = CounterMetricFamily(
+            "parsegate_rejected_webhooks", "Webhooks that were rejected or had no effect.", labels=["reason"]
+        )
+        for reason, count in self._gauges.rejections.items():
+            rejected.add_metric([reason], count)
+        yield rejected

@@ -1,0 +1,222 @@
+"""Is it alive, does it accept work, and who parses."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Final, Literal
+
+import falcon.asgi
+from pydantic import BaseModel, ConfigDict, ValidationError
+from typing_extensions import TypedDict
+
+from domain.config.sources import without_password
+from domain.errors import StoreUnavailable, WrongSchema
+from domain.ratelimit.breaker import BreakerState
+from domain.ratelimit.policy import Route, limits_of
+from domain.settings import Mode, Settings
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import read_json
+from gateway.http.problems import Problem
+from gateway.http.serializers import Time, time_text
+from gateway.http.threads import run_in
+from gateway.openapi.description import JSON, Operation, answer
+from models.admin.runtime_settings import instance_id, mode_in_force, read_account, refill_account, set_mode
+from models.admin.tokens import Scope
+from models.db.database import server_now
+from models.db.startup import missing_for
+from models.jobs.queue import wake_deferred, wake_next
+from models.migrations import check_schema
+from models.outbox.service_events import ServiceEvents
+from models.ratelimit.breakers import EndpointView, view_breakers
+from models.ratelimit.limiter import Pacer
+
+DATABASE_TIMEOUT_S: Final = 5.0
+MAX_BODY: Final = 64 * 1024
+
+
+class Health(TypedDict):
+    """The gateway process is running."""
+
+    status: Literal["ok"]
+
+
+class Readiness(TypedDict):
+    """Whether the gateway can accept work. `missing` lists the reasons if it cannot."""
+
+    status: Literal["ready", "unavailable"]
+    missing: list[str]
+
+
+class ModeChange(BaseModel):
+    """The mode to switch to."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    mode: Mode
+
+
+class EndpointSaid(TypedDict):
+    """A provider endpoint and the state of its circuit breaker."""
+
+    endpoint: Route
+    state: BreakerState
+    since: Time | None
+    why: str | None
+    next_try_at: Time | None
+
+
+class ModeSaid(TypedDict):
+    """The current mode and the provider's status."""
+
+    mode: Mode
+    source: str
+    provider: str | None
+    endpoints: list[EndpointSaid]
+    out_of_credits_until: Time | None
+
+
+class Healthz:
+    """``GET /healthz``: the process answers. It asks nobody else."""
+
+    scopes: Mapping[str, Scope] | None = None
+    operations: Mapping[str, Operation] = {"GET": Operation("getHealth", {200: answer(Health)})}
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Check liveness.
+
+        Always returns 200 while the process is running.
+        """
+        said: Health = {"status": "ok"}
+        resp.media = said
+
+
+class Readyz:
+    """``GET /readyz``: whether work is accepted."""
+
+    scopes: Mapping[str, Scope] | None = None
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("getReadiness", {200: answer(Readiness), 503: answer(Readiness)})
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._dependencies = dependencies
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Check readiness.
+
+        Returns 200 if the gateway can accept work, or 503 with the reasons.
+        """
+        missing = await find_missing(self._dependencies)
+        said: Readiness = {"status": "unavailable" if missing else "ready", "missing": missing}
+        resp.media = said
+        if missing:
+            resp.status = falcon.HTTP_503
+
+
+async def find_missing(dependencies: Dependencies) -> list[str]:
+    """What keeps us from accepting work, a sentence each; empty if nothing does."""
+    missing = []
+    try:
+        async with asyncio.timeout(DATABASE_TIMEOUT_S):
+            await run_in(dependencies.pool, check_schema)
+    except (StoreUnavailable, TimeoutError):
+        missing.append("the database is unavailable")
+    except WrongSchema as error:
+        missing.append(str(error))
+    if not dependencies.publisher.ready:
+        missing.append("RabbitMQ is disconnected or is blocking publishers")
+    return missing
+
+
+class ModeResource:
+    """``GET|PUT /v1/mode``: who parses, in force on every process within a second."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("getMode", {200: answer(ModeSaid)}),
+        "PUT": Operation("setMode", {200: answer(ModeSaid)}, fails=(415, 422), body={JSON: ModeChange}),
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._clock = dependencies.pool, dependencies.clock
+        self._settings, self._configured = dependencies.settings, dependencies.configured_mode
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Get the mode.
+
+        Returns the current mode, where it was set, and the status of the provider's endpoints.
+        """
+        resp.media = await run_in(self._pool, self.show)
+
+    async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Switch the mode.
+
+        Switching to `real` or `hybrid` also closes any open circuit breakers.
+
+        Raises:
+            Problem: 422 for an unknown mode, or one that lacks a setting.
+        """
+        mode = await _read_mode_body(req)
+        check_mode(mode, self._settings)
+        resp.media = await run_in(self._pool, self.switch, mode, bearer_of(req).name)
+
+    def switch(self, mode: Mode, who: str) -> ModeSaid:
+        """A person has looked at it: what kept us from sending is forgotten, and tried anew."""
+        now = self._clock()
+        set_mode(mode, self._configured, who=who, now=now)
+        if mode is not Mode.MOCK:
+            self._pacer(now).close_breakers()
+            if refill_account():
+                wake_deferred(now)
+        wake_next(now)  # here documents cost nothing
+        return self.show()
+
+    def _pacer(self, now: datetime) -> Pacer:
+        events = ServiceEvents(instance_id(now), exchange=self._settings.amqp_url is not None)
+        return Pacer(limits_of(self._settings), server_now, on_change=events.breaker_changed)
+
+    def show(self) -> ModeSaid:
+        """Who parses, and how the provider is; it blocks."""
+        mode, account = mode_in_force(self._configured, self._settings.mode_source), read_account()
+        out_until = account.until if account is not None and account.until > self._clock() else None
+        return {
+            "mode": mode.mode,
+            "source": mode.source,
+            "provider": without_password(self._settings.base_url) if self._settings.api_key is not None else None,
+            "endpoints": [_endpoint(view) for view in view_breakers(self._clock())],
+            "out_of_credits_until": time_text(out_until),
+        }
+
+
+def check_mode(mode: Mode, settings: Settings) -> None:
+    """What a start in this mode needs, a switch to it needs too, and an order that asks for it.
+
+    Raises:
+        Problem: 422.
+    """
+    name = missing_for(mode, settings)
+    if name is not None:
+        raise Problem(422, "setting_missing", f"Mode {mode.value!r} requires {name}. Set it and restart Parsegate.")
+
+
+async def _read_mode_body(req: falcon.asgi.Request) -> Mode:
+    body = await read_json(req, MAX_BODY, 'Send a JSON body, such as {"mode": "mock"}.')
+    try:
+        return ModeChange.model_validate(body).mode
+    except ValidationError:
+        modes = ", ".join(mode.value for mode in Mode)
+        raise Problem(422, "unknown_mode", f'Invalid mode. Send {{"mode": ...}} with one of {modes}.') from None
+
+
+def _endpoint(view: EndpointView) -> EndpointSaid:
+    breaker = view.breaker
+    return {
+        "endpoint": view.route,
+        "state": view.state,
+        "since": time_text(breaker.opened_at),
+        "why": breaker.why or None,
+        "next_try_at": time_text(breaker.probe_at),
+    }

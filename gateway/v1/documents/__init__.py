@@ -1,0 +1,1 @@
+"""Routes that submit and manage jobs."""

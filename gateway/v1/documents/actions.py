@@ -1,0 +1,104 @@
+"""``POST /v1/documents/{job_id}/cancel`` and ``.../retry``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from uuid import UUID
+
+import falcon.asgi
+
+from domain.job.states import JobState
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.authorization import changeable_job
+from gateway.http.serializers import Id
+from gateway.http.threads import run_in
+from gateway.openapi.description import Operation, answer
+from gateway.v1.documents.resource import FIRST_LOOK, LOCATION, JobSaid, Ordered, job_view
+from models.admin.runtime_settings import instance_id
+from models.admin.tokens import Bearer, Scope
+from models.jobs.cancel import cancel_job
+from models.jobs.redo import open_retry
+from models.storage.completeness import completeness_of
+from models.tables import Job
+
+
+class Retried(Ordered):
+    """A new job that replaces an earlier one."""
+
+    redoes: Id
+
+
+class JobCancel:
+    """``POST /v1/documents/{job_id}/cancel``."""
+
+    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    operations: Mapping[str, Operation] = {
+        "POST": Operation("cancelJob", {200: answer(JobSaid)}, fails=(404, 409, 410))
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
+        """Cancel a job.
+
+        If the provider has started parsing, its job is cancelled too and settled at the amount billed.
+
+        Raises:
+            NotFound: there is none that the token may see.
+            OrderConflict: 409, it has ended otherwise.
+        """
+        job = await run_in(self._pool, self.cancel, job_id, bearer_of(req))
+        resp.media = job_view(job, self._settings, await run_in(self._pool, completeness_of, job))
+
+    def cancel(self, job_id: UUID, bearer: Bearer) -> Job:
+        """The same; it blocks."""
+        changeable_job(job_id, bearer)
+        now, has_exchange = self._clock(), self._settings.amqp_url is not None
+        return cancel_job(job_id, who=bearer.name, now=now, instance=instance_id(now), exchange=has_exchange)
+
+
+class JobRetry:
+    """``POST /v1/documents/{job_id}/retry``."""
+
+    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    operations: Mapping[str, Operation] = {
+        "POST": Operation("retryJob", {202: answer(Retried, Location=LOCATION)}, fails=(404, 409, 410))
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._clock = dependencies.pool, dependencies.clock
+        self._nudge = dependencies.nudge_job
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
+        """Retry a job (billable).
+
+        Creates a new job for a document whose job ended without a result. Repeating the request returns the same new
+        job.
+
+        Raises:
+            NotFound: there is none that the token may see.
+            OrderConflict: 409, there is nothing to retry, or not yet.
+        """
+        job = await self.retry(job_id, bearer_of(req))
+        resp.status = falcon.HTTP_202
+        resp.location = f"/v1/documents/{job.job_id}"
+        said: Retried = {
+            "job_id": str(job.job_id),
+            "document_id": str(job.document_id),
+            "state": JobState(job.state),
+            "redoes": str(job_id),
+        }
+        resp.media = said
+
+    async def retry(self, job_id: UUID, bearer: Bearer) -> Job:
+        """The new job, on its way."""
+        job = await run_in(self._pool, self._open, job_id, bearer)
+        actor = "fetch_source" if job.document.raw_sha256 is None else "check_budget"
+        await self._nudge(actor, job)
+        return job
+
+    def _open(self, job_id: UUID, bearer: Bearer) -> Job:
+        job, now = changeable_job(job_id, bearer), self._clock()
+        return open_retry(job, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_LOOK)

@@ -1,0 +1,130 @@
+"""Deleting a job's document, and the record of what was removed where and when."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from uuid import UUID
+
+import falcon.asgi
+from typing_extensions import TypedDict
+
+from domain.errors import NotFound
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.authorization import check_user, job_or_remains
+from gateway.http.serializers import Id, Time, time_text
+from gateway.http.threads import run_in
+from gateway.openapi.description import Operation, answer
+from models.admin.runtime_settings import instance_id
+from models.admin.tokens import Bearer, Scope
+from models.storage.erasures import get_erasure, open_erasure, remove_stored, things_of
+from models.tables import Erasure, Job
+
+
+class RemovedSaid(TypedDict):
+    """A deleted item. `where` is a path in the store, a URL at the provider, or `database`."""
+
+    what: str
+    where: str
+    outcome: str | None
+    at: Time | None
+
+
+class ErasureSaid(TypedDict):
+    """A deletion record. Until the deletion is complete, `finished_at` is null and `waits_for` says why."""
+
+    job_id: Id
+    document_id: Id
+    asked_at: Time
+    asked_by: str
+    why: str
+    finished_at: Time | None
+    due_at: Time | None
+    waits_for: str | None
+    removed: list[RemovedSaid]
+
+
+class Eraser:
+    """Deletes documents by their jobs: our own files at once, what the provider has as soon as that is possible."""
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
+        self._nudge = dependencies.nudge
+        self._has_exchange = dependencies.settings.amqp_url is not None
+
+    async def delete(self, req: falcon.asgi.Request, job_id: UUID) -> ErasureSaid:
+        """Delete a job's document; answers the record of the erasure. Asked again, the same.
+
+        Raises:
+            NotFound: there is no job that the token may see.
+            StoreUnavailable: 503; what is left is removed later all the same.
+        """
+        job, erasure = await run_in(self._pool, self._delete, job_id, bearer_of(req))
+        if erasure.due_at is not None:
+            await self._nudge("erase_document", document_id=job.document_id)
+        return await run_in(self._pool, erasure_view, job, erasure)
+
+    def _delete(self, job_id: UUID, bearer: Bearer) -> tuple[Job, Erasure]:
+        job, now = job_or_remains(job_id, bearer), self._clock()
+        check_user(job.document.user_id, bearer)
+        open_erasure(
+            job.document_id,
+            who=bearer.name,
+            why="requested",
+            now=now,
+            instance=instance_id(now),
+            exchange=self._has_exchange,
+        )
+        erasure = _erasure_of(job)
+        remove_stored(self._store, erasure.document, now)
+        return job, erasure
+
+
+class JobErasure:
+    """``GET /v1/documents/{job_id}/erasure``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    operations: Mapping[str, Operation] = {"GET": Operation("getErasure", {200: answer(ErasureSaid)}, fails=(404,))}
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool = dependencies.pool
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
+        """Get a document's deletion record.
+
+        Lists what was deleted, where and when. `finished_at` is null until the deletion is complete.
+
+        Raises:
+            NotFound: there is no such job that the token may see, or its document was not deleted.
+        """
+        resp.media = await run_in(self._pool, _view, job_id, bearer_of(req))
+
+
+def _view(job_id: UUID, bearer: Bearer) -> ErasureSaid:
+    job = job_or_remains(job_id, bearer)
+    return erasure_view(job, _erasure_of(job))
+
+
+def _erasure_of(job: Job) -> Erasure:
+    erasure = get_erasure(job.document_id)
+    if erasure is None:
+        raise NotFound(f"The document of job {job.job_id} has not been deleted.", reason="not_deleted")
+    return erasure
+
+
+def erasure_view(job: Job, erasure: Erasure) -> ErasureSaid:
+    """An erasure as JSON."""
+    return {
+        "job_id": str(job.job_id),
+        "document_id": str(job.document_id),
+        "asked_at": time_text(erasure.asked_at),
+        "asked_by": erasure.asked_by,
+        "why": erasure.why,
+        "finished_at": time_text(erasure.finished_at),
+        "due_at": time_text(erasure.due_at),
+        "waits_for": erasure.last_error,
+        "removed": [
+            {"what": thing.what, "where": thing.place, "outcome": thing.outcome, "at": time_text(thing.at)}
+            for thing in things_of(job.document_id)
+        ],
+    }

@@ -1,0 +1,133 @@
+"""What ``GET /v1/documents`` is asked for: filters, and the place that a cursor stands for."""
+
+from __future__ import annotations
+
+from base64 import urlsafe_b64decode, urlsafe_b64encode
+from typing import Annotated, Final
+from uuid import UUID
+
+import falcon.asgi
+from pydantic import Field
+
+from domain.clock import parse_utc
+from domain.job.states import JobState
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import check_text
+from gateway.http.parameters import Uuid, Whole, once
+from gateway.http.problems import Problem
+from gateway.openapi.description import Parameter
+from models.admin.tokens import Scope
+from models.jobs.listing import Place, Wanted
+from models.tables import Job
+
+MOST_TEXT: Final = 200
+MOST_SEARCHES: Final = 2
+"""How many look for a text at once: it is compared with every name, and the others must not wait."""
+LIMIT: Final = Whole("limit", 50, 1, 1000, "Maximum number of jobs per page.")
+Text = Annotated[str, Field(min_length=1, max_length=MOST_TEXT)]
+_STATE: Final = f"({'|'.join(JobState)})"
+States = Annotated[str, Field(pattern=f"^{_STATE}(,{_STATE})*$")]
+DOCUMENT: Final = Uuid("document_id", "Return only jobs for this document.")
+USER: Final = Uuid("user_id", "Return only this user's jobs.")
+BATCH: Final = Uuid("batch_id", "Return only jobs in this batch.")
+DESCRIBED: Final = (
+    Parameter("state", States, "Return only jobs in these states, comma-separated."),
+    *(each.described for each in (DOCUMENT, USER, BATCH)),
+    Parameter("tenant", Text, "Return only this tenant's jobs. Other tenants require the admin scope."),
+    Parameter("q", Text, "Search by part of the file name, or by job, document or correlation id."),
+    LIMIT.described,
+    Parameter("cursor", Text, "The `next_cursor` of the previous page."),
+)
+PARAMETERS: Final = frozenset(each.name for each in DESCRIBED)
+
+
+def wanted_by(req: falcon.asgi.Request) -> Wanted:
+    """The jobs that a request asks for; a token that is not an admin's sees its tenant's.
+
+    Raises:
+        Problem: 400 an unknown or malformed parameter, 403 another tenant.
+    """
+    unknown = sorted(set(req.params) - PARAMETERS)
+    if unknown:
+        raise Problem(400, "unknown_parameter", f"Unknown parameter {unknown[0][:80]!r}. Valid parameters: {_known()}.")
+    bearer, tenant = bearer_of(req), _text(req, "tenant")
+    if not bearer.may(Scope.ADMIN):
+        if tenant not in (None, bearer.tenant):
+            raise Problem(403, "foreign_tenant", "This token cannot list another tenant's jobs.")
+        tenant = bearer.tenant
+    return Wanted(
+        tenant=tenant,
+        states=_states(req),
+        document_id=DOCUMENT.of(req),
+        user_id=USER.of(req),
+        batch_id=BATCH.of(req),
+        text=_text(req, "q"),
+    )
+
+
+def limit_of(req: falcon.asgi.Request) -> int:
+    """How many jobs a page has.
+
+    Raises:
+        Problem: 400.
+    """
+    return LIMIT.of(req)
+
+
+def place_of(req: falcon.asgi.Request) -> Place | None:
+    """The place after which the page begins; None for the first one.
+
+    Raises:
+        Problem: 400, the cursor is none of ours.
+    """
+    cursor = _text(req, "cursor")
+    if cursor is None:
+        return None
+    place = place_at(cursor)
+    if place is None:
+        raise Problem(400, "bad_cursor", "Invalid cursor. Pass next_cursor from the previous page unchanged.")
+    return place
+
+
+def place_at(cursor: str) -> Place | None:
+    """The place that a cursor stands for; None if it is none of ours."""
+    try:
+        created_at, _, job_id = urlsafe_b64decode(cursor.encode() + b"==").decode().partition(" ")
+        return Place(parse_utc(created_at), UUID(job_id))
+    except (ValueError, OverflowError):
+        return None
+
+
+def cursor_of(job: Job) -> str:
+    """The cursor of what follows a job: opaque, and the same for ever."""
+    return urlsafe_b64encode(f"{job.created_at.isoformat()} {job.job_id}".encode()).decode().rstrip("=")
+
+
+def _states(req: falcon.asgi.Request) -> list[JobState] | None:
+    said = _text(req, "state")
+    if said is None:
+        return None
+    try:
+        return [JobState(name) for name in said.split(",")]
+    except ValueError:
+        states = ", ".join(JobState)
+        raise Problem(
+            400, "unknown_state", f"Invalid state. Use one or more of these, comma-separated: {states}."
+        ) from None
+
+
+def _text(req: falcon.asgi.Request, name: str) -> str | None:
+    said = once(req, name)
+    if said is None:
+        return None
+    try:
+        check_text(said)
+    except ValueError as error:
+        raise Problem(400, "bad_parameter", f"Invalid {name}: {error}") from None
+    if not 0 < len(said) <= MOST_TEXT:
+        raise Problem(400, "bad_parameter", f"{name} must have 1 to {MOST_TEXT} characters.")
+    return said
+
+
+def _known() -> str:
+    return ", ".join(sorted(PARAMETERS))

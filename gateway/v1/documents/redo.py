@@ -1,0 +1,148 @@
+"""``POST /v1/redo``: order again, for real, what the local parser stood in for."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Final, Literal, NotRequired
+from uuid import UUID
+
+import falcon.asgi
+from pydantic import BaseModel, ConfigDict, StrictBool, ValidationError
+from typing_extensions import TypedDict
+
+from domain.errors import OrderRefused
+from domain.job.states import JobState
+from domain.money.amounts import Millicredits
+from domain.money.budgets import BudgetKey, applicable
+from domain.money.page_limits import PagePlan, plan_again
+from domain.money.prices import Prices
+from domain.settings import Mode
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import read_json
+from gateway.http.serializers import credits_number, usd_number
+from gateway.http.threads import run_in
+from gateway.openapi.description import JSON, Operation, answer
+from gateway.v1.admin.operations import check_mode
+from gateway.v1.documents.actions import Retried
+from gateway.v1.documents.resource import FIRST_LOOK
+from models.admin.tokens import Bearer, Scope
+from models.jobs.redo import find_mocked, open_redo
+from models.money.budgets import balances_of
+from models.tables import Job
+
+MAX_JSON: Final = 64 * 1024
+MOST: Final = 1000
+"""Jobs in one call; call it again for the rest."""
+USAGE: Final = 'Send JSON such as {"provenance": "mock"}. Add "dry_run": true to get only the price.'
+
+
+class RedoOrder(BaseModel):
+    """A request to re-parse fallback results with LlamaParse or, with `dry_run`, only to price that."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    provenance: Literal["mock"]
+    dry_run: StrictBool = False
+
+
+class RedoSaid(TypedDict):
+    """The maximum cost and the jobs created. `more` is true if further documents remain."""
+
+    documents: int
+    more: bool
+    pages: int
+    pages_guessed: bool
+    credits: float
+    usd: float
+    fits: bool
+    jobs: NotRequired[list[Retried]]
+
+
+class Redo:
+    """``POST /v1/redo``."""
+
+    scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
+    operations: Mapping[str, Operation] = {
+        "POST": Operation(
+            "redoMocked", {200: answer(RedoSaid), 202: answer(RedoSaid)}, fails=(415, 422), body={JSON: RedoOrder}
+        )
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
+        self._nudge = dependencies.nudge
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Re-parse fallback results with LlamaParse (billable).
+
+        Returns the maximum cost and, unless `dry_run` is true, the jobs created.
+
+        Raises:
+            Problem: 400, 415, 422.
+            OrderRefused: 422.
+        """
+        dry_run = await _read(req)
+        check_mode(Mode.REAL, self._settings)
+        said, made = await run_in(self._pool, self._redo, bearer_of(req), dry_run)
+        for job_id in made:
+            await self._nudge("check_budget", job_id=job_id)
+        resp.media = said
+        if made:
+            resp.status = falcon.HTTP_202
+
+    def _redo(self, bearer: Bearer, dry_run: bool) -> tuple[RedoSaid, Sequence[UUID]]:
+        now = self._clock()
+        found = find_mocked(MOST)
+        said = self._quote(found)
+        if dry_run:
+            return said, []
+        opened = [(job, open_redo(job, who=bearer.name, now=now, due_at=now + FIRST_LOOK)) for job in found]
+        jobs = [(job, job_id) for job, job_id in opened if job_id is not None]
+        said["jobs"] = [
+            {
+                "job_id": str(job_id),
+                "redoes": str(job.job_id),
+                "document_id": str(job.document_id),
+                "state": JobState.RECEIVED,
+            }
+            for job, job_id in jobs
+        ]
+        return said, [job_id for _, job_id in jobs]
+
+    def _quote(self, found: Sequence[Job]) -> RedoSaid:
+        now, zone = self._clock(), self._settings.budget_timezone
+        prices = self._settings.prices_at(now)
+        priced = [(job, plan) for job in found if (plan := _plan(job, prices)) is not None]
+        plans, needed = [plan for _, plan in priced], Counter[BudgetKey]()
+        for job, plan in priced:
+            least = plan.amount(plan.least)
+            needed.update(dict.fromkeys(applicable(job.tenant, job.document.user_id, job.token), least))
+        total = Millicredits(sum(plan.amount(plan.wanted) for plan in plans))
+        budgets = balances_of(list(needed), now, zone)
+        return {
+            "documents": len(found),
+            "more": len(found) == MOST,
+            "pages": sum(plan.wanted for plan in plans),
+            "pages_guessed": any(job.pages_guessed for job in found),
+            "credits": credits_number(total),
+            "usd": usd_number(total, prices.usd_per_credit),
+            "fits": all(budget.free is None or needed[budget.key] <= budget.free for budget in budgets),
+        }
+
+
+def _plan(job: Job, prices: Prices) -> PagePlan | None:
+    """What a job costs at most now; None if it can't be priced any more: then it fails, and costs nothing."""
+    try:
+        return plan_again(job.pages or 1, job.page_count, job.tier, job.options, prices)
+    except OrderRefused:
+        return None
+
+
+async def _read(req: falcon.asgi.Request) -> bool:
+    body = await read_json(req, MAX_JSON, USAGE)
+    try:
+        return RedoOrder.model_validate(body).dry_run
+    except ValidationError:
+        raise OrderRefused(USAGE) from None

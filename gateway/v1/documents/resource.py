@@ -1,0 +1,372 @@
+"""``/v1/documents``: order a document, look at its job."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import nullcontext
+from datetime import datetime, timedelta
+from typing import Any, Final
+from uuid import UUID
+
+import falcon.asgi
+from typing_extensions import TypedDict
+
+from domain.errors import OrderConflict
+from domain.job.completeness import Completeness
+from domain.job.states import STATUS_003, JobState, Provenance
+from domain.job.submission import Order, raw_path
+from domain.ratelimit.policy import limits_of
+from domain.settings import Mode, Settings
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.authorization import visible_job
+from gateway.http.bodies import media_type, read_body
+from gateway.http.idempotency import KEY, InFlight, derived_id, holding
+from gateway.http.middleware import raw_headers
+from gateway.http.problems import Problem
+from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
+from gateway.http.threads import run_in
+from gateway.http.uploads import Upload, UploadDesk
+from gateway.openapi.description import FORM, JSON, Operation, answer
+from gateway.v1.documents.erasure import Eraser, ErasureSaid
+from gateway.v1.documents.filters import DESCRIBED, MOST_SEARCHES, cursor_of, limit_of, place_of, wanted_by
+from gateway.v1.documents.submission import FormOrder, JsonOrder, OrderDesk, form_values, order_fields, text_size
+from models.admin.tokens import Bearer, Scope
+from models.db.database import transaction
+from models.jobs.listing import list_jobs
+from models.jobs.queue_position import queue_place_of
+from models.jobs.records import Accepted, accept_order, first_job_of, history
+from models.storage.completeness import completeness_by_job, completeness_of
+from models.storage.store import Store
+from models.tables import History, Job
+
+FIRST_LOOK: Final = timedelta(seconds=60)
+"""When the clock looks at a new job if the nudge got lost."""
+MAX_JSON: Final = 1024 * 1024
+
+LOCATION: Final = "The URL of the job."
+
+
+class Ordered(TypedDict):
+    """The new job, or the existing job if the same request was submitted before."""
+
+    job_id: Id
+    document_id: Id
+    state: JobState
+
+
+class JobSaid(TypedDict):
+    """A job. Amounts in credits and dollars are numbers. `provenance` says where the result came from.
+
+    `truncated` is true if pages may be missing at the end of the result. `failed_pages` lists the pages that failed to
+    parse (null if release 0.1 stored only their count). `warnings` says what is missing and how to get it.
+    """
+
+    job_id: Id
+    document_id: Id
+    user_id: Id
+    tenant: str
+    filename: str
+    state: JobState
+    status_003: str
+    tier: str
+    pages: int | None
+    pages_guessed: bool
+    parsed_pages: int | None
+    estimate_credits: float | None
+    credits: float
+    usd: float
+    provenance: Provenance | None
+    truncated: bool
+    failed_pages: list[int] | None
+    warnings: list[str]
+    reason: str | None
+    message: str | None
+    tags: list[str]
+    priority: int
+    correlation_id: Id
+    due_at: Time | None
+    created_at: Time
+    updated_at: Time
+    finished_at: Time | None
+    parsed_path: str | None
+    parsed_sha256: str | None
+    mode: Mode | None
+    reused_from: Id | None
+    redoes: Id | None
+    batch_id: Id | None
+
+
+class StepSaid(TypedDict):
+    """A state change of a job or of one of its attempts."""
+
+    at: Time
+    attempt_id: Id | None
+    before: str | None
+    after: str
+    who: str
+    why: str
+
+
+class JobInFull(JobSaid):
+    """A job with its history. A job that has not started also has its queue position and expected start time."""
+
+    queue_position: int | None
+    expected_start_at: Time | None
+    history: list[StepSaid]
+
+
+class JobsSaid(TypedDict):
+    """A page of jobs. `next_cursor` is null on the last page."""
+
+    items: list[JobSaid]
+    next_cursor: str | None
+
+
+class Documents:
+    """``POST /v1/documents``, ``GET /v1/documents``."""
+
+    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT, "GET": Scope.READ}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("listJobs", {200: answer(JobsSaid)}, fails=(400,), parameters=DESCRIBED),
+        "POST": Operation(
+            "orderDocument",
+            {202: answer(Ordered, Location=LOCATION)},
+            fails=(409, 415, 422),
+            parameters=[KEY],
+            body={FORM: FormOrder, JSON: JsonOrder},
+        ),
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
+        self._nudge, self._read = dependencies.nudge_job, dependencies.read
+        self._settings, self._orders = dependencies.settings, OrderDesk(dependencies.settings)
+        self._uploads = UploadDesk(self._store, self._pool, dependencies.settings.max_file_bytes)
+        self._in_flight, self._searches = InFlight(dependencies), asyncio.Semaphore(MOST_SEARCHES)
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """List jobs.
+
+        Returns one page of jobs, newest first. Pass `next_cursor` as `cursor` to get the next page.
+
+        Raises:
+            Problem: 400, 403.
+        """
+        wanted, limit, place = wanted_by(req), limit_of(req), place_of(req)
+        async with nullcontext() if wanted.text is None else self._searches:
+            # One more than is shown: whether there is a next page.
+            found = await run_in(self._pool, lambda: list_jobs(wanted, limit + 1, place))
+        shown = found[:limit]
+        completeness = await run_in(self._pool, completeness_by_job, shown)
+        said: JobsSaid = {
+            "items": [job_view(job, self._settings, completeness[job.job_id]) for job in shown],
+            "next_cursor": cursor_of(shown[-1]) if len(found) > limit else None,
+        }
+        resp.media = said
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Submit a document (billable).
+
+        Returns 202 and the job once the job and any uploaded file are stored.
+
+        Raises:
+            Problem: 400, 403, 415.
+            OrderRefused: 413, 422.
+            OrderConflict: 409; 422 where an `Idempotency-Key` was sent, 409 while that is in flight.
+            StoreUnavailable: 503.
+        """
+        try:
+            async with self._in_flight.hold(req):
+                accepted = await self._accept(req)
+        except OrderConflict as error:
+            if not raw_headers(req, b"idempotency-key"):
+                raise
+            raise Problem(
+                422,
+                "idempotency_key_reused",
+                f"{str(error).rstrip('.')}. A different request needs a new Idempotency-Key.",
+            ) from None
+        document_id, job_id, state = accepted.job.document_id, accepted.job.job_id, JobState(accepted.job.state)
+        if not accepted.created and raw_headers(req, b"idempotency-key"):
+            # A key has the answer that it had the first time, whatever has become of the document since.
+            job_id, state = await run_in(self._pool, first_job_of, document_id), JobState.RECEIVED
+        resp.status = falcon.HTTP_202
+        resp.location = f"/v1/documents/{job_id}"
+        said: Ordered = {"job_id": str(job_id), "document_id": str(document_id), "state": state}
+        resp.media = said
+
+    async def _accept(self, req: falcon.asgi.Request) -> Accepted:
+        who = bearer_of(req).name
+        match media_type(req):
+            case "multipart/form-data":
+                async with self._uploads.receive(req) as upload:
+                    order = await self._read(
+                        req, text_size(upload.fields), lambda: self._orders.order(req, uploaded_fields(upload))
+                    )
+                    accepted = await run_in(self._pool, self._place, order, derived_id(req), upload, who)
+                actor = "check_budget"
+            case "application/json":
+                body = await read_body(req, MAX_JSON)
+                order = await self._read(req, len(body), lambda: self._orders.order(req, order_fields(body)))
+                accepted = await run_in(self._pool, self._note, order, derived_id(req), who)
+                actor = "fetch_source"
+            case _:
+                raise Problem(
+                    415, "unsupported_media_type", "Send multipart/form-data with a file, or JSON with source_url."
+                )
+        if accepted.created:
+            await self._nudge(actor, accepted.job)
+        return accepted
+
+    def _place(self, order: Order, key_id: UUID | None, upload: Upload, who: str) -> Accepted:
+        now = self._clock()
+        with holding(key_id, f"document {order.document_id}", now):
+            return place(order, upload, self._store, who=who, now=now)
+
+    def _note(self, order: Order, key_id: UUID | None, who: str) -> Accepted:
+        now = self._clock()
+        with holding(key_id, f"document {order.document_id}", now):
+            return accept_order(order, who=who, now=now, due_at=now + FIRST_LOOK, token=who)
+
+
+class DocumentJob:
+    """``GET``, ``DELETE /v1/documents/{job_id}``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "DELETE": Scope.SUBMIT}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("getJob", {200: answer(JobInFull)}, fails=(404, 410)),
+        "DELETE": Operation("deleteDocument", {200: answer(ErasureSaid)}, fails=(404,)),
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._eraser = Eraser(dependencies)
+        self._pool, self._settings, self._clock = dependencies.pool, dependencies.settings, dependencies.clock
+        self._limits = limits_of(dependencies.settings)
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
+        """Get a job.
+
+        Includes the job's history and, if it has not started, its queue position and expected start time.
+
+        Raises:
+            NotFound: there is none that the token may see.
+            Problem: 410, it was deleted.
+        """
+        resp.media = await run_in(self._pool, self._view, job_id, bearer_of(req))
+
+    async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
+        """Delete a job's document.
+
+        Deletes the document and all of its jobs, cancelling unfinished ones. Returns the deletion record.
+
+        Raises:
+            NotFound: there is none that the token may see.
+            StoreUnavailable: 503; what is left is removed later all the same.
+        """
+        resp.media = await self._eraser.delete(req, job_id)
+
+    def _view(self, job_id: UUID, bearer: Bearer) -> JobInFull:
+        # The history is read last, so that it is never behind the state.
+        job = visible_job(job_id, bearer)
+        place = queue_place_of(job, self._limits, self._clock())
+        return {
+            **job_view(job, self._settings, completeness_of(job)),
+            "queue_position": place.before,
+            "expected_start_at": time_text(place.starts_at),
+            "history": [step_view(step) for step in history(job_id)],
+        }
+
+
+def place(
+    order: Order,
+    upload: Upload,
+    store: Store,
+    *,
+    who: str,
+    now: datetime,
+    user_metadata: Mapping[str, str] | None = None,
+) -> Accepted:
+    """Accept an order whose bytes were uploaded, and put them in their place, or do neither.
+
+    The file is moved inside the transaction, between the insert that only one order of a `document_id` survives and
+    its commit: so an order that was here before keeps its bytes, and there is never a job whose bytes are missing. On
+    a local disk that is one rename; elsewhere it is a copy on the server's side.
+
+    Args:
+        who: the name of the token that it is ordered with.
+
+    Raises:
+        OrderConflict: the same `document_id` was used with another order.
+        StoreUnavailable: the database or the store is away.
+    """
+    with transaction():
+        accepted = accept_order(
+            order,
+            who=who,
+            now=now,
+            due_at=now + FIRST_LOOK,
+            content=upload.content,
+            user_metadata=user_metadata,
+            token=who,
+        )
+        if accepted.created:
+            store.move(upload.path, raw_path(order.user_id, order.document_id, order.display_name))
+    return accepted
+
+
+def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobSaid:
+    """A job as JSON. Credits and dollars (at the price of its last day) are numbers, times RFC 3339 in UTC."""
+    prices = settings.prices_at(job.finished_at or job.updated_at)
+    return {
+        "job_id": str(job.job_id),
+        "document_id": str(job.document_id),
+        "user_id": str(job.document.user_id),
+        "tenant": job.tenant,
+        "filename": job.document.filename,
+        "state": JobState(job.state),
+        "status_003": STATUS_003[JobState(job.state)],
+        "tier": job.tier,
+        "pages": job.pages,
+        "pages_guessed": job.pages_guessed,
+        "parsed_pages": job.parsed_pages,
+        "estimate_credits": None if job.estimate is None else credits_number(job.estimate),
+        "credits": credits_number(job.cost),
+        "usd": usd_number(job.cost, prices.usd_per_credit),
+        "provenance": None if job.provenance is None else Provenance(job.provenance),
+        **completeness,
+        "reason": job.reason,
+        "message": job.message,
+        "tags": job.tags,
+        "priority": job.priority,
+        "correlation_id": str(job.correlation_id),
+        "due_at": time_text(job.due_at),
+        "created_at": time_text(job.created_at),
+        "updated_at": time_text(job.updated_at),
+        "finished_at": time_text(job.finished_at),
+        "parsed_path": job.parsed_path,
+        "parsed_sha256": job.parsed_sha256,
+        "mode": None if job.mode is None else Mode(job.mode),
+        "reused_from": None if job.reused_from is None else str(job.reused_from),
+        "redoes": None if job.redoes is None else str(job.redoes),
+        "batch_id": None if job.batch_id is None else str(job.batch_id),
+    }
+
+
+def step_view(step: History) -> StepSaid:
+    """Who changed a job, or an attempt of it, when, from what to what, and why."""
+    return {
+        "at": time_text(step.at),
+        "attempt_id": None if step.attempt_id is None else str(step.attempt_id),
+        "before": step.before,
+        "after": step.after,
+        "who": step.who,
+        "why": step.why,
+    }
+
+
+def uploaded_fields(upload: Upload) -> dict[str, Any]:
+    """What the form of an upload orders; its file names itself, unless a field does."""
+    named = {} if upload.filename is None else {"filename": upload.filename}
+    return named | form_values(upload.fields)

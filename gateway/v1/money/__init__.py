@@ -1,0 +1,1 @@
+"""Routes for quotes, budgets and usage."""

@@ -1,0 +1,220 @@
+"""``/v1/drifts``: bills that are not what was priced, and a person's word on them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import Annotated, Any, Final, NotRequired
+
+import falcon.asgi
+from pydantic import ConfigDict, Field
+from typing_extensions import TypedDict
+
+from domain.errors import OrderConflict, OrderRefused
+from domain.money.amounts import MILLI, Millicredits
+from domain.money.budgets import MOST_CREDITS
+from domain.money.settlement import DriftKind
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import read_json
+from gateway.http.parameters import Truth, Whole
+from gateway.http.serializers import Id, Time, credits_number, time_text
+from gateway.http.threads import run_in
+from gateway.openapi.description import JSON, Operation, answer
+from models.admin.runtime_settings import instance_id
+from models.admin.tokens import Bearer, Scope
+from models.jobs import attempts, records
+from models.jobs.queue import wake_next
+from models.money import drifts
+from models.outbox.service_events import ServiceEvents
+from models.tables import Drift
+
+MAX_BODY: Final = 16 * 1024
+LIMIT: Final = Whole("limit", 100, 1, 1000, "Maximum number of discrepancies to return.")
+ALL: Final = Truth("all", "Include discrepancies that have been explained.")
+MOST_WORDS: Final = 500
+USAGE: Final = (
+    'Send JSON such as {"explanation": "why"}. '
+    'Add "billed_credits" if the provider did not report the bill and you know the amount.'
+)
+
+
+class Explanation(TypedDict):
+    """An operator's explanation. Set `billed_credits` if the provider did not report the bill and you know it."""
+
+    __pydantic_config__ = ConfigDict(extra="forbid")  # type: ignore[misc]
+
+    explanation: Annotated[str, Field(max_length=MOST_WORDS, pattern=r"\S")]
+    billed_credits: NotRequired[
+        Annotated[float, Field(ge=0, le=float(MOST_CREDITS), json_schema_extra={"multipleOf": 0.001})] | None
+    ]
+
+
+class DriftSaid(TypedDict):
+    """A billing discrepancy. `settled_credits` is the amount currently recorded for the attempt."""
+
+    drift_id: int
+    kind: DriftKind
+    job_id: Id
+    attempt_id: Id
+    tenant: str
+    priced_credits: float
+    billed_credits: float | None
+    settled_credits: float | None
+    assumed: bool
+    at: Time
+    asked_again_at: Time | None
+    explained_at: Time | None
+    explained_by: str | None
+    explanation: str | None
+
+
+class DriftsSaid(TypedDict):
+    """Billing discrepancies."""
+
+    items: list[DriftSaid]
+
+
+class Drifts:
+    """``GET /v1/drifts``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation(
+            "listDrifts",
+            {200: answer(DriftsSaid)},
+            fails=(400,),
+            parameters=[ALL.described, LIMIT.described],
+        )
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool = dependencies.pool
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """List billing discrepancies.
+
+        Returns unexplained discrepancies, newest first. A non-admin token sees only its own tenant's.
+
+        Raises:
+            Problem: 400, a parameter is malformed.
+        """
+        every, most = ALL.of(req), LIMIT.of(req)
+        bearer = bearer_of(req)
+        found = await run_in(self._pool, lambda: drifts.find(most, every=every, tenant=bearer.sees))
+        said: DriftsSaid = {"items": [_view(drift) for drift in found]}
+        resp.media = said
+
+
+class DriftExplanation:
+    """``POST /v1/drifts/{drift_id}/explain``."""
+
+    scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
+    operations: Mapping[str, Operation] = {
+        "POST": Operation(
+            "explainDrift", {200: answer(DriftSaid)}, fails=(404, 409, 415, 422), body={JSON: Explanation}
+        )
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._desk = dependencies.pool, DriftDesk(dependencies)
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
+        """Explain a billing discrepancy.
+
+        Records the explanation. If the cost was assumed, `billed_credits` corrects it in the ledger.
+
+        Raises:
+            Problem: 400, 415.
+            NotFound: there is no such drift.
+            OrderRefused: 422; 409 if its cost is known, and can't be corrected.
+        """
+        word = _read(await read_json(req, MAX_BODY, USAGE))
+        resp.media = _view(await run_in(self._pool, self._desk.explain, drift_id, word, bearer_of(req)))
+
+
+@dataclass(frozen=True)
+class Word:
+    """A person's word on a drift.
+
+    Args:
+        billed: what the provider billed, if it never told and the person knows.
+    """
+
+    explanation: str
+    billed: Millicredits | None
+
+
+class DriftDesk:
+    """Where a person's word on a drift is taken, whichever way it came."""
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._clock, self._has_exchange = dependencies.clock, dependencies.settings.amqp_url is not None
+
+    def explain(self, drift_id: int, word: Word, bearer: Bearer) -> Drift:
+        """Put it on record; what was assumed is corrected if it says what was billed.
+
+        Raises:
+            NotFound: there is no such drift.
+            OrderConflict: what this cost is known.
+        """
+        drift, now = drifts.get(drift_id), self._clock()
+        with records.owning(drift.attempt.job_id):
+            if word.billed is not None:
+                attempt = attempts.get_attempt(drift.attempt_id)
+                why, again = f"{bearer.name}: {word.explanation}", drifts.by_a_person(drift)
+                if not attempts.correct(attempt, word.billed, now=now, why=why, again=again):
+                    raise OrderConflict("This cost is confirmed. Only an assumed cost can be corrected.")
+                wake_next(now)  # it may have cost less
+                if word.billed > attempt.estimate:
+                    events = ServiceEvents(instance_id(now), exchange=self._has_exchange)
+                    events.report_drift(attempt, DriftKind.OVER_RESERVATION, word.billed, now=now)
+            drifts.explain(drift, word.explanation, now=now, by=bearer.name)
+        return drifts.get(drift_id)
+
+
+def word_of(explanation: object, billed: object) -> Word:
+    """What a person said.
+
+    Args:
+        billed: credits, as a number of whatever kind, or None.
+
+    Raises:
+        OrderRefused: one of them is missing, too long or no amount.
+    """
+    if not isinstance(explanation, str) or not explanation.strip() or len(explanation) > MOST_WORDS:
+        raise OrderRefused(f"explanation must be a string of 1 to {MOST_WORDS} characters.")
+    if billed is None:
+        return Word(explanation.strip(), None)
+    is_number = isinstance(billed, int | float | Decimal) and not isinstance(billed, bool)
+    amount = Decimal(str(billed)) if is_number else Decimal(-1)
+    if not amount.is_finite() or not 0 <= amount <= MOST_CREDITS or amount * MILLI % 1:
+        raise OrderRefused(f"billed_credits must be a number from 0 to {MOST_CREDITS:,} with at most three decimals.")
+    return Word(explanation.strip(), Millicredits(int(amount * MILLI)))
+
+
+def _read(body: Any) -> Word:
+    if not isinstance(body, dict) or set(body) - {"explanation", "billed_credits"}:
+        raise OrderRefused(USAGE)
+    return word_of(body.get("explanation"), body.get("billed_credits"))
+
+
+def _view(drift: Drift) -> DriftSaid:
+    attempt = drift.attempt
+    return {
+        "drift_id": drift.drift_id,
+        "kind": DriftKind(drift.kind),
+        "job_id": str(attempt.job_id),
+        "attempt_id": str(drift.attempt_id),
+        "tenant": attempt.job.tenant,
+        "priced_credits": credits_number(drift.priced),
+        "billed_credits": None if drift.billed is None else credits_number(drift.billed),
+        "settled_credits": None if attempt.billed is None else credits_number(attempt.billed),
+        "assumed": attempt.assumed,
+        "at": time_text(drift.at),
+        "asked_again_at": time_text(drift.due_at),
+        "explained_at": time_text(drift.explained_at),
+        "explained_by": drift.explained_by,
+        "explanation": drift.explanation,
+    }

@@ -1,0 +1,275 @@
+"""Documents that come as ``multipart/form-data`` to be counted: each is read, its pages counted, and it is gone."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from typing import IO, Annotated, Final
+from uuid import UUID
+
+import falcon.asgi
+from falcon.asgi.multipart import BodyPart, MultipartForm
+from falcon.media.multipart import MultipartFormHandler, MultipartParseOptions
+from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError, create_model
+from pydantic_core import ErrorDetails
+
+from domain.errors import OrderRefused, StoreUnavailable
+from domain.job.documents import PageCount
+from domain.job.submission import safe_filename
+from gateway.http.auth import bearer_of
+from gateway.http.bulkhead import Turns
+from gateway.http.concurrency_limit import Places
+from gateway.http.middleware import check_token_again, header_text
+from gateway.http.problems import RETRY_AFTER_S, Problem
+from gateway.http.spool import Copies
+from gateway.http.threads import run_in
+from gateway.http.uploads import MAX_FIELD, part_names, part_text
+from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
+from llamaparse.local.pool import MOST_CHILDREN, ParserPool
+from models.storage.store import Store
+
+MAX_FILES: Final = 100
+MOST_AT_ONCE: Final = 64
+MOST_A_TOKEN: Final = 32
+"""Forms of one token that may be under way at once: each has a copy of a file on the disk."""
+MAX_DOCUMENTS: Final = 10_000
+MAX_PAGES: Final = 1_000_000
+PLACES: Final = MOST_CHILDREN
+"""How many documents of a tenant are counted at once; one more is for the others, whatever those take.
+
+More would only wait for a child (`gateway.dependencies`), each in a thread that others need."""
+WAIT_S: Final = 5.0
+"""How long a document waits for a place."""
+COUNT_S: Final = 6.0
+"""How long one document may be counted; then its pages are guessed."""
+FORM_S: Final = 9.0
+"""How long a form's documents may wait and be counted, all together: nobody waits ten seconds for an answer."""
+UNPRICEABLE: Final = frozenset({"not_priced", "file_empty"})
+"""Reasons that concern one file of a form: the others are still counted."""
+
+_NO_DOCUMENT: Final = (
+    "Each item of documents must be an object with pages and, optionally, the other fields of a quoted file."
+)
+
+Pages = Annotated[int, Field(ge=1, le=MAX_PAGES, strict=True)]
+
+
+class CountedDocument(BaseModel):
+    """A document whose page count the caller provides."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    pages: Pages
+    filename: str | None = None
+    pages_guessed: StrictBool = False
+    kind: str = "unknown"
+    estimated_pages: Pages | None = Field(
+        default=None, description="If the count is an estimate: `pages` without the headroom."
+    )
+    sheets: int = Field(
+        default=0, ge=0, le=MAX_PAGES, strict=True, description="The number of sheets, for a spreadsheet."
+    )
+
+
+CountedPages: Final[type[BaseModel]] = create_model(
+    "CountedPages",
+    __doc__="The page count of one document, and the parse options to price.",
+    __config__=ConfigDict(extra="forbid"),
+    pages=(Pages, ...),
+    **json_fields(),
+)
+CountedDocuments: Final[type[BaseModel]] = create_model(
+    "CountedDocuments",
+    __doc__="The page counts of several documents, and the parse options to price.",
+    __config__=ConfigDict(extra="forbid"),
+    documents=(Annotated[list[CountedDocument], Field(min_length=1, max_length=MAX_DOCUMENTS)], ...),
+    **json_fields(),
+)
+FormFiles: Final[type[BaseModel]] = create_model(
+    "FormFiles",
+    __doc__="Files whose pages Parsegate counts, and the parse options to price. The files are not stored.",
+    __config__=ConfigDict(extra="forbid"),
+    file=(FILE | Annotated[list[FILE], Field(min_length=1, max_length=MAX_FILES)], ...),
+    **form_fields(),
+)
+
+
+@dataclass(frozen=True)
+class Counted:
+    """A document, by its name and pages."""
+
+    filename: str
+    pages: PageCount
+
+
+@dataclass(frozen=True)
+class Unpriced:
+    """A document that has no price, and why."""
+
+    filename: str
+    error: OrderRefused
+
+
+@dataclass
+class Counts:
+    """A form that was read to its end: its text fields, and its documents in their order.
+
+    Args:
+        tenant: whose it is.
+        left_s: how long its other documents may wait and be counted.
+    """
+
+    tenant: str
+    fields: dict[str, list[str]] = field(default_factory=dict)
+    documents: list[Counted | Unpriced] = field(default_factory=list)
+    left_s: float = FORM_S
+
+
+class CountingDesk:
+    """Counts the pages of what is sent, and keeps nothing of it.
+
+    A document waits for a place before it takes a thread, so that slow ones leave the other threads to everybody else.
+    One token may take all places of its tenant: it often stands for a whole service.
+
+    Args:
+        max_bytes: of a file.
+        wait_s, form_s: see `WAIT_S`, `FORM_S`.
+    """
+
+    def __init__(
+        self,
+        pool: ThreadPoolExecutor,
+        max_bytes: int,
+        parsers: ParserPool,
+        *,
+        wait_s: float = WAIT_S,
+        form_s: float = FORM_S,
+    ) -> None:
+        self._pool, self._copies, self._parsers = pool, Copies(pool, max_bytes), parsers
+        self._places, self._wait_s, self._form_s = Turns(PLACES), wait_s, form_s
+        words = "Too many quotes are in progress. Try again later, or send page counts instead of files."
+        self._forms = Places(MOST_AT_ONCE, MOST_A_TOKEN, "too_many_quotes", words)
+        options = MultipartParseOptions()
+        options.max_body_part_count, options.max_body_part_buffer_size = MAX_FILES + len(FIELDS), MAX_FIELD
+        self._handler = MultipartFormHandler(options)
+
+    async def count(self, req: falcon.asgi.Request) -> Counts:
+        """The request's form, counted.
+
+        Raises:
+            Problem: 400 for a malformed form, 503 if too many others are under way; 401, see `check_token_again`.
+            OrderRefused: no file, too many, an empty or too large one, an unknown field, or they take too long.
+            StoreUnavailable: there is no room to read one.
+            Waiting: the process stops.
+        """
+        bearer = bearer_of(req)
+        self._forms.check(bearer)
+        with self._forms.held(bearer):
+            return await self._count_form(req, Counts(bearer.tenant, left_s=self._form_s))
+
+    async def _count_form(self, req: falcon.asgi.Request, counts: Counts) -> Counts:
+        form = await self._handler.deserialize_async(req.stream, header_text(req, "Content-Type"), None)
+        assert isinstance(form, MultipartForm)
+        async for part in form:
+            name, filename = part_names(part)
+            if name == "file":
+                if len(counts.documents) == MAX_FILES:
+                    raise OrderRefused(f"The form has more than {MAX_FILES} files. Send fewer files per request.")
+                filename, token_id = safe_filename(filename or ""), bearer_of(req).token_id
+                counts.documents.append(await self._count_part(part, filename, token_id, counts))
+            elif name in FIELDS:
+                counts.fields.setdefault(name, []).append(await part_text(part, name))
+            else:
+                raise OrderRefused(f"Unknown field {name[:80]!r}. Valid fields: file, {', '.join(sorted(FIELDS))}.")
+        if not counts.documents:
+            raise OrderRefused("The form has no file. Send it in a part named 'file'.", reason="file_missing")
+        await check_token_again(req)
+        return counts
+
+    async def count_stored(self, store: Store, path: str, filename: str, tenant: str) -> Counted:
+        """A tenant's document in the store, counted.
+
+        Raises:
+            Problem: 503 if others are being counted.
+            NotFound, StoreUnavailable: it can't be read.
+        """
+        counts = Counts(tenant, left_s=self._form_s)
+        async with self._place(counts) as limit_s:
+            return Counted(filename, await run_in(self._pool, self._count_in, store, path, filename, limit_s))
+
+    def _count_in(self, store: Store, path: str, filename: str, limit_s: float) -> PageCount:
+        with store.open(path) as content:
+            return self._parsers.count(content, filename, limit_s=limit_s)
+
+    async def _count_part(self, part: BodyPart, filename: str, token_id: UUID, counts: Counts) -> Counted | Unpriced:
+        if counts.left_s <= 0:
+            words = f"Counting the pages took more than {self._form_s:.0f} s. Send fewer files, or send page counts."
+            raise OrderRefused(words, reason="counting_takes_too_long")
+        try:
+            async with self._copies.of(part.stream, filename, token_id) as copy, self._place(counts) as limit_s:
+                return Counted(filename, await run_in(self._pool, self._count_copy, copy, filename, limit_s))
+        except OrderRefused as error:
+            if error.reason not in UNPRICEABLE:
+                raise
+            return Unpriced(filename, error)
+        except OSError as error:
+            raise StoreUnavailable(f"cannot read a file to count its pages: {error.strerror or error}") from error
+
+    @asynccontextmanager
+    async def _place(self, counts: Counts) -> AsyncIterator[float]:
+        """A place to count a document of this form, for so many seconds; what it takes is taken off the form's time."""
+        begun, left_s = time.monotonic(), counts.left_s
+        words = "Too many documents are being counted. Try again later, or send page counts instead of files."
+        busy = Problem(503, "counting_busy", words, headers={"Retry-After": str(RETRY_AFTER_S)})
+        async with self._places.held(counts.tenant, min(self._wait_s, left_s), busy):
+            try:
+                counts.left_s = left_s - (time.monotonic() - begun)
+                yield min(counts.left_s, COUNT_S)
+            finally:
+                counts.left_s = left_s - (time.monotonic() - begun)
+
+    def _count_copy(self, copy: IO[bytes], filename: str, limit_s: float) -> PageCount:
+        copy.flush()
+        return self._parsers.count(copy, filename, limit_s=limit_s)  # type: ignore[arg-type]
+
+
+def counted_by_sender(body: Mapping[str, object]) -> Sequence[Counted]:
+    """Documents whose pages the sender has counted: ``{"pages": 3}``, or ``{"documents": [{"pages": 3}, ...]}``.
+
+    Raises:
+        OrderRefused: with one sentence.
+    """
+    if ("pages" in body) == ("documents" in body):
+        raise OrderRefused(
+            'Send either "pages", as in {"pages": 3}, or "documents", or multipart/form-data with files.'
+        )
+    documents = [{"pages": body["pages"], "filename": body.get("filename")}] if "pages" in body else body["documents"]
+    if not isinstance(documents, list) or not 0 < len(documents) <= MAX_DOCUMENTS:
+        raise OrderRefused(f"documents must be a list of 1 to {MAX_DOCUMENTS} objects.")
+    return [_said(document) for document in documents]
+
+
+def _said(document: object) -> Counted:
+    # Before Pydantic makes a list of all that it does not know.
+    if not isinstance(document, dict) or not document.keys() <= CountedDocument.model_fields.keys():
+        raise OrderRefused(_NO_DOCUMENT)
+    try:
+        said = CountedDocument.model_validate(document)
+    except ValidationError as error:
+        raise OrderRefused(_fault(error.errors()[0])) from None
+    estimated = min(said.estimated_pages or said.pages, said.pages) if said.pages_guessed else said.pages
+    pages = PageCount(
+        estimated, said.pages_guessed, said.kind[:20], said.pages - estimated, min(said.sheets, estimated)
+    )
+    return Counted(safe_filename(said.filename or "document"), pages)
+
+
+def _fault(error: ErrorDetails) -> str:
+    if error["type"] == "missing":
+        return _NO_DOCUMENT
+    if (name := error["loc"][0]) in {"pages", "estimated_pages", "sheets"}:
+        return f"{name} must be a whole number from {int(name != 'sheets')} to {MAX_PAGES:,}."
+    return "pages_guessed must be true or false, and filename and kind must be strings."

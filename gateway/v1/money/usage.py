@@ -1,0 +1,193 @@
+"""``GET /v1/usage``: what has been settled, as JSON or CSV."""
+
+from __future__ import annotations
+
+import asyncio
+import csv
+import io
+from collections.abc import Mapping
+from datetime import date, datetime
+from typing import Annotated, Final, Literal
+from zoneinfo import ZoneInfo
+
+import falcon.asgi
+from pydantic import Field
+from typing_extensions import TypedDict
+
+from domain.clock import parse_utc
+from domain.errors import OrderRefused
+from domain.money.amounts import to_credits
+from domain.money.budgets import Period, window_at
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.serializers import Time, credits_number, number, time_text
+from gateway.http.threads import run_in
+from gateway.openapi.description import JSON, Answer, Operation, Parameter
+from models.admin.tokens import Bearer, Scope
+from models.money.usage import By, Calendar, Span, Usage, UsageRow, usage
+
+MOST_REPORTS: Final = 2
+"""At once: each may sum up years, in one of the threads that take orders."""
+COLUMNS: Final = ("key", "documents", "pages", "credits", "usd")
+PARAMETERS: Final = ("by", "since", "until", "tenant", "format")
+FORMULA: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")
+"""What a spreadsheet may take for the beginning of a formula (OWASP, CSV injection)."""
+
+CSV: Final = "text/csv; charset=utf-8"
+Day = Annotated[str, Field(json_schema_extra={"format": "date"})]
+
+
+class UsageSums(TypedDict):
+    """What was settled, in numbers."""
+
+    documents: int
+    pages: int
+    credits: float
+    usd: float
+
+
+class UsageLine(UsageSums):
+    """The settled usage of one group in the report."""
+
+    key: str
+
+
+class UsageSaid(UsageSums):
+    """Settled usage, in total and per group. Rows beyond the row limit are omitted."""
+
+    by: By
+    since: Time | None
+    until: Time | None
+    rows: list[UsageLine]
+    rows_left_off: int
+
+
+class UsageResource:
+    """``GET /v1/usage?by=&since=&until=&tenant=&format=``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation(
+            "getUsage",
+            {200: Answer({JSON: UsageSaid, CSV: str})},
+            fails=(422,),
+            parameters=[
+                Parameter("by", By, "How to group the rows. Default: `day`."),
+                Parameter("since", Day | Time, "The start of the period: a time, or the beginning of a day."),
+                Parameter("until", Day | Time, "The end of the period: a time, or the end of a day."),
+                Parameter("tenant", str, "Report only this tenant. Other tenants require the admin scope."),
+                Parameter("format", Literal["json", "csv"], "The response format. Default: `json`."),
+            ],
+        )
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        settings = dependencies.settings
+        self._pool, self._at_once = dependencies.pool, asyncio.Semaphore(MOST_REPORTS)
+        self._calendar = Calendar(
+            settings.budget_timezone, lambda day: settings.prices_on(day).usd_per_credit, settings.dollar_days
+        )
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Get a usage report.
+
+        A non-admin token sees only its own tenant's usage.
+
+        Raises:
+            OrderRefused: 422, a parameter is unknown or malformed.
+        """
+        said = _parameters(req)
+        by, form = _by(said), said.get("format", "json")
+        if form not in {"json", "csv"}:
+            raise OrderRefused(f"Invalid format {form[:40]!r}. Use json or csv.")
+        span = _span(said, bearer_of(req), self._calendar.zone)
+        async with self._at_once:
+            report = await run_in(self._pool, usage, by, span, self._calendar)
+        if form == "csv":
+            resp.content_type = CSV
+            resp.text = as_csv(report, by)
+        else:
+            resp.media = _view(report, by, span)
+
+
+def as_csv(report: Usage, by: By) -> str:
+    """The rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula is led by an apostrophe."""
+    text = io.StringIO()
+    writer = csv.writer(text)
+    writer.writerow([by.value, *COLUMNS[1:]])
+    for row in report.rows:
+        key = f"'{row.key}" if row.key.lstrip(" ").startswith(FORMULA) else row.key
+        writer.writerow([key, row.documents, row.pages, f"{to_credits(row.billed).normalize():f}", f"{row.usd:f}"])
+    return text.getvalue()
+
+
+def _view(report: Usage, by: By, span: Span) -> UsageSaid:
+    return {
+        "by": by,
+        "since": time_text(span.since),
+        "until": time_text(span.until),
+        **_sums(report.total),
+        "rows": [_row_view(row) for row in report.rows],
+        "rows_left_off": report.left_off,
+    }
+
+
+def _row_view(row: UsageRow) -> UsageLine:
+    return {"key": row.key, **_sums(row)}
+
+
+def _sums(row: UsageRow) -> UsageSums:
+    return {
+        "documents": row.documents,
+        "pages": row.pages,
+        "credits": credits_number(row.billed),
+        "usd": number(row.usd),
+    }
+
+
+def _parameters(req: falcon.asgi.Request) -> dict[str, str]:
+    said: dict[str, str] = {}
+    for name, value in req.params.items():
+        if name not in PARAMETERS:
+            raise OrderRefused(f"Unknown parameter {name[:40]!r}. Valid parameters: {', '.join(PARAMETERS)}.")
+        if not isinstance(value, str):
+            raise OrderRefused(f"Parameter {name!r} was given more than once. Send it once.")
+        said[name] = value
+    return said
+
+
+def _by(said: Mapping[str, str]) -> By:
+    name = said.get("by", By.DAY.value)
+    if name not in {by.value for by in By}:
+        raise OrderRefused(f"Invalid value {name[:40]!r} for 'by'. Use one of {', '.join(by.value for by in By)}.")
+    return By(name)
+
+
+def _span(said: Mapping[str, str], bearer: Bearer, zone: ZoneInfo) -> Span:
+    tenant = said.get("tenant")
+    if not bearer.may(Scope.ADMIN):
+        if tenant not in {None, bearer.tenant}:
+            raise OrderRefused("This token can see only its own tenant's usage.")
+        tenant = bearer.tenant
+    since, until = _moment(said, "since", zone), _moment(said, "until", zone)
+    if since is not None and until is not None and until <= since:
+        raise OrderRefused("'until' must be later than 'since'.")
+    return Span(since, until, tenant)
+
+
+def _moment(said: Mapping[str, str], name: str, zone: ZoneInfo) -> datetime | None:
+    """A day, from its beginning on (`since`) or to its end (`until`), or a moment with an offset."""
+    text = said.get(name)
+    if text is None:
+        return None
+    try:
+        if len(text) > 10:
+            # A plus sign in a query is a space to whoever did not escape it.
+            return parse_utc(text.replace(" ", "+"))
+        day = date.fromisoformat(text)
+        window = window_at(Period.DAY, datetime(day.year, day.month, day.day, 12, tzinfo=zone), zone)
+        return window.starts_at if name == "since" else window.ends_at
+    except (ValueError, OverflowError):
+        raise OrderRefused(
+            f"Invalid value {text[:40]!r} for {name!r}. Use a date (2026-11-24) or a time (2026-11-24T18:00:00Z)."
+        ) from None

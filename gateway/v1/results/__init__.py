@@ -1,0 +1,1 @@
+"""Routes that serve results and their artifacts."""

@@ -1,0 +1,129 @@
+"""``/v1/documents/{job_id}/artifacts``: the files of a result, such as images, the spreadsheet and the output PDF."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import quote
+from uuid import UUID
+
+import falcon.asgi
+from typing_extensions import TypedDict
+
+from domain.job.artifacts import Artifact
+from domain.job.completeness import Completeness
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.serializers import Id
+from gateway.http.threads import run_in
+from gateway.openapi.description import Answer, Operation, Parameter, answer
+from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, safe_media_type, send_artifact
+from gateway.v1.results.resource import completed_job
+from models.admin.tokens import Bearer, Scope
+from models.storage.completeness import completeness_of
+from models.storage.result_archive import open_archive
+
+
+class ArtifactEntry(TypedDict):
+    """A file of a result.
+
+    `kind` is `image`, or the provider's key for the file, such as `xlsx`, `outputPDF` or `raw_words`. `attributes` is
+    the provider's description, such as an image's `category` and `bbox`. If the file could not be downloaded from the
+    provider, `error` says why, and `size_bytes` and `sha256` are null.
+    """
+
+    name: str
+    kind: str
+    content_type: str
+    size_bytes: int | None
+    sha256: str | None
+    url: str
+    attributes: dict[str, Any]
+    error: str | None
+
+
+class ArtifactList(Completeness):
+    """The files of a result, with warnings if the result is incomplete."""
+
+    job_id: Id
+    artifacts: list[ArtifactEntry]
+
+
+class Artifacts:
+    """``GET /v1/documents/{job_id}/artifacts``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("listArtifacts", {200: answer(ArtifactList)}, fails=(404, 409, 410, 422))
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._store = dependencies.pool, dependencies.store
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
+        """List a result's artifacts.
+
+        Artifacts are images, screenshots, the spreadsheet, the output PDF and other files. Results from the local
+        parser, and those stored by release 0.1, have none.
+
+        Raises:
+            NotFound: there is no such job, or its result is lost.
+            Problem: 409 not finished, 410 deleted, 422 ended without a result.
+        """
+        resp.data = await run_in(self._pool, self._list, job_id, bearer_of(req))
+        resp.content_type = falcon.MEDIA_JSON
+
+    def _list(self, job_id: UUID, bearer: Bearer) -> bytes:
+        job = completed_job(job_id, bearer)
+        with open_archive(self._store, job) as archive:
+            entries = [] if archive is None else [_entry(job_id, each) for each in archive.artifacts.values()]
+        listed: ArtifactList = {"job_id": str(job.job_id), "artifacts": entries, **completeness_of(job)}
+        return json.dumps(listed).encode()
+
+
+class ArtifactContent:
+    """``GET /v1/documents/{job_id}/artifacts/{name}``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation(
+            "getArtifact",
+            {
+                200: Answer(
+                    dict.fromkeys(SAFE_MEDIA_TYPES), {"Content-Disposition": "`attachment`, with the file name."}
+                )
+            },
+            fails=(404, 409, 410, 422),
+            parameters=[Parameter("name", str, "The artifact's `name`, as listed.", "path")],
+        )
+    }
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._dependencies = dependencies
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID, name: str) -> None:
+        """Download an artifact.
+
+        The file is returned exactly as the provider produced it. If it could not be downloaded from the provider, the
+        response is 404 and Parsegate tries the download again.
+
+        Raises:
+            NotFound: there is no such job or artifact, or it is lost.
+            Problem: 409 not finished, 410 deleted, 422 ended without a result.
+        """
+        job = await run_in(self._dependencies.pool, completed_job, job_id, bearer_of(req))
+        await send_artifact(resp, self._dependencies, job, lambda artifact: artifact.name == name)
+
+
+def _entry(job_id: UUID, artifact: Artifact) -> ArtifactEntry:
+    return {
+        "name": artifact.name,
+        "kind": artifact.kind,
+        "content_type": safe_media_type(artifact),
+        "size_bytes": artifact.size,
+        "sha256": artifact.sha256,
+        "url": f"/v1/documents/{job_id}/artifacts/{quote(artifact.name, safe='')}",
+        "attributes": dict(artifact.attributes),
+        "error": artifact.error,
+    }

@@ -1,0 +1,57 @@
+"""The parts of a completed job's result, such as ``items``: as the provider sent them, or else rebuilt."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cached_property
+from typing import Any, Final
+
+from domain.job.states import Provenance
+from gateway.v1.results.rebuilt_parts import REBUILT
+from models.storage.result_archive import ResultArchive, open_archive
+from models.storage.results import read_pages
+from models.storage.store import Store
+from models.tables import Job
+
+NOT_ALWAYS_ON_FAST: Final = {"markdown": "markdown", "markdown_full": "markdown", "items": "items"}
+"""Parts that the tier ``fast`` may lack, each with the part that shows whether it has them."""
+
+
+class ResultParts:
+    """Reads parts from the store when they are asked for. Reading raises `ResultLost` or `StoreUnavailable`."""
+
+    def __init__(self, store: Store, job: Job, archive: ResultArchive | None) -> None:
+        self._store, self.job, self.archive = store, job, archive
+
+    @cached_property
+    def pages(self) -> dict[str, Any]:
+        """The result in Parsegate's own form (`domain.job.results`)."""
+        return read_pages(self._store, self.job)
+
+    def encoded(self, name: str) -> bytes | None:
+        """A part as JSON text; None if the result has no such part. A stored part is never decoded."""
+        stored = None if self.archive is None else self.archive.read_part(name)
+        if stored is not None or name not in REBUILT or lacks_on_fast(self.job, self.archive, name):
+            return stored
+        return json.dumps(REBUILT[name](self.pages)).encode()
+
+
+@contextmanager
+def open_parts(store: Store, job: Job) -> Iterator[ResultParts]:
+    """The parts of a completed job's result. Raises as `open_archive` does."""
+    with open_archive(store, job) as archive:
+        yield ResultParts(store, job, archive)
+
+
+def lacks_on_fast(job: Job, archive: ResultArchive | None, name: str) -> bool:
+    """True if the job's tier is ``fast`` and the provider did not deliver this part.
+
+    The local engine makes Markdown on every tier, so that code written for the provider also works in a fallback.
+    """
+    if job.tier != "fast" or name not in NOT_ALWAYS_ON_FAST:
+        return False
+    if archive is None:
+        return job.provenance != Provenance.MOCK
+    return NOT_ALWAYS_ON_FAST[name] not in archive.parts

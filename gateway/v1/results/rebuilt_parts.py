@@ -1,0 +1,100 @@
+"""Parts of a result rebuilt from its pages, for results that have no copy of the provider's response.
+
+Those are the local engine's, the "003" pipeline's, and results stored by release 0.1.
+"""
+
+from __future__ import annotations
+
+import csv
+import html
+import io
+import re
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final
+
+Json = dict[str, Any]
+
+JOINT: Final = "\n\n"
+UNKNOWN: Final = 0.0
+"""A page's size when it is not known; the SDK requires a number."""
+
+
+def _markdown(result: Json) -> Json:
+    return {"pages": [_page(page, {"markdown": page["markdown"]}) for page in result["pages"]]}
+
+
+def _text(result: Json) -> Json:
+    return {"pages": [{"page_number": page["page_number"], "text": page["text"]} for page in result["pages"]]}
+
+
+def _items(result: Json) -> Json:
+    pages = [
+        _page(page, {"items": _items_of(page["markdown"]), "page_width": UNKNOWN, "page_height": UNKNOWN})
+        for page in result["pages"]
+    ]
+    return {"pages": pages}
+
+
+def _page(page: Json, content: Json) -> Json:
+    number = page["page_number"]
+    if not page.get("success", True):
+        return {"page_number": number, "success": False, "error": page.get("error")}
+    return {"page_number": number, "success": True, **content}
+
+
+def _metadata(result: Json) -> Json:
+    pages = [
+        {"page_number": page["page_number"], "confidence": None, "triggered_auto_mode": None}
+        for page in result["pages"]
+    ]
+    return {"pages": pages, "document": None}
+
+
+def _markdown_full(result: Json) -> str:
+    return JOINT.join(page["markdown"] for page in result["pages"] if page.get("success", True))
+
+
+def _text_full(result: Json) -> str:
+    return JOINT.join(page["text"] for page in result["pages"] if page.get("success", True))
+
+
+REBUILT: Final[Mapping[str, Callable[[Json], Any]]] = {
+    "markdown": _markdown,
+    "text": _text,
+    "items": _items,
+    "metadata": _metadata,
+    "markdown_full": _markdown_full,
+    "text_full": _text_full,
+}
+"""By the part's name. Each takes the pages as `models.storage.results.read_pages` returns them."""
+
+
+def _items_of(markdown: str) -> list[Json]:
+    """Headings, tables and paragraphs, as the page's Markdown tells them apart."""
+    blocks = (block.strip("\n") for block in re.split(r"\n{2,}", markdown))
+    return [_item(block) for block in blocks if block]
+
+
+def _item(block: str) -> Json:
+    heading = re.fullmatch(r"(#{1,6}) (.+)", block)
+    if heading is not None:
+        return {"type": "heading", "level": len(heading[1]), "md": block, "value": heading[2]}
+    if block.startswith("| ") and "\n| --- " in block:
+        rows = [_cells(line) for line in block.splitlines() if not line.startswith("| --- ")]
+        return {"type": "table", "md": block, "rows": rows, "csv": _csv(rows), "html": _html_table(rows)}
+    return {"type": "text", "md": block, "value": block}
+
+
+def _cells(line: str) -> list[str]:
+    return [cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", line)[1:-1]]
+
+
+def _csv(rows: Sequence[Sequence[str]]) -> str:
+    out = io.StringIO()
+    csv.writer(out, lineterminator="\n").writerows(rows)
+    return out.getvalue()
+
+
+def _html_table(rows: Sequence[Sequence[str]]) -> str:
+    lines = ("".join(f"<td>{html.escape(cell)}</td>" for cell in row) for row in rows)
+    return f"<table>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"

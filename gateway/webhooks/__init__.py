@@ -1,0 +1,1 @@
+"""Incoming webhooks. Each is verified before it is parsed."""

@@ -1,0 +1,79 @@
+"""``POST /webhooks/llamaparse/{job_id}``: the provider's events, let in by their signature alone.
+
+No database here: the key is derived from the job's id, and the event is safe when RabbitMQ has confirmed it (embedded:
+when a commit has). What an event means is decided later, by asking the provider.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any, Final
+
+import falcon.asgi
+from pydantic import Field
+
+from domain.ids import UUID_TEXT
+from domain.wire.signatures import LC_FORM, BadSignature, check_lc_form
+from gateway.http.bodies import Allowance, read_body
+from gateway.http.middleware import correlation_id, raw_headers
+from gateway.http.problems import Problem
+from gateway.openapi.description import EMPTY, JSON, Operation, Parameter
+from gateway.webhooks.intake import Events
+from gateway.webhooks.rejections import Rejections
+from models.admin.tokens import Scope
+
+MAX_EVENT: Final = 1024 * 1024
+"""Bytes."""
+JOB: Final = Parameter(
+    "job_id", Annotated[str, Field(pattern=f"^{UUID_TEXT.pattern}$")], "The job id, in lower case.", "path"
+)
+_SIGNATURE: Final = Parameter(
+    "LC-Signature",
+    Annotated[str, Field(pattern=f"^{LC_FORM}$")],
+    "The HMAC-SHA256 of the body, with the job's webhook secret.",
+    "header",
+    required=True,
+)
+_HELD: Final = {"contentMediaType": "application/json", "contentSchema": {"type": "object"}}
+Event = dict[str, Any] | Annotated[str, Field(json_schema_extra=_HELD)]
+"""An object, or a string that holds one."""
+
+
+class LlamaParseWebhook:
+    """Takes an event in.
+
+    Args:
+        allowance: for bodies that nobody has vouched for yet.
+    """
+
+    scopes: Mapping[str, Scope] | None = None
+    operations: Mapping[str, Operation] = {
+        "POST": Operation("takeEvent", {204: EMPTY}, fails=(401, 404), parameters=[JOB, _SIGNATURE], body={JSON: Event})
+    }
+
+    def __init__(self, events: Events, rejections: Rejections, allowance: Allowance) -> None:
+        self._events, self._rejections, self._allowance = events, rejections, allowance
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
+        """Receive a webhook from the provider.
+
+        Returns 204 once the event is stored durably.
+
+        Raises:
+            Problem: 404, 413, 400.
+            BadSignature: 401, whatever is wrong with it.
+            StoreUnavailable: 503; the provider repeats the event.
+        """
+        body = None
+        try:
+            if not UUID_TEXT.fullmatch(job_id):
+                raise Problem(404, "not_found", "Route not found.")
+            signatures = raw_headers(req, b"lc-signature")
+            check_lc_form(signatures)
+            body = await read_body(req, MAX_EVENT, self._allowance)
+            event = self._events.read(job_id, signatures, body)
+        except (BadSignature, Problem) as error:
+            self._rejections.note(req, getattr(error, "fault", error.reason), job_id=job_id, body=body)
+            raise
+        await self._events.take(job_id, event, body, correlation_id(req))
+        resp.status = falcon.HTTP_204

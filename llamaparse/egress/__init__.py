@@ -1,0 +1,1 @@
+"""Outgoing HTTP: deadlines, redirects and protection against server-side request forgery."""

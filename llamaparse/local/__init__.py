@@ -1,0 +1,1 @@
+"""The local engine, which parses documents in sandboxed child processes."""

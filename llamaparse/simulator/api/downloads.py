@@ -1,0 +1,79 @@
+"""``/_sim/download``: the object store that presigned URLs lead to. It needs no key."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
+from typing import Final
+
+import falcon
+import falcon.asgi
+
+from llamaparse.simulator.api.network_faults import Connection, connection_of
+from llamaparse.simulator.errors import INTERNAL, ApiError
+from llamaparse.simulator.provider.links import PREFIX
+from llamaparse.simulator.results.blob import CHUNK_BYTES, Blob
+from llamaparse.simulator.simulator import Simulator
+
+MOVED: Final = "moved/"
+"""Prefix of the path that the fault `download-redirect` sends a client to."""
+
+
+class Downloads:
+    """Serves ``results/{job_id}/{name}`` and ``files/{file_id}``."""
+
+    def __init__(self, simulator: Simulator) -> None:
+        self._simulator = simulator
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, path: str) -> None:
+        simulator, strikes = self._simulator, self._simulator.faults.strikes
+        simulator.tally.downloads += 1
+        simulator.tally.downloads_with_authorization += req.get_header("Authorization") is not None
+        simulator.links.check(req, path.removeprefix(MOVED))
+        if not path.startswith(MOVED) and strikes("download-redirect"):
+            resp.status = falcon.HTTP_302
+            resp.set_header("Location", f"{req.prefix}{PREFIX}{MOVED}{path}?{req.query_string}")
+            return
+        if strikes("download-fails"):
+            raise ApiError(*INTERNAL)
+        blob = self._find(path.removeprefix(MOVED))
+        if blob is None:
+            raise ApiError(404, "Not Found")
+        resp.content_type = blob.content_type
+        resp.content_length = blob.size
+        resp.stream = _first_half(blob, connection_of(req.scope)) if strikes("download-truncated") else _whole(blob)
+
+    def _find(self, path: str) -> Blob | None:
+        match path.split("/"):
+            case ["results", job_id, name] if job := self._simulator.jobs.find(job_id):
+                outputs = self._simulator.outputs(job)
+                if outputs is not None and name in outputs.images:
+                    return outputs.images[name].blob(self._simulator.settings.image_bytes)
+                return None if outputs is None else outputs.file(name)
+            case ["files", file_id] if file := self._simulator.files.find(file_id):
+                return Blob("application/octet-stream", file.size, lambda: _file_chunks(file.path))
+            case _:
+                return None
+
+
+def _file_chunks(path: Path) -> Iterator[bytes]:
+    with path.open("rb") as file:
+        while chunk := file.read(CHUNK_BYTES):
+            yield chunk
+
+
+async def _whole(blob: Blob) -> AsyncIterator[bytes]:
+    for chunk in blob.chunks():
+        yield chunk
+        await asyncio.sleep(0)  # a fast reader must not keep the event loop to itself
+
+
+async def _first_half(blob: Blob, connection: Connection) -> AsyncIterator[bytes]:
+    remaining = blob.size // 2
+    for chunk in blob.chunks():
+        yield chunk[:remaining]
+        remaining -= len(chunk)
+        if remaining <= 0:
+            break
+    await connection.hang_up(reset=False)

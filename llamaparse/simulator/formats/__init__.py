@@ -1,0 +1,1 @@
+"""The simulator's readers, one for each family of file formats."""

@@ -1,0 +1,1 @@
+"""The simulated provider's state: jobs, files, billing and webhooks."""

@@ -1,0 +1,1 @@
+"""What the simulator produces for a completed job."""

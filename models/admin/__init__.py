@@ -1,0 +1,1 @@
+"""Tokens, runtime settings and the records that operators inspect."""

@@ -1,0 +1,84 @@
+"""What the database says of the whole installation, in numbers: for `/metrics`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Final
+from zoneinfo import ZoneInfo
+
+from peewee import fn
+
+from domain.money.budgets import BudgetKey, Period, Scope
+from domain.ratelimit.breaker import BreakerState
+from models.admin.rejected_webhooks import counts
+from models.db.database import reading
+from models.money.budgets import Balance, balances_of
+from models.ratelimit.breakers import view_breakers
+from models.service_tables import Slot
+from models.tables import Attempt, Delivery, Drift, Job
+
+CALLS: Final = timedelta(minutes=5)
+
+
+@dataclass(frozen=True)
+class Gauges:
+    """A moment of the installation.
+
+    Args:
+        unfinished: jobs by state.
+        drifts: bills that are not what was priced and not explained, by kind.
+        budgets: everybody's; no tenant's name and no user's id is told.
+        endpoints: of the provider, the state of the breaker.
+        overdue_s: for how long what is due first waits: about 0 while clock and workers run.
+        calls: to the provider in the last `CALLS`, by endpoint and how they ended.
+        rejections: webhooks that were not let in since the beginning, by reason.
+    """
+
+    unfinished: Mapping[str, int]
+    drifts: Mapping[str, int]
+    budgets: list[Balance]
+    endpoints: Mapping[str, BreakerState]
+    overdue_s: float
+    calls: Mapping[tuple[str, str], int]
+    rejections: Mapping[str, int]
+
+
+def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
+    """The present moment.
+
+    Raises:
+        StoreUnavailable: the database is away.
+    """
+    with reading():
+        return Gauges(
+            _counts(Job.select(Job.state, fn.COUNT(Job.job_id)).where(Job.due_at.is_null(False)).group_by(Job.state)),
+            _counts(
+                Drift.select(Drift.kind, fn.COUNT(Drift.drift_id))
+                .where(Drift.explained_at.is_null())
+                .group_by(Drift.kind)
+            ),
+            list(balances_of([BudgetKey(Scope.GLOBAL, period) for period in Period], now, zone)),
+            {view.route.value: view.state for view in view_breakers(now)},
+            overdue_s(now),
+            _calls(now),
+            counts(),
+        )
+
+
+def overdue_s(now: datetime) -> float:
+    """For how long what is due first waits for a clock, or for workers, in seconds."""
+    # Those that wait to be admitted become due by the thousand, at midnight, and are looked at in pieces.
+    jobs: Any = Job.select(fn.MIN(Job.due_at)).where(Job.turn.is_null())
+    first: list[Any] = [jobs.scalar(), *(each.select(fn.MIN(each.due_at)).scalar() for each in (Attempt, Delivery))]
+    return float(max([0.0, *((now - due_at).total_seconds() for due_at in first if due_at is not None)]))
+
+
+def _calls(now: datetime) -> dict[tuple[str, str], int]:
+    ended: Any = Slot.select(Slot.route, Slot.outcome, fn.COUNT(Slot.slot_id)).where(Slot.done_at > now - CALLS)
+    return {(str(route), str(how)): int(many) for route, how, many in ended.group_by(Slot.route, Slot.outcome).tuples()}
+
+
+def _counts(query: Any) -> dict[str, int]:
+    return {str(name): int(count) for name, count in query.tuples()}

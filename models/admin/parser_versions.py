@@ -1,0 +1,40 @@
+"""The provider's parser versions: a worker fetches them, and the gateway serves this copy."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final
+
+from domain.clock import format_utc, parse_utc
+from models.admin.runtime_settings import find_setting, put
+from models.db.database import reading
+
+_NAME: Final = "provider_versions"
+
+
+@dataclass(frozen=True)
+class StoredVersions:
+    """The provider's last response, None if there has been none, and when to ask again."""
+
+    versions: Mapping[str, Any] | None = None
+    refresh_at: datetime | None = None
+
+    def is_due(self, now: datetime) -> bool:
+        """True if it is time to ask the provider."""
+        return self.refresh_at is None or self.refresh_at <= now
+
+
+def read_versions() -> StoredVersions:
+    """The stored copy."""
+    with reading():
+        row = find_setting(_NAME)
+    return (
+        StoredVersions() if row is None else StoredVersions(row.value["versions"], parse_utc(row.value["refresh_at"]))
+    )
+
+
+def store_versions(versions: Mapping[str, Any] | None, *, refresh_at: datetime, now: datetime) -> None:
+    """Replace the stored copy."""
+    put(_NAME, {"versions": versions, "refresh_at": format_utc(refresh_at)}, "provider", now)

@@ -1,0 +1,1 @@
+"""Database connections, migrations and query helpers."""

@@ -1,0 +1,129 @@
+"""What a process does with its settings before it works: it checks them, and opens the state that they name."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable
+from datetime import datetime
+from random import Random
+from typing import Final, TypeVar
+
+from domain.backoff import growing_wait_s
+from domain.config.servers import place
+from domain.errors import BadSetting, Misconfigured, StoreRefused, StoreUnavailable
+from domain.money.amounts import ZERO, from_usd
+from domain.settings import Mode, Settings, setting_names
+from models.db.database import open_database
+from models.migrations import check_schema
+from models.money.budgets import configure_daily, reprice
+
+_T = TypeVar("_T")
+
+
+def store_url(settings: Settings) -> str:
+    """Where raw files and results lie: a folder beside the data by default."""
+    return settings.results_url or str(settings.data_dir.absolute() / "store")
+
+
+def database_url(settings: Settings) -> str:
+    """Where the state is: SQLite in the data folder by default."""
+    if settings.database_url is not None:
+        return settings.database_url.get_secret_value()
+    return f"sqlite:///{settings.data_dir.absolute() / 'parsegate.db'}"
+
+
+_HINTS: Final = {
+    "LLAMA_CLOUD_API_KEY": "Set it, or set PARSEGATE_MODE=mock.",
+    "PARSEGATE_DAILY_BUDGET_USD": "Set it to dollars per day, or to 'unlimited'.",
+}
+
+
+def missing_for(mode: Mode, settings: Settings) -> str | None:
+    """The name of a setting without which nothing may be sent in this mode; None if all are there."""
+    if mode is Mode.MOCK:
+        return None
+    needed = {"api_key": settings.api_key is not None, "daily_budget_usd": settings.budget_is_set}
+    return next((setting_names(field)[0] for field, is_set in needed.items() if not is_set), None)
+
+
+def check_start(settings: Settings) -> None:
+    """Refuse to start with settings that would fail or overspend later.
+
+    Raises:
+        BadSetting: one sentence that says what to set.
+    """
+    mode = settings.effective_mode
+    if mode is Mode.MOCK:
+        return
+    missing = missing_for(mode, settings)
+    if missing is not None:
+        raise BadSetting(f"{missing} is not set, and {mode} mode needs it. {_HINTS[missing]}")
+    if settings.public_url is not None and not settings.secret_key:
+        raise BadSetting("PARSEGATE_SECRET_KEY is not set. PARSEGATE_PUBLIC_URL requires it to sign webhooks.")
+
+
+def wait_for(what: str, attempt: Callable[[], _T], seconds: float) -> _T:
+    """Try until it works, with a line on standard error for each failure, growing waits, and a limit.
+
+    Args:
+        what: what is waited for and where it is, for people.
+
+    Raises:
+        Misconfigured: it refuses us: no waiting mends that.
+        StoreUnavailable: it did not work in time.
+    """
+    until, tries = time.monotonic() + seconds, 0
+    while True:
+        try:
+            return attempt()
+        except StoreRefused as error:
+            raise Misconfigured(f"Cannot use {what}: {error}") from error
+        except StoreUnavailable as error:
+            pause_s = growing_wait_s(tries, first_s=1.0, most_s=5.0, random=Random())  # noqa: S311 - scatters waits
+            if time.monotonic() + pause_s > until:
+                raise StoreUnavailable(f"No response from {what} within {seconds:.0f} s: {error}") from error
+            print(f"waiting for {what}: {error}", file=sys.stderr, flush=True)
+            time.sleep(pause_s)
+            tries += 1
+
+
+def open_state(settings: Settings) -> None:
+    """Open the database and check its schema, waiting for it if it is not there yet.
+
+    Raises:
+        StoreUnavailable: it did not come.
+        Misconfigured: it refuses us, or has another schema; says what helps.
+    """
+    url = database_url(settings)
+    open_database(url)
+    wait_for(f"the database at {place(url)}", check_schema, settings.start_wait_seconds)
+
+
+def open_shared_state(settings: Settings) -> None:
+    """Check what one process of several needs, and open the database that they share.
+
+    Raises:
+        Misconfigured, StoreUnavailable: with one sentence that says what to do.
+    """
+    for name, url in (("AMQP", settings.amqp_url), ("DATABASE", settings.database_url)):
+        if url is None:
+            raise BadSetting(f"PARSEGATE_{name}_URL is not set. Set it, or use 'parsegate up', which does not need it.")
+    check_start(settings)
+    open_state(settings)
+
+
+def configure_budget(settings: Settings, now: datetime) -> None:
+    """Take the daily budget from the settings, unless it was changed while running and the setting was not.
+
+    Where it was never set it is zero: nothing real may be spent until somebody sets it. A process that is told none,
+    such as a clock without an API key, leaves the others' as it is. Limits in dollars get the price of today.
+    """
+    usd, price, zone = settings.daily_budget_usd, settings.prices_at(now).usd_per_credit, settings.budget_timezone
+    if not settings.budget_is_set:
+        configure_daily(ZERO, None, now=now, zone=zone)
+    elif usd is None:
+        configure_daily(None, "unlimited", now=now, zone=zone)
+    else:
+        configure_daily(from_usd(usd, price), f"{usd:f}", now=now, zone=zone, usd=usd)
+    reprice(price, now=now, zone=zone)

@@ -1,0 +1,57 @@
+"""What a message is about: its order's correlation id and tenant, in one query."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any, Final
+from uuid import UUID
+
+from domain.errors import StoreUnavailable
+from models.db.compiled_queries import Prepared
+from models.db.database import reading
+from models.tables import Delivery, Job
+
+_SAID: Final = (Job.correlation_id, Job.tenant)
+_BY: Final[Mapping[str, Prepared[Job]]] = {
+    "job_id": Prepared(lambda job_id: Job.select(*_SAID).where(Job.job_id == job_id), Job.job_id),
+    "delivery_id": Prepared(
+        lambda delivery_id: Job.select(*_SAID).join(Delivery).where(Delivery.delivery_id == delivery_id),
+        Delivery.delivery_id,
+    ),
+}
+
+
+def labels_of_job(job: Job) -> Mapping[str, str]:
+    """The `correlation_id` and the `tenant` of a job, for its messages."""
+    return {"correlation_id": str(job.correlation_id), "tenant": job.tenant}
+
+
+def labels_of(said: Mapping[str, Any]) -> Mapping[str, str]:
+    """The `correlation_id` and the `tenant` of the job that a message names, or whose event it delivers.
+
+    Nothing if it is about none, or the database is away: they are told to people, and nothing depends on them.
+
+    Args:
+        said: the message's kwargs, as they were let in.
+    """
+    for name in _BY:
+        if name in said:
+            with suppress(LookupError, StoreUnavailable):
+                return _look_up(name, str(said[name]))
+    return {}
+
+
+@lru_cache(maxsize=4096)
+def _look_up(name: str, value: str) -> Mapping[str, str]:
+    """They never change; that there is no such job may, and is not remembered.
+
+    Raises:
+        LookupError: there is none.
+    """
+    with reading():
+        job = _BY[name].first(UUID(value))
+    if job is None:
+        raise LookupError(value)
+    return labels_of_job(job)

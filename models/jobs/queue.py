@@ -1,0 +1,395 @@
+"""Who goes next: documents that wait are admitted one at a time, by priority, then tenants in turn, then age.
+
+A waiting job has a `turn`. A tenant's documents get rising turns that begin no lower than the one just admitted
+(start-time fair queueing): ten thousand documents of one tenant don't stand before the first of another.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import cache
+from typing import Any, Final
+from uuid import UUID
+
+from peewee import SQL, Value, fn
+
+from domain.job.states import AttemptState, JobState, Provenance
+from domain.money.amounts import Millicredits
+from domain.money.budgets import BudgetKey, Period, Scope
+from models.db.compiled_queries import Prepared, PreparedUpdate
+from models.db.database import database, is_postgres, reading, transaction
+from models.jobs.records import WAITING
+from models.tables import EVERYBODY, Attempt, Document, Job, TenantTurn
+
+_LOCK: Final = 0x61646D69
+"""The PostgreSQL advisory lock of the admission step (an arbitrary constant)."""
+
+
+@dataclass
+class Blocked:
+    """Who is passed in this round: whoever needs more than a budget that refused somebody had left. Who fits goes on.
+
+    Args:
+        room: what was free in each of those budgets.
+        paying: nobody who pays can go: the provider's account has no credits left, or enough are on their way.
+    """
+
+    room: dict[BudgetKey, Millicredits] = field(default_factory=dict)
+    paying: bool = False
+
+    @property
+    def everybody(self) -> bool:
+        """True once what all share has run out."""
+        return self.paying or any(key.scope is Scope.GLOBAL for key, free in self.room.items() if not free)
+
+    def of(self, scope: Scope) -> list[str]:
+        """The tenants, users or tokens whose budgets have run out."""
+        return [key.subject for key, free in self.room.items() if key.scope is scope and not free]
+
+
+@contextmanager
+def one_at_a_time() -> Iterator[None]:
+    """A transaction that only one process at a time may be in: the ordered admission step."""
+    with transaction():
+        if is_postgres():
+            database.ask("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
+        yield
+
+
+def enqueue(
+    job: Job,
+    *,
+    pages: int,
+    pages_guessed: bool,
+    estimate: Millicredits,
+    work_key: str | None,
+    due_at: datetime,
+    page_count: dict[str, Any] | None = None,
+) -> bool:
+    """Let a priced job wait to be admitted, behind its tenant's others; False if it waits already, or has moved on."""
+    with transaction():
+        changes = {
+            "pages": pages,
+            "pages_guessed": pages_guessed,
+            "page_count": page_count,
+            "estimate": estimate,
+            "work_key": work_key,
+            "twin_of": None,
+            "turn": _next_turn(job),
+            "due_at": due_at,
+        }
+        moved = _WITHOUT_TURN.run(changes, job.job_id)
+    return bool(moved)
+
+
+_WITHOUT_TURN: Final = PreparedUpdate(
+    Job, lambda job_id: (Job.job_id == job_id) & Job.state.in_(WAITING) & Job.turn.is_null(), Job.job_id
+)
+
+
+def set_estimate(job: Job, estimate: Millicredits) -> None:
+    """The price has changed while a job waited. Call it in the admission step."""
+    Job.update(estimate=estimate).where(Job.job_id == job.job_id).execute()
+    job.estimate = estimate
+
+
+def set_page_limit(job: Job, pages: int) -> None:
+    """Change the page limit that a job's result is judged by. Call it in its transaction."""
+    Job.update(pages=pages).where(Job.job_id == job.job_id).execute()
+
+
+def enqueue_again(job: Job, **changes: Any) -> None:
+    """Put a job that had been admitted before at the front of its priority. Call it in its transaction."""
+    Job.update(turn=_admitted_turn(job.priority), **changes).where(Job.job_id == job.job_id).execute()
+
+
+def _admitted_turn(priority: int) -> int:
+    admitted = _TURN.first(priority, EVERYBODY)
+    return int(admitted.turn) if admitted is not None else 1
+
+
+def _next_turn(job: Job) -> int:
+    [(turn,)] = _NEXT_TURN.rows(job.priority, job.tenant, _admitted_turn(job.priority))
+    return int(turn)
+
+
+def _take_turn(priority: Any, tenant: Any, least: Any) -> Any:
+    greater = fn.GREATEST if is_postgres() else fn.MAX
+    query = TenantTurn.insert(priority=priority, tenant=tenant, turn=least).on_conflict(
+        conflict_target=[TenantTurn.priority, TenantTurn.tenant],
+        update={TenantTurn.turn: greater(TenantTurn.turn + 1, least)},
+    )
+    return query.returning(TenantTurn.turn).tuples()
+
+
+_PLACE: Final = (TenantTurn.priority, TenantTurn.tenant)
+_NEXT_TURN: Final[Prepared[tuple[int]]] = Prepared(_take_turn, *_PLACE, TenantTurn.turn)
+_TURN: Final[Prepared[TenantTurn]] = Prepared(
+    lambda priority, tenant: TenantTurn.select().where(TenantTurn.priority == priority, TenantTurn.tenant == tenant),
+    *_PLACE,
+)
+_REACHED: Final[Prepared[Any]] = Prepared(
+    lambda priority, tenant, turn: TenantTurn.insert(priority=priority, tenant=tenant, turn=turn).on_conflict(
+        conflict_target=[TenantTurn.priority, TenantTurn.tenant], preserve=[TenantTurn.turn]
+    ),
+    *(*_PLACE, TenantTurn.turn),
+)
+
+
+def was_admitted(job: Job) -> None:
+    """Remember how far the turns of a job's priority have come. Call it in the admission step."""
+    _REACHED.run(job.priority, EVERYBODY, job.turn or 1)
+
+
+def next_waiting(blocked: Blocked, *, free: bool = False) -> Job | None:
+    """The job that is to be admitted next, with its document; None if nobody waits who is not blocked.
+
+    Args:
+        free: see `heads`.
+    """
+    return next(iter(heads(blocked, free=free)), None)
+
+
+def heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
+    """The job that is to be admitted next; if budgets held somebody up before, the first for each of them.
+
+    In order, with their documents, and nobody who is blocked. However many wait for a budget, only the first who may
+    fit in it is looked at: the others need it too.
+
+    Args:
+        free: documents are parsed here, and pay nothing, unless their order asked for a mode of its own.
+    """
+    if blocked.everybody and not free:
+        return ()
+    if blocked == Blocked():
+        first = _NEXT.first()
+        if first is None or first.waits_for is None or free:
+            return () if first is None else (first,)
+    query = _waiting()
+    pays_nothing = Job.mode.is_null() if free else Value(False)
+    if blocked.everybody:
+        query = query.where(pays_nothing)
+    if tenants := blocked.of(Scope.TENANT):
+        query = query.where(pays_nothing | Job.tenant.not_in(tenants))
+    if users := blocked.of(Scope.USER):
+        query = query.where(pays_nothing | Document.user_id.not_in(users))
+    if tokens := blocked.of(Scope.TOKEN):
+        query = query.where(pays_nothing | Job.token.is_null() | Job.token.not_in(tokens))
+    partly = [pays_nothing | _is_not_of(key) | (Job.estimate <= left) for key, left in blocked.room.items() if left]
+    if partly:
+        query = query.where(_all_of(partly))
+    return query[:1] if free else _first_of_each(query, blocked)
+
+
+def _all_of(conditions: Sequence[Any]) -> Any:
+    """All of them, in a tree as flat as can be: hundreds in a row are too deep for SQLite and for Peewee."""
+    half = len(conditions) // 2
+    return conditions[0] if not half else _all_of(conditions[:half]) & _all_of(conditions[half:])
+
+
+def _first_of_each(query: Any, blocked: Blocked) -> Sequence[Job]:
+    """The first of those who wait for each budget, and of those who were not held up by any, in order."""
+    room = dict[str, int]()
+    for key, free in blocked.room.items():
+        for period in Period:  # who waits for one of them needs the others too
+            name = str(BudgetKey(key.scope, period, key.subject))
+            room[name] = min(free, room.get(name, free))
+    rows = ", ".join([f"({database.param}, {database.param})"] * len(room)) or "('', 0)"
+    known = [value for row in room.items() for value in row]
+    ids = query.select(Job.job_id)
+    of_each, values = ids.where(Job.waits_for == SQL("waited.name")).sql()
+    of_none, more = ids.where(Job.waits_for.is_null()).sql()
+    while True:
+        found = database.execute_sql(
+            f"{_WAITED_FOR}, room(name, free) AS (VALUES {rows})"  # noqa: S608 - all text is Peewee's or ours
+            f" SELECT CASE WHEN {_MAY_FIT} THEN ({of_each}) END, 0"
+            " FROM waited LEFT JOIN room ON room.name = waited.name"
+            f" UNION ALL SELECT ({of_none}), (SELECT count(*) FROM waited)",
+            (*known, *values, *more),
+        ).fetchall()
+        if max(groups for _, groups in found) > MOST_HEADS:
+            return list(query)
+        first = {job_id for job_id, _ in found if job_id is not None}
+        jobs = list(query.where(Job.job_id.in_(first)).limit(None)) if first else []
+        if len(jobs) == len(first):  # nobody was cancelled in between, who had another behind him
+            return jobs
+
+
+MOST_HEADS: Final = 500
+"""For more budgets than this all who wait are looked through instead."""
+_WAITED_FOR: Final = f"""
+WITH RECURSIVE every(name, number) AS (
+    SELECT min(waits_for), 1 FROM job WHERE turn IS NOT NULL
+    UNION ALL
+    SELECT (SELECT min(waits_for) FROM job WHERE turn IS NOT NULL AND waits_for > every.name), number + 1
+    FROM every WHERE every.name IS NOT NULL AND number <= {MOST_HEADS}
+), waited AS (SELECT name FROM every WHERE name IS NOT NULL)"""  # noqa: S608
+"""What documents were held up by: one step through the index for each name, however many wait for it."""
+
+
+_MAY_FIT: Final = """
+(room.free IS NULL OR room.free >= (
+    SELECT min(estimate) FROM job cheapest WHERE cheapest.turn IS NOT NULL AND cheapest.waits_for = waited.name))"""
+"""Whether anybody who waits for a budget needs no more than what it has left: one look into an index."""
+
+
+def hold_together(key: BudgetKey, free: Millicredits) -> None:
+    """Note what holds up all who need more than a budget has left, so that they can be passed at once. Call it alone.
+
+    What was noted before may have room again: it says with whom they stand, not that they can't go.
+
+    Raises:
+        StoreUnavailable: the database is away; it matters to nothing but speed.
+    """
+    query: Any = Job.select(Job.job_id).join(Document) if key.scope is Scope.USER else Job.select(Job.job_id)
+    elsewhere = Job.waits_for.is_null() | (Job.waits_for != str(key))
+    query = query.where(Job.turn.is_null(False), elsewhere, ~_is_not_of(key), Job.estimate > free)
+    query = query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id).limit(MANY)
+    if is_postgres():
+        query = query.for_update(of=Job, skip_locked=True)
+    while True:
+        with transaction():
+            found = [job_id for (job_id,) in query.tuples()]
+            Job.update(waits_for=str(key)).where(Job.job_id.in_(found)).execute()
+        if len(found) < MANY:
+            return
+
+
+MANY: Final = 1000
+"""How many one transaction changes."""
+
+
+def _is_not_of(key: BudgetKey) -> Any:
+    """True for jobs that a budget does not limit."""
+    match key.scope:
+        case Scope.GLOBAL:
+            return Value(False)
+        case Scope.TENANT:
+            return Job.tenant != key.subject
+        case Scope.USER:
+            return Document.user_id != key.subject
+        case Scope.TOKEN:
+            return Job.token.is_null() | (Job.token != key.subject)
+
+
+def waiting_in_turn() -> Any:
+    """A query of those that wait to be admitted, with their documents, in their order."""
+    query = Job.select(Job, Document).join(Document).where(Job.turn.is_null(False), Job.state.in_(WAITING))
+    return query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id)
+
+
+def _waiting() -> Any:
+    return waiting_in_turn().limit(1)
+
+
+_NEXT: Final[Prepared[Job]] = Prepared(_waiting)
+_ADMITTED: Final[Prepared[Any]] = Prepared(
+    # Who has failed is in nobody's way: the provider may never take it, and takes others.
+    lambda: (
+        Attempt.select(fn.COUNT(Attempt.attempt_id))
+        .where(Attempt.state == AttemptState.OPEN, Attempt.provenance == Provenance.REAL, Attempt.tries == 0)
+        .tuples()
+    )
+)
+_ANYONE: Final[Prepared[Any]] = Prepared(
+    # In order, or PostgreSQL reads the finished ones from the start until it meets one that waits.
+    lambda: Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
+)
+_IN_LINE: Final[Prepared[Any]] = Prepared(
+    lambda: (
+        Job.select(Job.job_id)
+        .where(Job.turn.is_null(False), Job.waits_for.is_null())
+        .order_by(Job.priority.desc(), Job.turn)
+        .limit(1)
+    )
+)
+
+
+def is_anyone_waiting() -> bool:
+    """True if a document waits to be admitted."""
+    with reading():
+        return _ANYONE.first() is not None
+
+
+def keep_in_line(job: Job) -> None:
+    """Note that no budget holds up a job any more: whoever makes way for the next one asks for such.
+
+    Call it in the admission step.
+    """
+    if job.waits_for is not None:
+        Job.update(waits_for=None).where(Job.job_id == job.job_id, Job.turn.is_null(False)).execute()
+
+
+def is_anyone_only_in_line() -> bool:
+    """True if a document waits that no budget is known to have held up: too many others were on their way."""
+    with reading():
+        return _IN_LINE.first() is not None
+
+
+def is_anyone_waiting_for(keys: Sequence[BudgetKey]) -> bool:
+    """True if a document waits that one of these budgets has held up.
+
+    Whoever is refused at this very moment is not seen; the clock looks at those who wait every minute.
+    """
+    with reading():
+        return _held_up_by(len(keys)).first(*map(str, keys)) is not None
+
+
+@cache
+def _held_up_by(budgets: int) -> Prepared[Job]:
+    # In order, or PostgreSQL reads the finished ones from the start until it meets one that waits.
+    first = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.waits_for).limit(1)
+    return Prepared(lambda *names: first.where(Job.waits_for.in_(names)), *[Job.waits_for] * budgets)
+
+
+def admitted_not_sent() -> int:
+    """How many attempts for the provider were admitted and are about to be sent."""
+    with reading():
+        [(count,)] = _ADMITTED.rows()
+    return int(count)
+
+
+def queue_position(job: Job) -> int:
+    """How many documents are before a waiting one."""
+    ahead = (Job.priority > job.priority) | (
+        (Job.priority == job.priority)
+        & ((Job.turn < job.turn) | ((Job.turn == job.turn) & (Job.created_at < job.created_at)))
+    )
+    with reading():
+        return Job.select().where(Job.turn.is_null(False), ahead).count()
+
+
+def wake_deferred(now: datetime) -> int:
+    """Make every job that waits for a budget due now: a limit was raised. In pieces, since others need the rows too."""
+    waits, woken, last = (Job.turn.is_null(False), Job.state == JobState.DEFERRED), 0, UUID(int=0)
+    while True:
+        with transaction():
+            some: Any = Job.select(Job.job_id).where(*waits, Job.job_id > last).order_by(Job.job_id).limit(MANY)
+            found = [job_id for (job_id,) in some.tuples()]
+            # The conditions once more: a row that was waited for may have changed meanwhile.
+            woken += int(Job.update(due_at=now).where(Job.job_id.in_(found), *waits).execute())
+        if len(found) < MANY:
+            return woken
+        last = found[-1]
+
+
+def wake_next(now: datetime) -> None:
+    """Money became free where nobody admits: let the clock see that somebody waits, who is due at once.
+
+    In a transaction of others' locks it waits for none: who is locked is being looked at.
+    """
+    with transaction():
+        for (job_id,) in _FIRST_NOT_LOCKED.rows():
+            _ONE.run({"due_at": now}, job_id)
+
+
+def _first_not_locked() -> Any:
+    query: Any = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
+    return (query.for_update(skip_locked=True) if is_postgres() else query).tuples()
+
+
+_FIRST_NOT_LOCKED: Final[Prepared[tuple[UUID]]] = Prepared(_first_not_locked)
+_ONE: Final = PreparedUpdate(Job, lambda job_id: Job.job_id == job_id, Job.job_id)

@@ -1,0 +1,337 @@
+"""Jobs: every change is a compare-and-set on the state, recorded with who, when and why."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final
+from uuid import UUID, uuid4
+
+from domain.errors import NotFound, OrderConflict, ParsegateError
+from domain.job.states import FINAL, JobState, may_step
+from domain.job.submission import Order, raw_path
+from models.db.compiled_queries import Prepared, PreparedUpdate, create, create_once
+from models.db.database import is_postgres, reading, transaction, writing
+from models.tables import Document, History, Job
+
+WAITING: Final = frozenset({JobState.RECEIVED, JobState.DEFERRED})
+"""States in which a job may have a turn in the queue for admission."""
+
+
+@dataclass(frozen=True)
+class Content:
+    """A document's bytes, once they are in our store."""
+
+    sha256: str
+    size: int
+
+
+@dataclass(frozen=True)
+class Accepted:
+    """An order's job, and whether this order made it."""
+
+    job: Job
+    created: bool
+
+
+def accept_order(
+    order: Order,
+    *,
+    who: str,
+    now: datetime,
+    due_at: datetime,
+    content: Content | None = None,
+    user_metadata: Mapping[str, str] | None = None,
+    batch_id: UUID | None = None,
+    token: str | None = None,
+) -> Accepted:
+    """Make an order's document and job, or find them if it was ordered before.
+
+    Args:
+        order: checked for its form only; the job fails later if it can't be priced.
+        who: who orders, for the history.
+        content: the bytes' hash and size if they are in our store already; otherwise `order.source` is to be fetched.
+        user_metadata: what the sender wrote on the job.
+        batch_id: the batch that it is ordered in.
+        token: the name of the token that it is ordered with, whose budget holds it too; None for a message.
+
+    Raises:
+        OrderConflict: the same `document_id` was used with another order, or was deleted.
+        StoreUnavailable: the database is away.
+    """
+    fingerprint = order.fingerprint(content.sha256 if content else None)
+    with transaction():
+        made = create_once(
+            Document,
+            document_id=order.document_id,
+            user_id=order.user_id,
+            tenant=order.tenant,
+            order_sha256=fingerprint,
+            source=order.source,
+            filename=order.display_name,
+            raw_path=raw_path(order.user_id, order.document_id, order.display_name),
+            raw_sha256=content.sha256 if content else None,
+            raw_bytes=content.size if content else None,
+            created_at=now,
+        )
+        if made is None:
+            return Accepted(_ordered_before(order, fingerprint), created=False)
+        return Accepted(_open_job(order, who, now, due_at, user_metadata, batch_id, token), created=True)
+
+
+def _ordered_before(order: Order, fingerprint: str) -> Job:
+    document = Document.get_by_id(order.document_id)
+    if document.deleted_at is not None:
+        raise OrderConflict(f"Document {order.document_id} was deleted. Submit it with a new document_id.")
+    if document.order_sha256 != fingerprint:
+        raise OrderConflict(
+            f"Document {order.document_id} was already submitted with different content or options. "
+            "Use another document_id."
+        )
+    job: Job = Job.select().where(Job.document == order.document_id).order_by(Job.created_at.desc()).get()
+    return job
+
+
+def _open_job(
+    order: Order,
+    who: str,
+    now: datetime,
+    due_at: datetime,
+    user_metadata: Mapping[str, str] | None,
+    batch_id: UUID | None,
+    token: str | None,
+) -> Job:
+    # What is the order's own is copied by `models.jobs.redo` too.
+    job = create(
+        Job,
+        job_id=uuid4(),
+        document=order.document_id,
+        tenant=order.tenant,
+        state=JobState.RECEIVED,
+        tier=order.tier,
+        options=order.options,
+        tags=list(order.tags),
+        priority=order.priority,
+        mode=order.mode,
+        correlation_id=order.correlation_id or order.document_id,
+        callback_url=order.callback_url,
+        user_metadata=None if user_metadata is None else dict(user_metadata),
+        batch_id=batch_id,
+        token=token,
+        due_at=due_at,
+        created_at=now,
+        updated_at=now,
+    )
+    record(job.job_id, None, JobState.RECEIVED, who=who, why="submitted", at=now)
+    return job
+
+
+_BY_ID: Final[Prepared[Job]] = Prepared(
+    lambda job_id: Job.select(Job, Document).join(Document).where(Job.job_id == job_id), Job.job_id
+)
+_LOCK: Final[Prepared[Any]] = Prepared(
+    lambda job_id: Job.select(Job.job_id).where(Job.job_id == job_id).for_update().tuples(), Job.job_id
+)
+_IN_STATE: Final = PreparedUpdate(
+    Job, lambda job_id, state: (Job.job_id == job_id) & (Job.state == state), Job.job_id, Job.state
+)
+_TWINS: Final = PreparedUpdate(Job, lambda job_id: Job.twin_of == job_id, Job.twin_of)
+
+
+def find_job(job_id: UUID) -> Job | None:
+    """The job with its document, or None."""
+    with reading():
+        return _BY_ID.first(job_id)
+
+
+def get_job(job_id: UUID) -> Job:
+    """The job with its document.
+
+    Raises:
+        NotFound: there is no such job.
+    """
+    job = find_job(job_id)
+    if job is None:
+        raise NotFound(f"Job {job_id} not found.")
+    return job
+
+
+def latest_job_of(document_id: UUID) -> Job | None:
+    """The newest job of a document, or None."""
+    with reading():
+        return _LATEST.first(document_id)
+
+
+def _latest(document_id: Any) -> Any:
+    its = Job.select(Job, Document).join(Document).where(Job.document == document_id)
+    return its.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(1)
+
+
+_LATEST: Final[Prepared[Job]] = Prepared(_latest, Document.document_id)
+
+
+def first_job_of(document_id: UUID) -> UUID:
+    """The id of the job that a document was ordered with first."""
+    with reading():
+        return Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.created_at).scalar()  # type: ignore[no-any-return]
+
+
+def lock_document(document_id: UUID) -> Document:
+    """A document, whose jobs nobody adds to before the transaction ends. Taken before the lock of any of its jobs."""
+    [document] = _LOCKED_DOCUMENT.rows(document_id)
+    return document
+
+
+def _lock_document(document_id: Any) -> Any:
+    query = Document.select().where(Document.document_id == document_id)
+    # Not FOR UPDATE: who holds one of its jobs has that job's foreign key checked, and would wait for us in a circle.
+    return query.for_update("FOR NO KEY UPDATE") if is_postgres() else query  # type: ignore[arg-type]
+
+
+_LOCKED_DOCUMENT: Final[Prepared[Document]] = Prepared(_lock_document, Document.document_id)
+_WITHOUT_BYTES: Final = PreparedUpdate(
+    Document,
+    lambda document_id: (Document.document_id == document_id) & Document.raw_sha256.is_null(),
+    Document.document_id,
+)
+
+
+@contextmanager
+def owning(job_id: UUID) -> Iterator[Job]:
+    """A transaction that holds the job's row: all that belongs to the job is changed under this lock, and after it.
+
+    Locks are taken in one order (job, attempt, windows), so that nobody waits in a circle.
+
+    Raises:
+        NotFound: there is no such job.
+    """
+    with transaction():
+        if is_postgres():
+            _LOCK.rows(job_id)
+        yield get_job(job_id)
+
+
+def message_columns(message: str | None, code: str | None = None) -> dict[str, str | None]:
+    """The columns to set for a job's message. A code never outlives the message that it belongs to."""
+    return {"message": message, "message_code": code}
+
+
+def record_content(job: Job, content: Content, *, due_at: datetime) -> None:
+    """The document's bytes are in our store now."""
+    with transaction():
+        _WITHOUT_BYTES.run({"raw_sha256": content.sha256, "raw_bytes": content.size}, job.document_id)
+        _IN_STATE.run({"due_at": due_at, "tries": 0, **message_columns(None)}, job.job_id, JobState.RECEIVED)
+
+
+def step(
+    job_id: UUID,
+    before: JobState,
+    after: JobState,
+    *,
+    who: str,
+    why: str,
+    now: datetime,
+    due_at: datetime | None,
+    **changes: Any,
+) -> bool:
+    """Take a job from `before` to `after`, if it is still there. Call it inside a transaction with what belongs to it.
+
+    Args:
+        due_at: when the job must be looked at again; None if and only if `after` is final.
+        changes: other columns to set.
+
+    Returns:
+        False if somebody else was faster: then nothing was changed, and the caller has nothing more to do.
+    """
+    if not may_step(before, after):
+        raise ValueError(f"A job cannot go from {before} to {after}.")
+    if (due_at is None) != (after in FINAL):
+        raise ValueError(f"State {after} is incompatible with due_at={due_at}.")
+    finished = now if after in FINAL else None
+    if after not in WAITING:
+        changes |= {"turn": None, "waits_for": None, "twin_of": None}
+    if "message" in changes:
+        changes |= message_columns(changes["message"])
+    with transaction():
+        changes |= {"state": after, "due_at": due_at, "updated_at": now, "finished_at": finished, "tries": 0}
+        moved = _IN_STATE.run(changes, job_id, before)
+        if moved:
+            record(job_id, before, after, who=who, why=why, at=now)
+            if after in FINAL or after in WAITING:
+                # Whoever waits for the same work to be done is due: it is done, or somebody else must do it.
+                _TWINS.run({"due_at": now, "twin_of": None}, job_id)
+    return bool(moved)
+
+
+def fail(job: Job, error: ParsegateError, *, who: str, now: datetime) -> bool:
+    """End a job as failed, with the error's reason and sentence. Its attempt, and so its money, is not touched.
+
+    Returns:
+        False if it has ended already, cancelled perhaps.
+    """
+    if job.state in FINAL:
+        return False
+    return step(
+        job.job_id,
+        JobState(job.state),
+        JobState.FAILED,
+        who=who,
+        why=str(error),
+        now=now,
+        due_at=None,
+        reason=error.reason,
+        message=str(error),
+    )
+
+
+def postpone(job: Job, due_at: datetime, *, message: str | None = None, counts: bool = True, **changes: Any) -> None:
+    """Look at a job again at `due_at`, its state unchanged, and say why it waits.
+
+    Args:
+        counts: False if this is waiting, not trying again; the waits between tries grow with `tries`.
+        changes: other columns to set.
+    """
+    changes["due_at"] = due_at
+    if message is not None:
+        changes |= message_columns(message)
+    if counts:
+        changes["tries"] = job.tries + 1
+    with writing():
+        _IN_STATE.run(changes, job.job_id, job.state)
+
+
+def record(
+    job_id: UUID,
+    before: str | None,
+    after: str,
+    *,
+    who: str,
+    why: str,
+    at: datetime,
+    attempt_id: UUID | None = None,
+    code: str | None = None,
+) -> None:
+    """Add a transition to the history."""
+    _RECORD.run(job_id, attempt_id, before, after, who, why[:1000], code, at)
+
+
+_RECORD: Final[Prepared[Any]] = Prepared(
+    lambda job_id, attempt_id, before, after, who, why, code, at: History.insert(
+        job_id=job_id, attempt_id=attempt_id, before=before, after=after, who=who, why=why, code=code, at=at
+    ),
+    *(History.job_id, History.attempt_id, History.before, History.after),
+    *(History.who, History.why, History.code, History.at),
+)
+
+
+def history(job_id: UUID, after: int = 0) -> Sequence[History]:
+    """A job's transitions, oldest first.
+
+    Args:
+        after: only those after this one's `history_id`.
+    """
+    with reading():
+        query = History.select().where(History.job_id == job_id, History.history_id > after)
+        return list(query.order_by(History.history_id))

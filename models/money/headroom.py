@@ -1,0 +1,42 @@
+"""How much a budget would have left if running jobs had reserved no headroom."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+from domain.money.budgets import BudgetKey, applicable
+from models.db.database import reading
+from models.jobs.attempts import UNDER_WAY
+from models.money.budgets import balances_of
+from models.tables import Attempt, Document, Job
+
+
+def free_without_headroom(key: BudgetKey, now: datetime, zone: ZoneInfo) -> int | None:
+    """Millicredits that a budget is expected to have left once its running jobs are settled; None if it has no limit.
+
+    Headroom is what a job reserves for pages beyond its estimate. It is usually released, so it must not get another
+    job rejected.
+    """
+    # Headroom first: a settlement between the two reads is then counted twice, which only makes a job wait.
+    headroom = sum(_headroom_of(attempt) for attempt in _with_estimates() if key in _keys_of(attempt.job))
+    return next((one.free + headroom for one in balances_of([key], now, zone) if one.free is not None), None)
+
+
+def _with_estimates() -> list[Attempt]:
+    """The attempts that hold a reservation for an estimated document."""
+    query = Attempt.select(Attempt, Job, Document).join(Job).join(Document)
+    query = query.where(Attempt.page_limit.is_null(False), Attempt.settled_at.is_null())
+    # Two queries, since each has an index: attempts that are running, and those that wait for their cost.
+    conditions = (Attempt.state.in_(UNDER_WAY), Attempt.state.not_in(UNDER_WAY) & Attempt.due_at.is_null(False))
+    with reading():
+        return [attempt for condition in conditions for attempt in query.where(condition)]
+
+
+def _keys_of(job: Job) -> tuple[BudgetKey, ...]:
+    return tuple(applicable(job.tenant, job.document.user_id, job.token))
+
+
+def _headroom_of(attempt: Attempt) -> int:
+    limit = attempt.page_limit or 1
+    return int(attempt.estimate * max(0, limit - attempt.job.page_count["pages"]) // limit)

@@ -1,0 +1,65 @@
+"""What was settled, by hour and by day, from sums that the database keeps with each settlement (decision 0039)."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from datetime import datetime
+from typing import Any, Final
+from uuid import UUID
+
+from peewee import chunked
+
+from domain.money.budgets import Scope, Window, hours_of
+from models.db.database import reading
+from models.service_tables import SettledSum
+
+QUARTER_S: Final = 900
+"""Seconds that one sum covers: every time zone's hours begin with a quarter of UTC's."""
+_AT_ONCE: Final = 500
+
+
+def spent_by_day(days: Sequence[Window], scope: Scope, subjects: Collection[str]) -> Mapping[str, Sequence[int]]:
+    """Millicredits settled on each of these days, which follow each other, for each of a scope's `subjects`.
+
+    Raises:
+        StoreUnavailable: the database is away.
+    """
+    stored = {UUID(subject).hex if scope is Scope.USER else subject: subject for subject in subjects}
+    bounds = [*(day.starts_at for day in days), days[-1].ends_at]
+    found: dict[str, list[int]] = {}
+    for some in chunked(stored, _AT_ONCE):
+        found |= _sums(SettledSum.subject, bounds, SettledSum.scope == scope, SettledSum.subject.in_(some))
+    return {subject: found.get(name, [0] * len(days)) for name, subject in stored.items()}
+
+
+def spent_by_hour(
+    day: Window, *, tenant: str | None = None, user_id: UUID | None = None
+) -> Mapping[str, Sequence[int]]:
+    """Millicredits settled in each hour of a day (`hours_of`), by tenant.
+
+    Args:
+        tenant, user_id: that one's alone; None is everybody's.
+
+    Raises:
+        StoreUnavailable: the database is away.
+    """
+    where = [SettledSum.scope == (Scope.TENANT if user_id is None else Scope.USER)]
+    if user_id is not None:
+        where.append(SettledSum.subject == user_id.hex)
+    if tenant is not None:
+        where.append(SettledSum.tenant == tenant)
+    return _sums(SettledSum.tenant, [*hours_of(day), day.ends_at], *where)
+
+
+def _sums(key: Any, bounds: Sequence[datetime], *where: Any) -> dict[str, list[int]]:
+    """Millicredits between each two bounds, by `key`."""
+    quarters = [int(bound.timestamp()) // QUARTER_S for bound in bounds]
+    query: Any = SettledSum.select(key, SettledSum.quarter, SettledSum.amount)
+    query = query.where(SettledSum.quarter >= quarters[0], SettledSum.quarter < quarters[-1], *where)
+    found: dict[str, list[int]] = defaultdict(lambda: [0] * (len(bounds) - 1))
+    with reading():
+        for name, quarter, amount in query.tuples():
+            found[name][bisect_right(quarters, quarter) - 1] += amount
+    return dict(found)

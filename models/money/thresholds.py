@@ -1,0 +1,93 @@
+"""Budgets that fill up, told of once in each window."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
+from typing import Any
+
+from peewee import Case
+
+from domain.money.budgets import BudgetKey, parse_budget_key, reached
+from models.db.compiled_queries import Prepared
+from models.db.database import reading, transaction
+from models.money.ledger import Refusal, limit_at
+from models.tables import BudgetWindow
+
+
+@dataclass(frozen=True)
+class Crossed:
+    """A window whose share that is spent or held has reached thresholds which nobody was told of.
+
+    Args:
+        percents: those thresholds, rising.
+        limit, reserved, spent: in millicredits.
+    """
+
+    key: BudgetKey
+    window_name: str
+    percents: Sequence[int]
+    limit: int
+    reserved: int
+    spent: int
+
+
+def is_any_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> bool:
+    """True if there is something to tell."""
+    with reading():
+        return bool(thresholds) and bool(_crossed(thresholds, window_names, now))
+
+
+def take_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> list[Crossed]:
+    """What is to be told, which nobody else gets. Call it in a transaction."""
+    taken = []
+    for row in _crossed(thresholds, window_names, now):
+        there = reached(thresholds, row["reserved"] + row["spent"], row["limit"])
+        percents = [percent for percent in there if row["fired"] < percent]
+        place = (BudgetWindow.budget == row["budget"]) & (BudgetWindow.window_name == row["window_name"])
+        mine = BudgetWindow.update(fired=percents[-1]).where(place, BudgetWindow.fired == row["fired"]).execute()
+        if mine:
+            key = parse_budget_key(row["budget"])
+            taken.append(
+                Crossed(key, row["window_name"], percents, row["limit"], row["reserved"], row["spent"]),
+            )
+    return taken
+
+
+def is_new(refusal: Refusal) -> bool:
+    """True if nobody was told yet that something does not fit in a window, or not since its limit was changed."""
+    with reading():
+        return bool(BudgetWindow.select().where(_untold(refusal)).exists())
+
+
+def take_exhausted(refusal: Refusal, now: datetime) -> bool:
+    """Take it on oneself to tell of that; False if somebody else has."""
+    with transaction():
+        return bool(BudgetWindow.update(exhausted_at=now).where(_untold(refusal)).execute())
+
+
+def _untold(refusal: Refusal) -> Any:
+    its = (BudgetWindow.budget == str(refusal.key)) & (BudgetWindow.window_name == refusal.window.name)
+    return its & BudgetWindow.exhausted_at.is_null()
+
+
+def _crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> list[dict[str, Any]]:
+    return _crossing(tuple(sorted(thresholds)), len(window_names)).rows(now, *window_names)
+
+
+@cache
+def _crossing(thresholds: tuple[int, ...], windows: int) -> Prepared[dict[str, Any]]:
+    """Windows with something to tell, given a moment and so many names of windows: it is asked after every document."""
+
+    def make(now: Any, *window_names: Any) -> Any:
+        limit = limit_at(now)
+        following = Case(None, [(BudgetWindow.fired < percent, percent) for percent in thresholds])
+        is_crossed = (BudgetWindow.reserved + BudgetWindow.spent) * 100 >= limit * following
+        columns = (BudgetWindow.budget, BudgetWindow.window_name, BudgetWindow.fired, BudgetWindow.reserved)
+        query = BudgetWindow.select(*columns, BudgetWindow.spent, limit.alias("limit"))
+        its = BudgetWindow.window_name.in_(window_names)
+        return query.where(its, limit > 0, is_crossed).order_by(BudgetWindow.budget).dicts()
+
+    return Prepared(make, BudgetWindow.extra_until, *[BudgetWindow.window_name] * windows)

@@ -1,0 +1,1 @@
+"""Outgoing events, stored in the transaction that causes them and delivered later."""

@@ -1,0 +1,1 @@
+"""The records that recovery compares with the provider's job list."""

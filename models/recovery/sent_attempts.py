@@ -1,0 +1,84 @@
+"""What was sent to the provider, and when: what its list is compared with."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import Final
+
+from peewee import fn
+
+from domain.job.states import AttemptState
+from models.db.compiled_queries import Prepared
+from models.db.database import reading
+from models.tables import Attempt, Job
+
+
+def were_sent_since(moment: datetime) -> int:
+    """How many were sent to the provider since a moment."""
+    with reading():
+        return int(Attempt.select().where(Attempt.submitted_at >= moment).count())
+
+
+def last_sent_at() -> datetime | None:
+    """When the latest paid call began; None if there was none."""
+    with reading():
+        [(last,)] = _LAST.rows()
+    return last
+
+
+_LAST: Final[Prepared[tuple[datetime | None]]] = Prepared(lambda: Attempt.select(fn.MAX(Attempt.submitted_at)).tuples())
+
+
+def newest_sent(before: datetime) -> Attempt | None:
+    """The one that was sent to the provider last, until a moment."""
+    with reading():
+        query = Attempt.select().where(Attempt.submitted_at < before)
+        found: Attempt | None = query.order_by(Attempt.submitted_at.desc()).first()
+        return found
+
+
+def were_made(since: datetime, until: datetime) -> bool:
+    """True if the provider has made a job of any that was sent between two moments."""
+    made = Attempt.select().where(Attempt.submitted_at.between(since, until), Attempt.provider_job_id.is_null(False))
+    with reading():
+        return bool(made.exists())
+
+
+def failed_since_last_accepted(reason: str, now: datetime) -> int:
+    """How many jobs failed for a reason since the provider last accepted one, within the last day."""
+    since = now - timedelta(days=1)
+    accepted = Attempt.select(Attempt.submitted_at).where(
+        Attempt.submitted_at > since, Attempt.provider_job_id.is_null(False)
+    )
+    with reading():
+        latest = accepted.order_by(Attempt.submitted_at.desc()).first()
+        since = since if latest is None else latest.submitted_at
+        return int(Job.select().where(Job.finished_at > since, Job.erased_at.is_null(), Job.reason == reason).count())
+
+
+def last_progress_before(attempt: Attempt, *, since: datetime, now: datetime) -> datetime | None:
+    """When a job sent before this attempt's last made progress at the provider; None if none did after `since`.
+
+    A job that is running within its own timeout is making progress `now`.
+    """
+    ahead = (
+        Attempt.submitted_at <= attempt.submitted_at,
+        Attempt.attempt_id != attempt.attempt_id,
+        Attempt.base_url == attempt.base_url,
+        ~Attempt.borrowed,
+    )
+    running = Attempt.select().where(
+        Attempt.state == AttemptState.SENT, Attempt.started_at.is_null(False), Attempt.deadline_at > now, *ahead
+    )
+    ended = Attempt.select(Attempt.ended_at).where(Attempt.ended_at > since, *ahead).order_by(Attempt.ended_at.desc())
+    with reading():
+        if running.exists():
+            return now
+        latest: Attempt | None = ended.first()
+    return None if latest is None else latest.ended_at
+
+
+def count_sent() -> int:
+    """How many are at the provider, not ended."""
+    with reading():
+        return int(Attempt.select().where(Attempt.state == AttemptState.SENT).count())

@@ -1,0 +1,1 @@
+"""The file store: documents, results and their deletion."""

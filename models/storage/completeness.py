@@ -1,0 +1,36 @@
+"""Reading what the results of jobs lack: truncation, failed pages and parts that could not be fetched."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from uuid import UUID
+
+from domain.job.completeness import Completeness, completeness
+from domain.job.states import JobState
+from models.db.database import reading
+from models.tables import Job, Result
+
+
+def completeness_of(job: Job) -> Completeness:
+    """A job's `truncated`, `failed_pages` and `warnings`. May query the database, so keep it off the event loop."""
+    return completeness_by_job([job])[job.job_id]
+
+
+def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
+    """`completeness_of` for many jobs, with at most one query."""
+    # Before migration 0029, failed pages were only counted, on the result's row.
+    older = [job.job_id for job in jobs if job.state == JobState.COMPLETED and job.failed_pages is None]
+    counts: dict[UUID, int] = {}
+    if older:
+        rows = Result.select(Result.job, Result.failed_pages).where(Result.job.in_(older), Result.failed_pages > 0)
+        with reading():
+            counts = {row.job_id: row.failed_pages for row in rows}
+    return {
+        job.job_id: completeness(
+            truncated=job.truncated,
+            parsed_pages=job.parsed_pages,
+            failed_pages=job.failed_pages or counts.get(job.job_id, 0),
+            stored_warnings=job.warnings or (),
+        )
+        for job in jobs
+    }

@@ -1,0 +1,305 @@
+"""Deleting documents: what is on record of them is blanked at once, the rest is removed thing by thing, each recorded.
+
+The money stays: an attempt keeps its hold, and is asked about at the provider, until it is settled. The document's row
+stays as a tombstone, so that no late message orders it again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import Any, Final
+from uuid import UUID
+
+from peewee import fn
+
+from domain.job.states import FINAL
+from domain.job.submission import archive_path, pages_path, parsed_path
+from models.admin.audit_log import What, find_strays, record_change
+from models.db.database import is_postgres, reading, transaction
+from models.jobs import attempts
+from models.jobs.cancel import cancel_job
+from models.jobs.records import lock_document, message_columns
+from models.outbox.deliveries import EVENTS
+from models.storage.store import Store
+from models.tables import Delivery, Document, ErasedThing, Erasure, History, Job, JobWebhook
+
+GONE: Final = "its document was deleted"
+FIRST_LOOK: Final = timedelta(seconds=60)
+"""When the clock looks at an erasure if the nudge got lost."""
+BLANK: Final = "deleted"
+"""In the place of the file's name."""
+
+
+class Thing(StrEnum):
+    """What of a document is removed."""
+
+    RAW_FILE = "raw_file"
+    RESULT = "result"
+    PROVIDER_FILE = "provider_file"
+    PROVIDER_JOB = "provider_job"
+    WEBHOOK_PAYLOADS = "webhook_payloads"
+
+
+class Removal(StrEnum):
+    """How that ended."""
+
+    REMOVED = "removed"
+    ABSENT = "absent"
+    GIVEN_UP = "given_up"
+
+
+@dataclass(frozen=True)
+class AtProvider:
+    """A file or a job at the provider, or the files of uploads whose answer never came.
+
+    Args:
+        base_url: where it went to.
+        thing_id: the provider's id, or, if it is sought, the id of ours that it was uploaded under.
+        may_still_come: an upload began, and its answer is not there.
+    """
+
+    what: Thing
+    base_url: str
+    thing_id: str
+    is_sought: bool = False
+    may_still_come: bool = False
+
+    @property
+    def place(self) -> str:
+        """Its URL."""
+        if self.is_sought:
+            return f"{self.base_url}/api/v1/beta/files?external_file_id={self.thing_id}"
+        kind = "api/v1/beta/files" if self.what is Thing.PROVIDER_FILE else "api/v2/parse"
+        return f"{self.base_url}/{kind}/{self.thing_id}"
+
+
+def open_erasure(document_id: UUID, *, who: str, why: str, now: datetime, instance: str, exchange: bool) -> None:
+    """Delete a document: jobs that have not ended are cancelled, and nobody sees it any more. Asked twice, it is one.
+
+    Args:
+        who: by whose word.
+        instance, exchange: see `models.outbox.job_events.announce`.
+    """
+    with transaction():
+        if lock_document(document_id).deleted_at is None:
+            for job in _open_jobs(document_id):
+                cancel_job(job.job_id, who=who, now=now, instance=instance, exchange=exchange)
+            record_change(What.DOCUMENT_DELETED, str(document_id), who=who, now=now, after=why)
+            _delete(document_id, who=who, why=why, now=now)
+
+
+def _open_jobs(document_id: UUID) -> Sequence[Job]:
+    """The jobs that have not ended, locked: who ends one at this moment is waited for, and it is not among them."""
+    query = Job.select().where(Job.document == document_id, Job.state.not_in(FINAL)).order_by(Job.job_id)
+    return list(query.for_update() if is_postgres() else query)
+
+
+def open_aged_erasure(document_id: UUID, until: datetime, *, why: str, now: datetime) -> bool:
+    """Delete a document all of whose jobs had ended by `until`; False if that is not so (any more)."""
+    with transaction():
+        if lock_document(document_id).deleted_at is not None:
+            return False
+        if (
+            Job.select()
+            .where(Job.document == document_id, Job.finished_at.is_null() | (Job.finished_at > until))
+            .exists()
+        ):
+            return False
+        _delete(document_id, who="retention", why=why, now=now)
+        return True
+
+
+def _delete(document_id: UUID, *, who: str, why: str, now: datetime) -> None:
+    _blank(document_id, now)
+    # Whoever asks for it nudges, and may remove the files itself: two at once would tell each other's as absent.
+    Erasure.create(document=document_id, asked_at=now, asked_by=who, why=why, due_at=now + FIRST_LOOK)
+
+
+def _blank(document_id: UUID, now: datetime) -> None:
+    Document.update(deleted_at=now, filename=BLANK, source=None).where(Document.document_id == document_id).execute()
+    Job.update(erased_at=now, user_metadata=None, reader_format=None, callback_url=None, work_key=None).where(
+        Job.document == document_id
+    ).execute()
+    _blank_texts(document_id)
+
+
+def _blank_texts(document_id: UUID) -> None:
+    """Blank the free text about a document: an error may quote its name, URL or content in any form."""
+    Job.update(**message_columns(GONE), warnings=None).where(Job.document == document_id).execute()
+    History.update(why=GONE).where(History.job_id.in_(_job_ids(document_id)), History.why != GONE).execute()
+
+
+def find_aged(until: datetime, limit: int) -> Sequence[UUID]:
+    """Documents that are kept still, all of whose jobs had ended by `until`, oldest first."""
+    other: Any = Job.alias()
+    younger = other.select().where(
+        other.document == Job.document, other.finished_at.is_null() | (other.finished_at > until)
+    )
+    query = Job.select(Job.document).where(Job.finished_at <= until, Job.erased_at.is_null(), ~fn.EXISTS(younger))
+    with reading():
+        return [row.document_id for row in query.order_by(Job.finished_at).limit(limit)]
+
+
+def count_due(until: datetime, most: int) -> int:
+    """How many documents are to be removed by then; `most` if there are more."""
+    query = Erasure.select(Erasure.document).where(Erasure.due_at <= until).limit(most)
+    with reading():
+        return int(query.count())
+
+
+def get_erasure(document_id: UUID) -> Erasure | None:
+    """The erasure of a document, with the document; None if it was not deleted."""
+    with reading():
+        found: Erasure | None = (
+            Erasure.select(Erasure, Document).join(Document).where(Erasure.document == document_id).get_or_none()
+        )
+    return found
+
+
+def things_of(document_id: UUID) -> Sequence[ErasedThing]:
+    """What was removed, in the order in which that happened."""
+    with reading():
+        return list(ErasedThing.select().where(ErasedThing.document == document_id).order_by(ErasedThing.thing_id))
+
+
+def record_removal(document_id: UUID, what: Thing, place: str, outcome: Removal, now: datetime) -> None:
+    """Put on record what was removed; the first word about a thing stays."""
+    with transaction():
+        ErasedThing.insert(
+            document=document_id, what=what, place=place, outcome=outcome, at=now
+        ).on_conflict_ignore().execute()
+
+
+def remove_stored(store: Store, document: Document, now: datetime) -> None:
+    """Remove a deleted document's bytes and results from our own store, and put that on record.
+
+    Raises:
+        StoreUnavailable: the store or the database can't be used now.
+    """
+    user_id, document_id = document.user_id, document.document_id
+    for job_id in _job_ids(document_id):
+        # What was cut off on its way to its place.
+        store.delete_staged(f"{job_id}.")
+    places = {
+        document.raw_path: Thing.RAW_FILE,
+        parsed_path(user_id, document_id): Thing.RESULT,
+        pages_path(user_id, document_id): Thing.RESULT,
+        archive_path(user_id, document_id): Thing.RESULT,
+    }
+    known = {thing.place for thing in things_of(document_id)}
+    for place, what in places.items():
+        if place not in known:
+            was_there = store.exists(place)
+            store.delete(place)
+            record_removal(document_id, what, place, Removal.REMOVED if was_there else Removal.ABSENT, now)
+
+
+def _job_ids(document_id: UUID) -> Sequence[UUID]:
+    with reading():
+        return [job.job_id for job in Job.select(Job.job_id).where(Job.document == document_id)]
+
+
+def left_at_provider(document_id: UUID) -> Sequence[AtProvider]:
+    """What the document's attempts have left at the provider and was not removed, jobs before the files they are of.
+
+    A process that ended during an upload has left a file whose id nobody knows: it is looked for.
+    """
+    known = {(thing.what, thing.place) for thing in things_of(document_id)}
+    jobs, files, uploads = [], [], []
+    for attempt in attempts.of_document(document_id):
+        if attempt.base_url is None:
+            continue
+        if attempt.provider_job_id is not None and not attempt.borrowed:
+            jobs.append(AtProvider(Thing.PROVIDER_JOB, attempt.base_url, attempt.provider_job_id))
+        if attempt.file_id is not None:
+            files.append(AtProvider(Thing.PROVIDER_FILE, attempt.base_url, attempt.file_id))
+        sought, may_still_come = str(attempt.attempt_id), attempt.file_id is None
+        uploads.append(
+            AtProvider(Thing.PROVIDER_FILE, attempt.base_url, sought, is_sought=True, may_still_come=may_still_come)
+        )
+    things = dict.fromkeys([*jobs, *_left_by_strays(document_id), *files, *uploads])
+    return [thing for thing in things if (thing.what, thing.place) not in known]
+
+
+def _left_by_strays(document_id: UUID) -> Iterator[AtProvider]:
+    """What attempts have left of which a restored copy of the database knows nothing."""
+    strays = find_strays(document_id)
+    job_ids = {str(job_id) for job_id in _job_ids(document_id)} if strays else set()
+    for provider_job_id, said in strays.items():
+        if _is_adopted(said):
+            continue  # it goes with the document whose attempt it is now
+        # Not by the document's id alone: that of a lost document may have been given to another one.
+        if said.get("parsegate_job") in job_ids and said.get("base_url"):
+            yield AtProvider(Thing.PROVIDER_JOB, said["base_url"], provider_job_id)
+            if said.get("parsegate_attempt"):
+                yield AtProvider(Thing.PROVIDER_FILE, said["base_url"], said["parsegate_attempt"], is_sought=True)
+
+
+def _is_adopted(said: Mapping[str, str]) -> bool:
+    try:
+        return bool(attempts.by_ids([UUID(said.get("parsegate_attempt", ""))]))
+    except ValueError:
+        return False
+
+
+def money_is_open(document_id: UUID) -> bool:
+    """True while an attempt is not settled: the provider's job is needed there to tell what it did and cost.
+
+    What was settled at its estimate is not waited for: who wants a document gone is not to wait for a correction.
+    """
+    return any(attempt.settled_at is None for attempt in attempts.of_document(document_id))
+
+
+def blank_deliveries(document_id: UUID) -> bool:
+    """Blank the events about a document that need not be sent any more; False while some are on their way."""
+    with transaction():
+        of_document = Job.select(Job.job_id).where(Job.document == document_id)
+        closed = Delivery.select(Delivery.delivery_id, Delivery.target).where(
+            Delivery.job.in_(of_document), Delivery.due_at.is_null(), Delivery.body != ""
+        )
+        for delivery in list(closed):
+            # A receiver's URL may hold secrets of its own; what stands in its place is no other delivery's.
+            target = EVENTS if delivery.target == EVENTS else f"deleted:{delivery.delivery_id}"
+            Delivery.update(body="", last_error=None, target=target).where(
+                Delivery.delivery_id == delivery.delivery_id
+            ).execute()
+        if Delivery.select().where(Delivery.job.in_(of_document), Delivery.due_at.is_null(False)).exists():
+            return False
+        JobWebhook.delete().where(JobWebhook.job.in_(of_document)).execute()
+        return True
+
+
+def finish_erasure(document_id: UUID, now: datetime) -> bool:
+    """Nothing is left; False if something has come after all: whoever reopens it changes the row that is held here."""
+    with transaction():
+        if is_postgres():
+            # Jobs first, as whoever reopens it: in the other order each would wait for the other.
+            list(Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.job_id).for_update())
+            Erasure.select().where(Erasure.document == document_id).for_update().get()
+        if left_at_provider(document_id) or money_is_open(document_id):
+            return False
+        # Until now an attempt that was not settled needed them.
+        Job.update(options={}).where(Job.document == document_id).execute()
+        # Again: a call that was in flight at the deletion may have recorded an error since.
+        _blank_texts(document_id)
+        Erasure.update(finished_at=now, due_at=None, last_error=None).where(
+            Erasure.document == document_id, Erasure.due_at.is_null(False)
+        ).execute()
+        return True
+
+
+def postpone_erasure(document_id: UUID, due_at: datetime, *, why: str) -> None:
+    """Something can't be removed yet."""
+    with transaction():
+        Erasure.update(due_at=due_at, last_error=why[:500], tries=Erasure.tries + 1).where(
+            Erasure.document == document_id, Erasure.due_at.is_null(False)
+        ).execute()
+
+
+def reopen_erasure(document_id: UUID, now: datetime) -> None:
+    """Something came after all, such as the answer to an upload that was under way. Quick where nothing was deleted."""
+    with transaction():
+        Erasure.update(due_at=now, finished_at=None).where(Erasure.document == document_id).execute()

@@ -1,0 +1,218 @@
+"""The archive with everything that the provider made for a job: one ZIP file beside the job's Markdown.
+
+It holds ``manifest.json``, each part of the provider's response as it was sent, and each linked file. Members are
+numbered, so no name that the provider chose becomes a path. One file means that a result appears, is copied and is
+deleted in one step. The format is described in docs/results.md.
+"""
+
+from __future__ import annotations
+
+import json
+import zipfile
+import zlib
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import asdict, replace
+from hashlib import sha256
+from typing import IO, Any, Final, cast
+from uuid import UUID
+
+from domain.errors import NotFound, ResultLost
+from domain.job.artifacts import LINK_FIELD, Artifact
+from domain.job.submission import archive_path
+from models.storage.store import CHUNK, Store, Writer, reaching
+from models.tables import Job
+
+FORMAT_VERSION: Final = 1
+MANIFEST: Final = "manifest.json"
+_DAMAGE: Final = (zipfile.BadZipFile, zlib.error, EOFError, KeyError, TypeError, ValueError, NotImplementedError)
+
+
+class ResultArchive:
+    """An open archive. Reading raises `ResultLost` if it is damaged, and `StoreUnavailable` if the store is down.
+
+    Attributes:
+        parts: the names of the response's top-level fields that were not null, such as ``markdown``, ``items`` or
+            ``images_content_metadata``, including unknown ones. The provider's `job` is not stored.
+        artifacts: every linked file by name, in the provider's order, including those that failed to download.
+    """
+
+    def __init__(self, file: IO[bytes], job_id: UUID) -> None:
+        self._job_id = job_id
+        with self._reading():
+            self._zip = zipfile.ZipFile(file)
+            manifest = json.loads(self._zip.read(MANIFEST))
+            self._parts: Mapping[str, str] = manifest["parts"]
+            self._files: Mapping[str, str] = manifest["files"]
+            artifacts = [Artifact(**{**entry, "pointer": tuple(entry["pointer"])}) for entry in manifest["artifacts"]]
+        self.parts: Sequence[str] = list(self._parts)
+        self.artifacts: Mapping[str, Artifact] = {artifact.name: artifact for artifact in artifacts}
+
+    def read_part(self, name: str) -> bytes | None:
+        """A part as the JSON text that the provider sent; None if it sent none. Links in it are null."""
+        if name not in self._parts:
+            return None
+        with self._reading():
+            return self._zip.read(self._parts[name])
+
+    def load_part(self, name: str) -> Any:
+        """A part, decoded; None if the provider sent none."""
+        encoded = self.read_part(name)
+        return None if encoded is None else json.loads(encoded)
+
+    def load_part_with_links(self, name: str, link: Callable[[Artifact], str | None]) -> Any:
+        """A decoded part that describes files, with `link(artifact)` in place of each of the provider's links."""
+        root = {name: self.load_part(name)}
+        for artifact in self.artifacts.values():
+            if artifact.pointer[0] == name:
+                entry: Any = root
+                for step in artifact.pointer:
+                    entry = entry[step]
+                entry[LINK_FIELD] = link(artifact)
+        return root[name]
+
+    def iter_artifact(self, name: str) -> Iterator[bytes]:
+        """An artifact's bytes in chunks. Damage is detected by checksum, at the latest with the last chunk.
+
+        Raises:
+            NotFound: the result has no such artifact.
+            ResultLost: it could not be downloaded, or is damaged; the provider may still have it.
+        """
+        if name not in self.artifacts:
+            raise NotFound(f"The result of job {self._job_id} has no artifact named {name[:200]!r}.")
+        if not self.artifacts[name].is_stored:
+            cause = str(self.artifacts[name].error).rstrip(".")
+            raise ResultLost(
+                f"Artifact {name!r} could not be downloaded from the provider ({cause}). "
+                "Parsegate is trying again; repeat the request in a minute.",
+                job_id=self._job_id,
+            )
+        return self._chunks(self._files[name])
+
+    def verify(self) -> None:
+        """Read every part and stored artifact, so that damage is found."""
+        for member in (*self._parts.values(), *self._files.values()):
+            for _ in self._chunks(member):
+                pass
+
+    def _chunks(self, member: str) -> Iterator[bytes]:
+        with self._reading(), self._zip.open(member) as opened:
+            while chunk := opened.read(CHUNK):
+                yield chunk
+
+    @contextmanager
+    def _reading(self) -> Iterator[None]:
+        with reaching("read", is_local=False):
+            try:
+                yield
+            except _DAMAGE:
+                raise _lost(self._job_id) from None
+
+
+@contextmanager
+def open_archive(store: Store, job: Job) -> Iterator[ResultArchive | None]:
+    """A completed job's archive; None for a local or "003" result, or one stored by release 0.1.
+
+    Raises:
+        ResultLost: the archive is missing or damaged.
+        StoreUnavailable: the store can't be read now.
+    """
+    if job.archive_bytes is None:
+        yield None
+        return
+    with ExitStack() as stack:
+        try:
+            file = stack.enter_context(store.open(archive_path(job.document.user_id, job.document_id)))
+        except NotFound:
+            raise _lost(job.job_id) from None
+        yield ResultArchive(file, job.job_id)
+
+
+def _lost(job_id: UUID) -> ResultLost:
+    return ResultLost(
+        f"The stored result of job {job_id} is missing or damaged. "
+        "Parsegate is fetching it from the provider again; repeat the request in a minute.",
+        job_id=job_id,
+    )
+
+
+class ArchiveWriter:
+    """Writes an archive in constant memory. Every method raises `StoreUnavailable` if the store can't be written."""
+
+    def __init__(self, archive: zipfile.ZipFile) -> None:
+        self._zip = archive
+        self._parts: dict[str, str] = {}
+        self._files: dict[str, str] = {}
+        self._members = 0
+        self.artifacts: list[Artifact] = []
+
+    def add_part(self, name: str, encoded: bytes | memoryview) -> None:
+        """Add a part of the provider's response, as JSON text."""
+        view = memoryview(encoded)
+        self._parts[name] = self._add("parts", (view[start : start + CHUNK] for start in range(0, len(view), CHUNK)))
+
+    def add_artifact(self, artifact: Artifact, chunks: Iterable[bytes]) -> None:
+        """Add a file. If `chunks` raises, the manifest does not list what was written, and it can be added again."""
+        digest, size = sha256(), 0
+        is_text = artifact.content_type.startswith("text/") or artifact.content_type.endswith("json")
+
+        def measured() -> Iterator[bytes]:
+            nonlocal size
+            for chunk in chunks:
+                digest.update(chunk)
+                size += len(chunk)
+                yield chunk
+
+        self._files[artifact.name] = self._add("files", measured(), compress=is_text)
+        self.artifacts.append(replace(artifact, size=size, sha256=digest.hexdigest(), error=None))
+
+    def add_missing(self, artifact: Artifact, error: str) -> None:
+        """Record a file that could not be downloaded."""
+        self.artifacts.append(replace(artifact, error=error))
+
+    def write_manifest(self) -> None:
+        """Add the manifest, after everything else."""
+        artifacts = [asdict(artifact) for artifact in self.artifacts]
+        manifest = {"version": FORMAT_VERSION, "parts": self._parts, "files": self._files, "artifacts": artifacts}
+        self._zip.writestr(MANIFEST, json.dumps(manifest))
+
+    def _add(self, folder: str, chunks: Iterable[bytes | memoryview], *, compress: bool = True) -> str:
+        self._members += 1
+        member = f"{folder}/{self._members}"
+        # A name gets the archive's compression, a `ZipInfo` none: images and Office files are compressed already.
+        with self._zip.open(member if compress else zipfile.ZipInfo(member), "w", force_zip64=True) as opened:
+            for chunk in chunks:
+                opened.write(chunk)
+        return member
+
+
+class _Sink:
+    """A store's writer as the unseekable file that `zipfile` writes to."""
+
+    def __init__(self, writer: Writer) -> None:
+        self.writer: Writer | None = writer
+
+    def write(self, chunk: bytes) -> int:
+        if self.writer is not None:
+            self.writer.write(chunk)
+        return len(chunk)
+
+    def flush(self) -> None:
+        pass
+
+
+@contextmanager
+def write_archive(writer: Writer) -> Iterator[ArchiveWriter]:
+    """Write an archive to a file of the store, which the caller commits afterwards."""
+    sink = _Sink(writer)
+    archive = zipfile.ZipFile(cast(IO[bytes], sink), "w", zipfile.ZIP_DEFLATED, compresslevel=1)
+    try:
+        archive_writer = ArchiveWriter(archive)
+        yield archive_writer
+        archive_writer.write_manifest()
+        archive.close()
+    finally:
+        # After an error, closing must not write again: the store may be what failed.
+        sink.writer = None
+        with suppress(ValueError):
+            archive.close()

@@ -1,0 +1,318 @@
+"""The store of raw files and results: any fsspec URL, a local folder by default. Every write is atomic."""
+
+from __future__ import annotations
+
+import glob
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from datetime import datetime
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, BinaryIO, Final, cast
+from uuid import UUID, uuid4
+
+import fsspec
+from fsspec.implementations.local import LocalFileSystem
+
+from domain.errors import BadSetting, NotFound, OrderRefused, ParsegateError, StoreUnavailable
+from domain.job.submission import size_limit
+from models.db.database import long_standstill
+from models.jobs.records import Content
+
+CHUNK: Final = 256 * 1024
+"""Bytes moved at a time."""
+STAGING: Final = "staging"
+"""Where files lie until they are whole."""
+FILES: Final = "files"
+"""Where `domain.job.submission.raw_path` and its like begin."""
+LEFTOVER_S: Final = 24 * 3600.0
+
+
+def staged_path(job_id: UUID) -> str:
+    """Where a file of a job waits until its job says that it counts: a new place, known by the job's id."""
+    return f"{STAGING}/{job_id}.{uuid4().hex}"
+
+
+@contextmanager
+def reaching(done: str, *, is_local: bool) -> Iterator[None]:
+    """Around what is asked of the store.
+
+    Args:
+        done: what can't be done if it fails, such as ``"read"``.
+
+    Raises:
+        StoreUnavailable: the disk is full, or the service away.
+    """
+    try:
+        yield
+    except ParsegateError:
+        raise
+    except OSError as error:
+        raise StoreUnavailable(f"The file store could not be {done}: {error.strerror or error}") from error
+    except Exception as error:
+        # The libraries of remote stores have errors of their own for a service that can't be reached.
+        if is_local:
+            raise
+        raise StoreUnavailable(f"The file store could not be {done}: {type(error).__name__}: {error}") from error
+
+
+class Store:
+    """Files by path below one URL.
+
+    Raises:
+        BadSetting: the URL's scheme is unknown, or its library is not installed.
+    """
+
+    def __init__(self, url: str) -> None:
+        try:
+            self._files, self._root = fsspec.core.url_to_fs(url)
+        except (ValueError, ImportError) as error:
+            raise BadSetting(f"Cannot use PARSEGATE_RESULTS_URL: {error}") from None
+        self.url = url.rstrip("/")
+        self._local = isinstance(self._files, LocalFileSystem)
+
+    def __repr__(self) -> str:
+        return f"Store({self._root!r})"
+
+    @property
+    def folder(self) -> Path | None:
+        """Where it lies on this disk; None if it lies elsewhere."""
+        return Path(self._root) if self._local else None
+
+    def write(self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None) -> Content:
+        """Write a file as a whole or not at all, and answer its hash and size.
+
+        Raises:
+            OrderRefused: nothing in it, or more than `max_bytes`.
+            StoreUnavailable: it can't be written now (disk full, service away).
+        """
+        with self.writing(path, max_bytes=max_bytes) as writer:
+            for chunk in chunks:
+                writer.write(chunk)
+        return writer.content
+
+    def write_bytes(self, path: str, data: bytes) -> Content:
+        """Write a whole file at once; it may be empty."""
+        with self.writing(path, allow_empty=True) as writer:
+            writer.write(data)
+        return writer.content
+
+    @contextmanager
+    def writing(self, path: str, *, max_bytes: int | None = None, allow_empty: bool = False) -> Iterator[Writer]:
+        """A writer whose file appears at `path` when the block ends well, and never otherwise."""
+        writer = self.new_writer(path, max_bytes=max_bytes, allow_empty=allow_empty)
+        try:
+            yield writer
+            writer.commit()
+        finally:
+            writer.discard()
+
+    def new_writer(self, path: str, *, max_bytes: int | None = None, allow_empty: bool = False) -> Writer:
+        """A writer that the caller ends with `commit` and then `discard`, or `discard` alone."""
+        part = f"{self._root}/{STAGING}/{uuid4().hex}.part" if self._local else None
+        return Writer(self._files, f"{self._root}/{path}", part, max_bytes, allow_empty)
+
+    def tidy(self, now: datetime) -> int:
+        """Remove what writes and uploads that were cut off have left in `staging`, once it is a day old.
+
+        Raises:
+            StoreUnavailable: it can't be removed now.
+        """
+        folder, removed = f"{self._root}/{STAGING}", 0
+        if not self._local or not os.path.isdir(folder):
+            return 0
+        with self._reaching("cleaned up"), os.scandir(folder) as found:
+            for entry in found:
+                # Whoever writes it may put it in its place now.
+                with suppress(FileNotFoundError):
+                    if now.timestamp() - entry.stat().st_mtime > LEFTOVER_S:
+                        os.unlink(entry.path)
+                        removed += 1
+        return removed
+
+    def delete_staged(self, beginning: str) -> None:
+        """Remove what lies in `staging` under names that begin so: what was cut off before it had its place.
+
+        Raises:
+            StoreUnavailable: it can't be removed now.
+        """
+        with self._reaching("read"):
+            found = self._files.glob(f"{glob.escape(self._root)}/{STAGING}/{beginning}*")
+        for path in found:
+            self.delete(f"{STAGING}/{os.path.basename(path)}")
+
+    @contextmanager
+    def open(self, path: str) -> Iterator[BinaryIO]:
+        """A file to read, seekable.
+
+        Raises:
+            NotFound: there is none.
+            StoreUnavailable: it can't be opened now.
+        """
+        with self._reaching("read"), _there(path):
+            opened = self._files.open(f"{self._root}/{path}", "rb")
+        with opened:
+            yield cast(BinaryIO, opened)
+
+    def read(self, path: str) -> bytes:
+        """A whole file.
+
+        Raises:
+            NotFound, StoreUnavailable: see `open`.
+        """
+        with self._reaching("read"), self.open(path) as opened:
+            return opened.read()
+
+    def share(self, source: str, target: str) -> None:
+        """Let a file's bytes appear under another path too; on a local disk they are there once.
+
+        No file is ever changed in its place, so neither sees what becomes of the other.
+
+        Raises:
+            NotFound: there is no `source`.
+            StoreUnavailable: it can't be written now.
+        """
+        old, new = f"{self._root}/{source}", f"{self._root}/{target}"
+        with self._reaching("written"), _there(source):
+            if self._local:
+                os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
+                os.link(old, new)
+                # What is staged is a leftover once it is a day old.
+                os.utime(new)
+            else:
+                self._files.cp_file(old, new)
+
+    def move(self, source: str, target: str) -> None:
+        """Let a file appear under another path, over what is there. Atomic on a local disk.
+
+        Raises:
+            NotFound: there is no `source`.
+            StoreUnavailable: it can't be moved now.
+        """
+        old, new = f"{self._root}/{source}", f"{self._root}/{target}"
+        # Elsewhere it is copied, however large it is.
+        with nullcontext() if self._local else long_standstill(), self._reaching("written"), _there(source):
+            if self._local:
+                os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
+                os.replace(old, new)
+                _sync_folder(os.path.dirname(new))
+            else:
+                self._files.makedirs(os.path.dirname(new), exist_ok=True)
+                self._files.mv(old, new)
+
+    def delete(self, path: str) -> None:
+        """Remove a file; if there is none, nothing happens.
+
+        Raises:
+            StoreUnavailable: it can't be removed now.
+        """
+        with self._reaching("written"), suppress(FileNotFoundError):
+            self._files.rm_file(f"{self._root}/{path}")
+
+    def exists(self, path: str) -> bool:
+        """True if there is such a file.
+
+        Raises:
+            StoreUnavailable: nobody can say now.
+        """
+        with self._reaching("read"):
+            return bool(self._files.exists(f"{self._root}/{path}"))
+
+    def _reaching(self, done: str) -> AbstractContextManager[None]:
+        return reaching(done, is_local=self._local)
+
+
+@contextmanager
+def _there(path: str) -> Iterator[None]:
+    try:
+        yield
+    except FileNotFoundError:
+        raise NotFound(f"File {path} was not found in the file store.") from None
+
+
+class Writer:
+    """A file being written; nobody sees it before `commit`."""
+
+    def __init__(self, files: Any, path: str, part: str | None, max_bytes: int | None, allow_empty: bool) -> None:
+        self._files, self._path, self._part = files, path, part
+        self._max_bytes, self._allow_empty = max_bytes, allow_empty
+        self._file: Any
+        self._hash, self._size = sha256(), 0
+        self._is_local = part is not None
+        with self._reaching("written"):
+            if part is None:
+                files.makedirs(os.path.dirname(path), exist_ok=True)
+                # Elsewhere than on a local disk a file appears when it is closed, as a whole.
+                self._file = files.open(path, "wb", autocommit=False)
+            else:
+                for folder in (os.path.dirname(path), os.path.dirname(part)):
+                    os.makedirs(folder, mode=0o700, exist_ok=True)
+                self._file = os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
+
+    def _reaching(self, done: str) -> AbstractContextManager[None]:
+        return reaching(done, is_local=self._is_local)
+
+    @property
+    def content(self) -> Content:
+        """Hash and size of what was written."""
+        return Content(self._hash.hexdigest(), self._size)
+
+    def write(self, chunk: bytes) -> None:
+        """Add to the file.
+
+        Raises:
+            OrderRefused: it would be larger than allowed.
+            StoreUnavailable: the disk is full, or the service away.
+        """
+        self._size += len(chunk)
+        if self._max_bytes is not None and self._size > self._max_bytes:
+            raise OrderRefused(f"The file exceeds {size_limit(self._max_bytes)}.", reason="file_too_large")
+        self._hash.update(chunk)
+        with self._reaching("written"):
+            self._file.write(chunk)
+
+    def commit(self) -> Content:
+        """Let the file appear, safe on the disk.
+
+        Raises:
+            OrderRefused: it is empty.
+            StoreUnavailable: it can't be written now.
+        """
+        if not self._size and not self._allow_empty:
+            raise OrderRefused("The file is empty.", reason="file_empty")
+        with self._reaching("written"):
+            if self._part is None:
+                self._file.close()
+                self._file.commit()
+                return self.content
+            self._file.flush()
+            os.fsync(self._file.fileno())
+            self._file.close()
+            os.replace(self._part, self._path)
+            _sync_folder(os.path.dirname(self._path))
+        self._part = None
+        return self.content
+
+    def discard(self) -> None:
+        """Forget what was not committed; after a commit it does nothing."""
+        if self._file.closed and self._part is None:
+            return
+        with self._reaching("cleaned up"):
+            if self._part is None:
+                self._file.close()
+                self._file.discard()
+            else:
+                # Closing writes what is buffered, which a full disk refuses; the part goes all the same.
+                with suppress(OSError):
+                    self._file.close()
+                os.unlink(self._part)
+        self._part = None
+
+
+def _sync_folder(folder: str) -> None:
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

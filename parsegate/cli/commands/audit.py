@@ -1,0 +1,75 @@
+"""The command that shows who changed what."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import click
+
+from domain.settings import read_settings
+from models.admin.audit_log import What
+from parsegate.cli.formatting import dollars
+from parsegate.cli.http_client import connect
+
+
+@click.command("audit", short_help="Show changes to budgets, modes, limits, tokens and keys.")
+@click.option(
+    "--what", type=click.Choice([what.value for what in What]), default=None, metavar="KIND", help="Filter by kind."
+)
+@click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
+@click.option("--before", type=click.IntRange(1), default=None, help="Continue from a previous page.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> None:
+    """Show administrative changes, newest first. For a job's history, use 'parsegate jobs show'.
+
+    Kinds are budget.limit, budget.increase, mode, limit, token.created, token.revoked, secret_key.rotated,
+    drift.explained, endpoint.enabled, delivery.sent_again, document.deleted, database.restored, provider.stray_job,
+    dead_letter.replayed and dead_letter.dropped.
+
+    Example: parsegate audit --what budget.limit
+    """
+    asked = {"what": what, "limit": str(limit), "before": None if before is None else str(before)}
+    with connect(read_settings()) as api:
+        page = api.changes({name: value for name, value in asked.items() if value is not None})
+    if as_json:
+        click.echo(json.dumps(page, indent=2))
+        return
+    if not page["items"]:
+        click.echo("No changes found.")
+        return
+    from parsegate.cli.tables import print_rows, time_words
+
+    rows = [
+        {
+            "time": time_words(one["at"]),
+            "by": one["who"],
+            "kind": one["what"],
+            "subject": one["subject"],
+            "from": _said(one["before"]),
+            "to": _said(one["after"]),
+        }
+        for one in page["items"]
+    ]
+    print_rows(rows, folds={"by", "subject", "from", "to"})
+    if page["next_before"] is not None:
+        click.echo(f"For the next page, add --before {page['next_before']}", err=True)
+
+
+def _field(name: str, value: Any) -> str:
+    if name == "usd":
+        return dollars(value)
+    return f"{_said(value)} credits" if name == "credits" else f"{name} {_said(value)}"
+
+
+def _said(value: Any) -> str:
+    if isinstance(value, dict):
+        fields = {name: one for name, one in value.items() if one is not None}
+        if "credits" in value and not fields:
+            return "unlimited"
+        if "usd" in fields:  # present only if the amount was given in dollars
+            fields.pop("credits", None)
+        return ", ".join(_field(name, one) for name, one in fields.items())
+    if isinstance(value, float):
+        return f"{value:,.10g}"
+    return "-" if value is None else str(value)

@@ -1,0 +1,92 @@
+"""Commands about the provider's pace."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+import click
+
+from domain.settings import read_settings
+from parsegate.cli.http_client import connect
+
+NAMES: Final = ("parse", "upload", "read", "hourly", "in_flight")
+
+
+@click.group()
+def limits() -> None:
+    """Show or set the rate limits for provider calls.
+
+    Example: parsegate limits show
+    """
+
+
+@limits.command("show")
+@click.option("--waiting", type=click.IntRange(0, 1000), default=20, show_default=True, help="Maximum jobs listed.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def show_limits(waiting: int, as_json: bool) -> None:
+    """Show the effective rate limits and why jobs are waiting.
+
+    Example: parsegate limits show
+    """
+    with connect(read_settings()) as api:
+        said = api.limits(waiting=waiting)
+    _print(said, as_json)
+    if not as_json and said["waiting"]:
+        _print_waiting(said["waiting"])
+
+
+@limits.command("set")
+@click.argument("name", type=click.Choice(NAMES))
+@click.argument("value")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def set_limit(name: str, value: str, as_json: bool) -> None:
+    """Change a rate limit on every process.
+
+    VALUE is COUNT/SECONDS, or several of them separated by commas. For in_flight it is a whole number. Use 'none' to
+    remove the hourly or in_flight limit, and 'default' to return to the setting. A change discards the rate learned
+    from 429 responses.
+
+    Example: parsegate limits set parse 10/2
+    """
+    with connect(read_settings()) as api:
+        _print(api.set_limit(name, value), as_json)
+
+
+def _print_waiting(jobs: Sequence[Mapping[str, Any]]) -> None:
+    from parsegate.cli.tables import print_rows, time_words
+
+    rows = [
+        {
+            "waiting job": job["job_id"],
+            "limit": job["limit"],
+            "next attempt": "-" if job["at"] is None else time_words(job["at"]),
+            "reason": job["why"],
+        }
+        for job in jobs
+    ]
+    print_rows(rows, folds=["reason"])
+
+
+def _print(said: Mapping[str, Any], as_json: bool) -> None:
+    if as_json:
+        click.echo(json.dumps(said, indent=2))
+        return
+    from rich import box
+    from rich.table import Table
+
+    from parsegate.cli.tables import print_table
+
+    table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
+    for heading in ("limit", "effective", "source", "used", "in progress", "waiting"):
+        table.add_column(heading, justify="right" if heading in {"used", "in progress", "waiting"} else "left")
+    for limit in said["limits"]:
+        origin = f"set by {limit['set_by']} (setting: {limit['configured']})" if limit["set_by"] else "setting"
+        used = ", ".join(f"{window['calls']} of {window['window']}" for window in limit["used"])
+        table.add_row(
+            limit["name"], limit["in_force"], origin, used or "-", str(limit["under_way"]), str(limit["waiting"])
+        )
+    print_table(table)
+    for limit in said["limits"]:
+        click.echo(f"{limit['name']}: {limit['explanation']}")

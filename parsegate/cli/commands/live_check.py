@@ -1,0 +1,96 @@
+"""The command that tries the real provider before documents depend on it."""
+
+from __future__ import annotations
+
+import json
+import logging
+import platform
+from contextlib import ExitStack
+from dataclasses import asdict
+from datetime import UTC, datetime
+from importlib.metadata import version
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from domain.config.sources import SECRET_KEY_FILE, without_password
+from domain.errors import BadSetting
+from domain.money.amounts import format_usd, name_credits, to_credits, to_usd
+from domain.money.pricing import terms_of
+from domain.settings import DEFAULT_BASE_URL, read_settings
+from domain.telemetry.logs import configure_logs
+from parsegate.cli.commands.state import opened_state
+from parsegate.runtime.data_folder import read_secret_keys
+
+if TYPE_CHECKING:
+    from parsegate.doctor.live_check import LiveFinding
+
+REGIONS: Final = {DEFAULT_BASE_URL: "LlamaCloud US", "https://api.cloud.eu.llamaindex.ai": "LlamaCloud EU"}
+
+
+@click.command("live-check")
+@click.option("--yes", is_flag=True, help="Accept the cost without confirmation.")
+@click.option("--wait", "wait_s", type=click.FloatRange(1, 3600), default=120, help="Seconds to wait for each step.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
+    """Test the real provider, and print a report that is safe to paste into a bug report.
+
+    It checks the key, price, result, webhook, list and cancellation, and observes what the provider does with the same
+    file twice, a failed job, Markdown on fast, a spreadsheet, a download link and Parsegate's metadata.
+
+    It states its maximum cost and asks before it pays; no budget counts that cost. With PARSEGATE_PUBLIC_URL, start
+    the gateway and a worker first: the event must reach them. Exit status 1 means that a check differs.
+
+    Example: parsegate live-check
+    """
+    from llamaparse.client import LlamaParseClient
+    from parsegate.doctor.live_check import LiveCheck, max_cost
+    from parsegate.doctor.live_session import TIER, Session
+
+    configure_logs(logging.CRITICAL)
+    settings, now = read_settings(), datetime.now(UTC)
+    if settings.api_key is None:
+        raise BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it to the key that you want to test.")
+    prices = settings.prices_at(now)
+    terms = terms_of(TIER, {}, prices)
+    cost = f"{name_credits(max_cost(terms))} ({format_usd(to_usd(max_cost(terms), prices.usd_per_credit))})"
+    if not yes:
+        question = f"This check costs at most {cost} at {without_password(settings.base_url)}. Continue?"
+        click.confirm(question, abort=True, err=True)
+    about = {
+        "parsegate": version("parsegate"),
+        "python": platform.python_version(),
+        "provider": REGIONS.get(settings.base_url.rstrip("/"), "a custom address"),
+        "date": now.date().isoformat(),
+    }
+    title = "Parsegate {parsegate} (Python {python}): live check of {provider} on {date}".format_map(about)
+    click.echo(f"{title}\nIt costs at most {cost} at the configured prices.\n", err=as_json)
+    findings = []
+    with ExitStack() as stack:
+        keys: tuple[bytes, ...] = ()
+        if settings.public_url is not None:
+            kept = () if settings.secret_key else read_secret_keys(settings.data_dir / SECRET_KEY_FILE)
+            keys = (*settings.secret_key_bytes, *map(bytes.fromhex, kept))
+            stack.enter_context(opened_state(settings))
+        client = stack.enter_context(LlamaParseClient(settings.base_url, settings.api_key.get_secret_value()))
+        session = Session(settings, client, terms, wait_s)
+        for finding in LiveCheck(session, keys).run():
+            findings.append(finding)
+            if not as_json:
+                click.echo(_line(finding))
+    differing = sum(not finding.well for finding in findings)
+    billed = sum(filter(None, session.billed.values()))
+    if as_json:
+        costs = {"max_credits": float(to_credits(max_cost(terms))), "reported_credits": float(to_credits(billed))}
+        click.echo(json.dumps({"ok": not differing, **about, **costs, "checks": list(map(asdict, findings))}, indent=2))
+    else:
+        click.echo(f"\nChecks that differ: {differing} of {len(findings)}. Usage reported: {name_credits(billed)}.")
+        click.echo("This report contains no keys, links or ids. You can paste it into a bug report.")
+    if differing:
+        raise click.exceptions.Exit(1)
+
+
+def _line(finding: LiveFinding) -> str:
+    if not finding.well:
+        return f"{finding.name}: DIFFERS, {finding.words.rstrip('.')}; {finding.mend}"
+    return f"{finding.name}: {'skipped' if finding.observed == 'skipped' else 'ok'}, {finding.words}"

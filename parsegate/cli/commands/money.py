@@ -1,0 +1,246 @@
+"""Commands about money: quote, budget, usage."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from itertools import pairwise
+from pathlib import Path
+from typing import Any, BinaryIO, Final
+
+import click
+
+from domain.clock import format_utc, parse_utc
+from domain.errors import OrderRefused
+from domain.money.amounts import MILLI, name_credits
+from domain.money.budgets import parse_budget_key, parse_limit
+from domain.money.pricing import TIERS
+from domain.settings import read_settings
+from parsegate.cli.commands.parameters import DOCUMENT
+from parsegate.cli.formatting import dollars
+from parsegate.cli.http_client import Api, connect
+
+FILES_AT_ONCE: Final = 50
+BY: Final = ("day", "tenant", "user", "token", "tag", "tier", "provenance")
+
+
+@click.command()
+@click.argument("files", nargs=-1, required=True, type=DOCUMENT)
+@click.option("--tier", default=None, type=click.Choice(list(TIERS)), help="The LlamaParse tier.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def quote(files: Sequence[Path], tier: str | None, as_json: bool) -> None:
+    """Show the maximum cost of documents and when parsing could start. Nothing is stored or billed.
+
+    Files count against the budget in the order given. A file that cannot be priced, such as audio, is listed with the
+    reason, and the exit status is 1.
+
+    Example: parsegate quote policy.pdf contract.pdf --tier agentic
+    """
+    show_quote(files, {"tier": tier} if tier is not None else {}, as_json)
+
+
+def show_quote(files: Sequence[Path], fields: Mapping[str, str], as_json: bool) -> None:
+    """Print what documents would cost that are ordered with these fields."""
+    with connect(read_settings()) as api:
+        # Parts of equal size: a part with a single file that can't be priced would be answered with an error.
+        count = math.ceil(len(files) / FILES_AT_ONCE)
+        bounds = [len(files) * number // count for number in range(count + 1)]
+        parts = [_quote(api, files[first:end], fields) for first, end in pairwise(bounds)]
+        said = parts[0] if len(parts) == 1 else _quote_together(api, parts, fields)
+    if as_json:
+        click.echo(json.dumps(said, indent=2))
+    else:
+        from parsegate.cli.money_tables import quote_notes, quote_table
+        from parsegate.cli.tables import print_table
+
+        print_table(quote_table(said))
+        for line in quote_notes(said):
+            click.echo(line)
+    if any("error" in file for file in said["files"]):
+        raise click.exceptions.Exit(1)
+
+
+def _quote_together(api: Api, parts: Sequence[Mapping[str, Any]], fields: Mapping[str, str]) -> dict[str, Any]:
+    """One quote for files that were counted in several requests, so that they share the budget."""
+    files = [file for part in parts for file in part["files"]]
+    names = ("filename", "pages", "pages_guessed", "kind", "estimated_pages", "sheets")
+    counted = [{name: file[name] for name in names if name in file} for file in files if "error" not in file]
+    said = api.quote_counted(counted, fields) if counted else parts[0]
+    priced = iter(said["files"])
+    return {**said, "files": [file if "error" in file else next(priced) for file in files]}
+
+
+def _quote(api: Api, files: Sequence[Path], fields: Mapping[str, str]) -> dict[str, Any]:
+    with ExitStack() as opened:
+        return api.quote([(path.name, opened.enter_context(_open(path))) for path in files], fields)
+
+
+def _open(path: Path) -> BinaryIO:
+    try:
+        return path.open("rb")
+    except OSError as error:
+        raise OrderRefused(f"Cannot read {path}: {error.strerror}.") from None
+
+
+@click.group()
+def budget() -> None:
+    """Show or set budgets.
+
+    Example: parsegate budget set 12.50
+    """
+
+
+@budget.command("show")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def show_budget(as_json: bool) -> None:
+    """Show each budget's limit, spending and forecast.
+
+    Example: parsegate budget show
+    """
+    with connect(read_settings()) as api:
+        _print_budgets(api.budget(), as_json)
+
+
+# So that -1 is taken for an amount, and refused as one.
+@budget.command("set", context_settings={"ignore_unknown_options": True})
+@click.argument("amount", required=False)
+@click.option(
+    "--budget",
+    "name",
+    default="global/day",
+    show_default=True,
+    help="global, tenant:NAME, user:UUID or token:NAME, followed by /day or /month.",
+)
+@click.option("--extra", default=None, metavar="AMOUNT", help="Grant a temporary increase instead; 0 ends it.")
+@click.option(
+    "--until", default=None, metavar="TIME", help="When the increase ends, such as 2026-11-25T18:00:00+01:00."
+)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def set_budget(amount: str | None, name: str, extra: str | None, until: str | None, as_json: bool) -> None:
+    """Set a budget or grant a temporary increase.
+
+    AMOUNT is dollars (12.50), credits (8000credits) or unlimited. The change applies to every process at once, and
+    waiting jobs start as soon as they fit. A limit in dollars follows the price of a credit. A temporary increase is
+    converted to credits when you grant it.
+
+    Example: parsegate budget set 100 --budget tenant:acme/month
+    """
+    change = _change(amount, name, extra, until)
+    with connect(read_settings()) as api:
+        budgets = api.change_budget(change)
+    if not as_json:
+        click.echo(_confirmation(change))
+    _print_budgets(budgets, as_json)
+
+
+def _confirmation(change: Mapping[str, Any]) -> str:
+    """Describe a budget change in the unit that it was given in."""
+    field = next(name for name in change if name.startswith(("limit_", "extra_")))
+    value, name = change[field], change["budget"]
+    if value == "unlimited":
+        return f"Set {name} to unlimited."
+    amount = dollars(value) if field.endswith("_usd") else name_credits(round(value * MILLI))
+    if field.startswith("limit_"):
+        return f"Set {name} to {amount}."
+    return f"Increased {name} temporarily by {amount}." if value else f"Ended the temporary increase of {name}."
+
+
+def _change(amount: str | None, name: str, extra: str | None, until: str | None) -> dict[str, Any]:
+    if (amount is None) == (extra is None):
+        raise click.UsageError("Give either a limit (12.50, 8000credits or unlimited) or --extra AMOUNT --until TIME.")
+    if (until is not None) != (extra is not None and parse_extra(extra) != 0):
+        raise click.UsageError("Use --extra AMOUNT together with --until TIME. --extra 0 takes no --until.")
+    change: dict[str, Any] = {"budget": _key(name), **_amount(amount or extra or "", "limit" if amount else "extra")}
+    if until is not None:
+        change["until"] = _time(until)
+    return change
+
+
+def parse_extra(text: str) -> int | None:
+    """Millicredits granted on top.
+
+    Raises:
+        UsageError: it is no number, or no limit at all.
+    """
+    try:
+        extra = parse_limit(text)
+    except OrderRefused as error:
+        raise click.UsageError(str(error)) from None
+    if extra is None:
+        raise click.UsageError("A temporary increase cannot be unlimited. Set the budget itself to unlimited.")
+    return extra
+
+
+def _amount(text: str, what: str) -> dict[str, Any]:
+    """The member of a change that says an amount: dollars or credits, as it was written."""
+    try:
+        if parse_limit(text) is None:
+            return {f"{what}_usd": "unlimited"}
+    except OrderRefused as error:
+        raise click.UsageError(str(error)) from None
+    said = text.strip().lower()
+    if said.endswith("credits"):
+        return {f"{what}_credits": float(said.removesuffix("credits"))}
+    return {f"{what}_usd": float(said.removesuffix("usd").strip().removeprefix("$"))}
+
+
+def _key(name: str) -> str:
+    try:
+        return str(parse_budget_key(name))
+    except OrderRefused as error:
+        raise click.UsageError(str(error)) from None
+
+
+def _time(text: str) -> str:
+    try:
+        return format_utc(parse_utc(text))
+    except (ValueError, OverflowError):
+        raise click.BadParameter(
+            f"{text[:40]!r}. Use a time with a UTC offset, such as 2026-11-25T18:00:00+01:00.", param_hint="--until"
+        ) from None
+
+
+@click.command()
+@click.option("--by", default="day", show_default=True, type=click.Choice(BY), help="How to group the rows.")
+@click.option("--since", default=None, help="Start: a date, or a time with a UTC offset.")
+@click.option("--until", default=None, help="End: a date (inclusive), or a time with a UTC offset.")
+@click.option("--tenant", default=None, help="Filter by tenant.")
+@click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_csv: bool, as_json: bool) -> None:
+    """Report settled costs. Dates are in the budget's time zone.
+
+    Example: parsegate usage --by tenant --since 2026-11-01 --csv
+    """
+    if as_csv and as_json:
+        raise click.UsageError("Use either --csv or --json.")
+    asked = {"by": by, "since": since, "until": until, "tenant": tenant}
+    params = {name: value for name, value in asked.items() if value is not None}
+    with connect(read_settings()) as api:
+        if as_csv:
+            click.echo(api.usage_csv(params), nl=False)
+            return
+        said = api.usage(params)
+    if as_json:
+        click.echo(json.dumps(said, indent=2))
+        return
+    from parsegate.cli.money_tables import usage_table
+    from parsegate.cli.tables import print_table
+
+    print_table(usage_table(said))
+    if said["rows_left_off"]:
+        click.echo(f"{said['rows_left_off']} more rows are not shown. Narrow the range with --since and --until.")
+
+
+def _print_budgets(said: Mapping[str, Any], as_json: bool) -> None:
+    if as_json:
+        click.echo(json.dumps(said, indent=2))
+        return
+    from parsegate.cli.money_tables import budget_notes, budget_tables
+    from parsegate.cli.tables import print_widest
+
+    print_widest(budget_tables(said["budgets"]))
+    for line in budget_notes(said):
+        click.echo(line)

@@ -1,0 +1,240 @@
+"""Commands for whoever operates an installation; they use the database directly."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from datetime import datetime, timedelta
+from decimal import Decimal
+from typing import Any, Final
+from uuid import UUID
+
+import click
+
+from domain.clock import parse_utc
+from domain.job.submission import DEFAULT_TENANT
+from domain.money.amounts import from_usd
+from domain.money.budgets import BudgetKey, Period
+from domain.money.budgets import Scope as Whose
+from domain.settings import Settings, read_settings
+from gateway.http.serializers import number, usd_number
+from models.admin.audit_log import OPERATOR
+from models.admin.tokens import Scope, create_token, list_tokens, revoke_token
+from models.db.database import close_connection, open_database, server_now, transaction
+from models.db.startup import database_url
+from models.migrations import migrate
+from models.money.budgets import balances_of, set_budget
+from models.recovery.checkpoint import mark_restored, unmark_restored
+from parsegate.cli.commands.parameters import NAME, USD, is_agreed
+from parsegate.cli.commands.state import opened_state
+from parsegate.cli.formatting import dollars
+from parsegate.runtime.data_folder import sole_use
+
+_BUDGETS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
+_UNITS: Final = {"d": timedelta(days=1), "h": timedelta(hours=1), "m": timedelta(minutes=1)}
+
+
+@click.group()
+def token() -> None:
+    """Create, list and revoke API tokens.
+
+    Example: parsegate token create --name uploads --scope submit
+    """
+
+
+@token.command("create")
+@click.option("--name", required=True, type=NAME, help="A unique name for the token.")
+@click.option("--scope", required=True, type=click.Choice([scope.value for scope in Scope]), help="Its permissions.")
+@click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant that it belongs to.")
+@click.option("--user", "user_id", type=click.UUID, help="Attribute its jobs to this user and the user's budget.")
+@click.option("--expires", default=None, help="A lifetime (90d, 12h) or a time with a UTC offset. Default: never.")
+@click.option("--budget-usd", type=USD, help="Its daily budget. Change it later with 'parsegate budget set'.")
+def create(
+    name: str, scope: str, tenant: str, user_id: UUID | None, expires: str | None, budget_usd: Decimal | None
+) -> None:
+    """Create an API token and print it once.
+
+    Standard output contains only the token.
+
+    Example: parsegate token create --name uploads --scope submit --expires 90d --budget-usd 5
+    """
+    settings = read_settings()
+    with opened_state(settings):
+        now = server_now()
+        expires_at = None if expires is None else _end(expires, now)
+        with transaction():
+            # First: who sets a new budget must not hold any lock before.
+            if budget_usd is not None:
+                _set_daily(name, budget_usd, settings, now)
+            made = create_token(name, Scope(scope), now=now, tenant=tenant, expires_at=expires_at, user_id=user_id)
+        click.echo(made)
+
+
+def _set_daily(name: str, usd: Decimal, settings: Settings, now: datetime) -> None:
+    key, amount = BudgetKey(Whose.TOKEN, Period.DAY, name), from_usd(usd, settings.prices_at(now).usd_per_credit)
+    set_budget(key, amount, who=OPERATOR, now=now, zone=settings.budget_timezone, usd=usd)
+
+
+def _end(said: str, now: datetime) -> datetime:
+    """A span from now, or a moment.
+
+    Raises:
+        click.UsageError: it is neither.
+    """
+    span = re.fullmatch(r"([1-9]\d{0,5})([dhm])", said)
+    try:
+        return now + int(span[1]) * _UNITS[span[2]] if span is not None else parse_utc(said)
+    except (ValueError, OverflowError):
+        raise click.BadParameter(
+            f"{said[:40]!r}. Use a lifetime, such as 90d, 12h or 30m, or a time, such as 2027-01-31T00:00:00Z.",
+            param_hint="--expires",
+        ) from None
+
+
+@token.command("list")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def list_all(as_json: bool) -> None:
+    """List tokens with their budgets, last use and expiry.
+
+    Example: parsegate token list
+    """
+    settings = read_settings()
+    with opened_state(settings):
+        now, tokens = server_now(), list_tokens()
+        budgets = _budgets_of([row.name for row in tokens], settings, now)
+        rows = [
+            {
+                "name": row.name,
+                "scope": row.scope,
+                "tenant": row.tenant,
+                "created_at": row.created_at.isoformat(),
+                "revoked_at": _moment(row.revoked_at),
+                "expires_at": _moment(row.expires_at),
+                "last_used_at": _moment(row.last_used_at),
+                "user_id": None if row.user_id is None else str(row.user_id),
+                **budgets[row.name],
+            }
+            for row in tokens
+        ]
+    if as_json:
+        click.echo(json.dumps(rows, indent=2))
+    elif rows:
+        _print_tokens(rows, now.isoformat())
+    else:
+        click.echo("No tokens. Create one with 'parsegate token create'.")
+
+
+def _budgets_of(names: Sequence[str], settings: Settings, now: datetime) -> Mapping[str, dict[str, Any]]:
+    """What may be spent with each token by its own budgets, in dollars; None where there is none."""
+    found: dict[str, dict[str, Any]] = {name: dict.fromkeys(_BUDGETS.values()) for name in names}
+    keys = [BudgetKey(Whose.TOKEN, period, name) for name in names for period in Period]
+    price = settings.prices_at(now).usd_per_credit
+    for one in balances_of(keys, now, settings.budget_timezone):
+        limit = "unlimited" if one.amount is None else usd_number(one.amount, price)
+        found[one.key.subject][_BUDGETS[one.key.period]] = limit if one.usd is None else number(one.usd)
+    return found
+
+
+def _moment(moment: datetime | None) -> str | None:
+    return None if moment is None else moment.isoformat()
+
+
+def _print_tokens(rows: Sequence[Mapping[str, Any]], now: str) -> None:
+    from parsegate.cli.tables import print_table, text_cells, text_table
+
+    table = text_table("name", "scope", "tenant", "budget", "created", "used", "state")
+    for row in rows:
+        ends, used = row["expires_at"], row["last_used_at"]
+        state = "active" if ends is None else f"until {ends[:10]}" if ends > now else f"expired {ends[:10]}"
+        if row["revoked_at"]:
+            state = f"revoked {row['revoked_at'][:10]}"
+        made, last = row["created_at"][:10], used[:10] if used else "never"
+        cells = row["name"], row["scope"], row["tenant"], _budget_words(row), made, last, state
+        table.add_row(*text_cells(*cells))
+    print_table(table)
+
+
+def _budget_words(row: Mapping[str, Any]) -> str:
+    """Such as ``$5.00/day $100.00/month``."""
+    limits = [(row[name], period.value) for period, name in _BUDGETS.items() if row[name] is not None]
+    words = [f"{limit if limit == 'unlimited' else dollars(limit)}/{period}" for limit, period in limits]
+    return " ".join(words) or "-"
+
+
+@token.command("revoke")
+@click.option("--name", required=True, help="The token's name.")
+def revoke(name: str) -> None:
+    """Revoke a token. Every process rejects it within seconds.
+
+    Example: parsegate token revoke --name uploads
+    """
+    with opened_state(read_settings()):
+        revoke_token(name, server_now())
+    click.echo(f"Revoked token {name!r}.")
+
+
+@click.group()
+def db() -> None:
+    """Migrate the database, or mark it as restored from a backup.
+
+    Example: parsegate db migrate
+    """
+
+
+@db.command("migrate")
+def migrate_schema() -> None:
+    """Apply pending schema migrations. Safe to run concurrently.
+
+    Example: parsegate db migrate
+    """
+    settings = read_settings()
+    open_database(database_url(settings))
+    taken = migrate()
+    close_connection()
+    click.echo("\n".join(f"Applied {name}" for name in taken) if taken else "The schema is up to date.")
+
+
+@db.command("restored")
+@click.option("--yes", is_flag=True, help="Skip the confirmation.")
+@click.option("--undo", is_flag=True, help="Remove the mark and resume billable calls immediately.")
+def restored(yes: bool, undo: bool) -> None:
+    """Mark the database as restored from a backup.
+
+    Run this before starting Parsegate on the restored database, which may lack jobs that were already paid for.
+    Billable calls pause until PARSEGATE_DOUBT_SECONDS have passed and Parsegate has recovered those jobs from the
+    provider's job list. On any other database, this only delays waiting jobs.
+
+    Example: parsegate db restored
+    """
+    settings = read_settings()
+    if undo:
+        _not_restored(settings, yes)
+        return
+    if not yes and not is_agreed("Was this database restored from a backup, and is Parsegate stopped?"):
+        raise click.Abort
+    with ExitStack() as stack:
+        if settings.amqp_url is None:
+            stack.enter_context(sole_use(settings.data_dir))
+        stack.enter_context(opened_state(settings))
+        copy = mark_restored(server_now())
+    if copy.copied_at == copy.at:
+        # `db migrate` in another folder makes a new one, and the copy would go on unmarked.
+        click.echo(
+            "Warning: this database has no jobs. If the backup had any, this is the wrong database. Check the working "
+            "directory, PARSEGATE_DATA_DIR and PARSEGATE_DATABASE_URL.",
+            err=True,
+        )
+    click.echo(
+        f"Marked as restored. The backup dates from {copy.copied_at:%Y-%m-%d %H:%M:%S} UTC or later. Billable calls "
+        f"are paused for at least {settings.doubt_seconds} s, until the provider's job list has been checked."
+    )
+
+
+def _not_restored(settings: Settings, yes: bool) -> None:
+    if not yes and not is_agreed("Does this database contain every job that was paid for?"):
+        raise click.Abort
+    with opened_state(settings):
+        undone = unmark_restored(server_now())
+    click.echo("Mark removed. Billable calls resume." if undone else "Nothing to undo: no restore is pending.")

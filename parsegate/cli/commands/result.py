@@ -1,0 +1,145 @@
+"""``parsegate result``: print a job's result, and list or save its files."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterable, Mapping, Sequence
+from hashlib import file_digest, sha256
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+from uuid import UUID
+
+import click
+
+from domain.errors import CallRefused, OddAnswer
+from domain.job.artifacts import safe_name
+from domain.settings import read_settings
+from parsegate.cli.http_client import Api, connect
+
+FORMATS = ("markdown", "text", "json", "items", "metadata", "forms")
+
+
+@click.command()
+@click.argument("job_id", type=click.UUID)
+@click.option(
+    "--format", "form", default="markdown", show_default=True, type=click.Choice(FORMATS), help="The result format."
+)
+@click.option("--list-artifacts", is_flag=True, help="List the result's files instead; as JSON with --format json.")
+@click.option(
+    "--save-artifacts",
+    "folder",
+    metavar="DIR",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Save the result's files in DIR instead. Existing files are never overwritten.",
+)
+@click.option(
+    "--artifact",
+    "names",
+    metavar="NAME",
+    multiple=True,
+    help="Write this file to standard output instead. With --save-artifacts, save only this one; may be repeated.",
+)
+def result(job_id: UUID, form: str, list_artifacts: bool, folder: Path | None, names: Sequence[str]) -> None:
+    """Print a job's result, or list or save its images and other files.
+
+    Warnings about an incomplete result go to standard error.
+
+    Example: parsegate result 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001 --format text
+    """
+    if list_artifacts and (folder is not None or names):
+        raise click.UsageError("--list-artifacts can't be combined with --save-artifacts or --artifact")
+    if len(names) > 1 and folder is None:
+        raise click.UsageError("Only one artifact can go to standard output. Add --save-artifacts DIR.")
+    with connect(read_settings()) as api:
+        if not list_artifacts and folder is None and not names:
+            content, warnings = api.result_with_warnings(str(job_id), form)
+            click.echo(content)
+            _warn(warnings)
+            return
+        listed = api.artifacts(str(job_id))
+        _warn(listed["warnings"])
+        artifacts = _selected(listed["artifacts"], names)
+        if list_artifacts and form == "json":
+            click.echo(json.dumps(listed, indent=2))
+        elif not artifacts:
+            click.echo("The result has no artifacts.", err=True)
+        elif list_artifacts:
+            _print_list(artifacts)
+        elif folder is None:
+            sys.stdout.buffer.writelines(api.artifact(str(job_id), names[0]))
+        elif not _save_all(api, str(job_id), artifacts, folder):
+            sys.exit(1)
+
+
+def _warn(warnings: Iterable[str]) -> None:
+    for warning in warnings:
+        _report(f"warning: {warning}")
+
+
+def _report(line: str) -> None:
+    from parsegate.cli.tables import plain
+
+    click.echo(plain(line), err=True)
+
+
+def _selected(artifacts: Sequence[Mapping[str, Any]], names: Sequence[str]) -> list[Mapping[str, Any]]:
+    by_name = {artifact["name"]: artifact for artifact in artifacts}
+    for name in names:
+        if name not in by_name:
+            raise click.ClickException(f"The result has no artifact named {name!r}. --list-artifacts shows the names.")
+    return [by_name[name] for name in dict.fromkeys(names or by_name)]
+
+
+def _print_list(artifacts: Sequence[Mapping[str, Any]]) -> None:
+    from parsegate.cli.tables import print_rows
+
+    rows = [
+        {
+            "name": artifact["name"],
+            "kind": artifact["kind"],
+            "type": artifact["content_type"],
+            "bytes": "missing" if artifact["error"] else artifact["size_bytes"],
+        }
+        for artifact in artifacts
+    ]
+    print_rows(rows, folds={"name"}, drops=["type"])
+
+
+def _save_all(api: Api, job_id: str, artifacts: Sequence[Mapping[str, Any]], folder: Path) -> bool:
+    """Save every file that can be saved, and print its path. False if any could not."""
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        raise click.ClickException(f"{folder} can't be created: {error.strerror}") from None
+    saved_all = True
+    for artifact in artifacts:
+        path = folder / safe_name(artifact["name"])
+        try:
+            _save(api.artifact(job_id, artifact["name"]), path, artifact["sha256"])
+        except (CallRefused, OddAnswer, OSError) as error:
+            _report(f"{path} was not saved: {error}")
+            saved_all = False
+        else:
+            click.echo(path)
+    return saved_all
+
+
+def _save(chunks: Iterable[bytes], path: Path, expected_sha256: str | None) -> None:
+    """Write a file as a whole or not at all. The name was chosen by the provider, so nothing is replaced."""
+    if path.is_file():
+        with path.open("rb") as existing:
+            if file_digest(existing, "sha256").hexdigest() == expected_sha256:
+                return
+    if path.exists() or path.is_symlink():
+        raise FileExistsError("a different file has that name. Move it, or choose another folder.")
+    with TemporaryDirectory(dir=path.parent, prefix=".parsegate-") as staging:
+        partial, digest = Path(staging, "partial"), sha256()
+        with partial.open("wb") as file:
+            for chunk in chunks:
+                digest.update(chunk)
+                file.write(chunk)
+        if expected_sha256 not in (None, digest.hexdigest()):
+            raise OddAnswer("the download does not match its checksum. Try again.")
+        partial.replace(path)

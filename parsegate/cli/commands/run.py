@@ -1,0 +1,255 @@
+"""The long-running commands."""
+
+from __future__ import annotations
+
+import os
+import sys
+import tempfile
+from typing import Final
+
+import click
+
+from domain.config.sources import without_password
+from domain.errors import BadSetting
+from domain.settings import Mode, Settings, read_settings
+from domain.telemetry.logs import configure_logs
+from parsegate.cli.commands.parameters import PORT
+
+DEFAULT_PORT: Final = 8080
+BOOT_S: Final = 30
+"""How long a worker process may take to start, beside its wait for the servers."""
+MOST_START_MS: Final = 1_800_000
+"""Dramatiq's own limit."""
+METRICS_PORT: Final = click.option(
+    "--metrics-port", default=None, type=PORT, help="Serve /metrics for Prometheus here."
+)
+METRICS_HOST: Final = click.option(
+    "--metrics-host", default="127.0.0.1", show_default=True, help="The address for --metrics-port."
+)
+
+
+@click.command()
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
+@click.option("--port", default=DEFAULT_PORT, show_default=True, type=PORT, help="Use 0 for any free port.")
+@click.option("--proxy-headers", default=None, help="Trust X-Forwarded-* headers from these comma-separated addresses.")
+@click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
+def up(host: str, port: int, proxy_headers: str | None, simulator: bool) -> None:
+    """Run the gateway, workers and scheduler in one process.
+
+    By default it uses SQLite and in-process queues, and stores its data in ./parsegate-data. Set PARSEGATE_AMQP_URL
+    and PARSEGATE_DATABASE_URL to use RabbitMQ and PostgreSQL.
+
+    Example: parsegate up --simulator --port 8080
+    """
+    from parsegate.runtime.stack import running_up
+    from parsegate.runtime.supervisor import wait_for_signal
+
+    configure_telemetry("up")
+    settings, provider = _settings(proxy_headers), None
+    if simulator:
+        from parsegate.runtime.simulator import simulated
+
+        provider = simulated
+    with running_up(settings, host, port, provider) as gateway:
+        say_mode(settings, simulator=simulator)
+        ready(gateway.url)
+        wait_for_signal(gateway.parts)
+
+
+def _settings(proxies: str | None) -> Settings:
+    return read_settings() if proxies is None else read_settings({**os.environ, "PARSEGATE_TRUSTED_PROXIES": proxies})
+
+
+@click.command()
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
+@click.option("--port", default=DEFAULT_PORT, show_default=True, type=PORT, help="Use 0 for any free port.")
+@click.option("--proxy-headers", default=None, help="Trust X-Forwarded-* headers from these comma-separated addresses.")
+def gateway(host: str, port: int, proxy_headers: str | None) -> None:
+    """Run only the HTTP gateway. Requires RabbitMQ and PostgreSQL.
+
+    Example: parsegate gateway --host 0.0.0.0 --port 8080
+    """
+    from gateway.server.threaded import bind
+    from models.db.startup import open_shared_state
+    from parsegate.runtime.gateway import running_gateway
+    from parsegate.runtime.supervisor import wait_for_signal
+
+    configure_telemetry("gateway")
+    listening = bind(host, port)
+    settings = _settings(proxy_headers)
+    open_shared_state(checked(settings))
+    with running_gateway(settings, listening) as served:
+        say_mode(settings)
+        ready(served.url)
+        wait_for_signal(served.parts)
+
+
+@click.command()
+@click.option("--processes", default=1, show_default=True, type=click.IntRange(1, 64), help="Worker processes.")
+@click.option("--threads", default=8, show_default=True, type=click.IntRange(1, 256), help="Threads per process.")
+@click.option("--queues", default=None, help="Comma-separated queues to consume. Default: all.")
+@METRICS_PORT
+@METRICS_HOST
+def worker(processes: int, threads: int, queues: str | None, metrics_port: int | None, metrics_host: str) -> None:
+    """Run only workers. Requires RabbitMQ and PostgreSQL.
+
+    Example: parsegate worker --processes 2 --threads 8
+    """
+    from domain.wire.messages import QUEUES
+    from models.admin.runtime_settings import configure_mode
+    from models.db.database import close_connection, server_now
+    from models.db.startup import open_shared_state
+
+    configure_logs()
+    settings = read_settings()
+    open_shared_state(checked(settings))
+    configure_mode(settings.effective_mode, now=server_now())
+    say_mode(settings)
+    close_connection()
+    # Nothing is imported from the working folder, and the metrics wait for workers that wait for RabbitMQ.
+    start_ms = min((settings.start_wait_seconds + BOOT_S) * 1000, MOST_START_MS)
+    arguments = ["actors", "--path", "--processes", str(processes), "--threads", str(threads)]
+    arguments += ["--worker-fork-timeout", str(start_ms)]
+    if queues is not None:
+        named = [name.strip() for name in queues.split(",")]
+        unknown = sorted(set(named) - set(QUEUES))
+        if unknown:
+            raise click.UsageError(f"Unknown queue {unknown[0]!r}. Choose from: {', '.join(QUEUES)}.")
+        arguments += ["--queues", *named]
+    if metrics_port is not None:
+        # What Dramatiq's exporter is told by: its port, and where the processes put their counts together.
+        together = tempfile.mkdtemp(prefix="parsegate-metrics-")
+        where = {"dramatiq_prom_host": metrics_host, "dramatiq_prom_port": str(metrics_port)}
+        os.environ.update({**where, "dramatiq_prom_db": together})
+    os.environ["PYTHONSAFEPATH"] = "1"  # as `-P`, also where it starts itself again after SIGHUP
+    # Dramatiq's own command line takes over this process, with its forks and signals.
+    os.execv(sys.executable, [sys.executable, "-m", "dramatiq", *arguments])  # noqa: S606 - no shell is wanted
+
+
+@click.command()
+@METRICS_PORT
+@METRICS_HOST
+def clock(metrics_port: int | None, metrics_host: str) -> None:
+    """Run only the scheduler, which enqueues jobs when they are due. It is safe to run several.
+
+    Example: parsegate clock
+    """
+    import actors
+    from parsegate.runtime.scheduler import running_clock
+    from parsegate.runtime.supervisor import wait_for_signal
+
+    configure_logs()
+    settings = checked(read_settings())
+    if metrics_port is not None:
+        from prometheus_client import start_http_server
+
+        start_http_server(metrics_port, metrics_host)
+    services = actors.boot.start(actors.broker, settings)
+    with running_clock(services) as parts:
+        say_mode(settings)
+        click.echo("ready")
+        wait_for_signal(parts)
+
+
+@click.command()
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
+@click.option("--port", default=9009, show_default=True, type=PORT, help="Use 0 for any free port.")
+@click.option("--seed", default=0, show_default=True, help="The random seed.")
+@click.option("--parse-limit", default="50/10", show_default=True, help="Rate limit for parse jobs, as COUNT/SECONDS.")
+@click.option("--upload-limit", default="50/5", show_default=True, help="Upload limit per project, as COUNT/SECONDS.")
+@click.option("--latency", default=0.2, show_default=True, type=click.FloatRange(0), help="Seconds a parse takes.")
+@click.option(
+    "--fault",
+    "faults",
+    multiple=True,
+    metavar="NAME=RATE",
+    help="Inject a fault, such as create-answer-lost=0.1. Can be repeated.",
+)
+@click.option("--max-running-jobs", type=click.IntRange(1), help="Jobs that run at once; the rest queue.")
+@click.option("--link-lifetime", default=3600.0, show_default=True, help="Seconds until a download link expires.")
+@click.option("--image-bytes", default=0, type=click.IntRange(0), help="Pad every image to this size.")
+def simulator(
+    host: str,
+    port: int,
+    seed: int,
+    parse_limit: str,
+    upload_limit: str,
+    latency: float,
+    faults: tuple[str, ...],
+    max_running_jobs: int | None,
+    link_lifetime: float,
+    image_bytes: int,
+) -> None:
+    """Run a LlamaCloud-compatible simulator. It accepts any key that starts with llx-, except llx-wrong.
+
+    Example: parsegate simulator --fault webhook-lost=0.2
+    """
+    from gateway.server.threaded import bind
+    from llamaparse.simulator import SimulatorSettings, run
+
+    configure_logs()
+    try:
+        settings = SimulatorSettings(
+            seed=seed,
+            parse_limit=parse_limit,
+            upload_limit=upload_limit,
+            latency_s=latency,
+            max_running_jobs=max_running_jobs,
+            link_lifetime_s=link_lifetime,
+            image_bytes=image_bytes,
+            faults=dict(_fault(text) for text in faults),
+        )
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    bind(host, port).close()
+    run(settings, host, port, ready)
+
+
+def _fault(text: str) -> tuple[str, float]:
+    name, _, rate = text.partition("=")
+    try:
+        return name, float(rate)
+    except ValueError:
+        raise click.UsageError(f"Invalid --fault {text!r}. Use NAME=RATE, such as webhook-lost=0.2.") from None
+
+
+def configure_telemetry(part: str) -> None:
+    """Logs, and traces if they are wanted; `part` is this process's name there.
+
+    Raises:
+        BadSetting: traces are wanted, and what they need is not installed.
+    """
+    from domain.telemetry.traces import configure_traces
+
+    configure_logs()
+    configure_traces(part)
+
+
+def say_mode(settings: Settings, *, simulator: bool = False) -> None:
+    """Say who parses, and who said so, in one line on standard error. The database is open."""
+    from models.admin.runtime_settings import mode_in_force
+
+    provider = settings.api_key is not None or simulator
+    now = mode_in_force(settings.mode or (Mode.REAL if provider else Mode.MOCK), settings.mode_source)
+    where = "the simulator" if simulator else without_password(settings.base_url)
+    words = {
+        Mode.REAL: f"documents are parsed by {where}",
+        Mode.MOCK: "documents are parsed locally, at no cost",
+        Mode.HYBRID: f"documents are parsed by {where}, or locally during an outage",
+    }[now.mode]
+    source = "default, without LLAMA_CLOUD_API_KEY" if now.source == "default" and not provider else now.source
+    click.echo(f"mode {now.mode.value} ({source}): {words}", err=True)
+
+
+def ready(url: str) -> None:
+    """Say that work is accepted; the one line that others wait for."""
+    click.echo(f"ready on {url}")
+
+
+def checked(settings: Settings) -> Settings:
+    """Settings with a secret key, as every process of its own needs them."""
+    if not settings.secret_key:
+        raise BadSetting(
+            "PARSEGATE_SECRET_KEY is not set. Generate a key with 'openssl rand -hex 32' and use it for every process."
+        )
+    return settings

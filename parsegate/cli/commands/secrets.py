@@ -1,0 +1,205 @@
+"""Commands about secrets: what others check and sign with, and the key behind all of it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from secrets import token_hex
+from typing import Final
+from uuid import UUID
+
+import click
+
+from domain.config.sources import SECRET_KEY_FILE
+from domain.errors import BadSetting, OrderRefused, ParsegateError
+from domain.job.submission import DEFAULT_TENANT
+from domain.settings import Settings, read_settings
+from domain.wire.signatures import callback_secret, event_public_key, job_secret
+from models.admin.audit_log import OPERATOR, What, list_changes, record_change
+from models.db.database import server_now
+from models.db.startup import database_url
+from models.jobs.records import find_job
+from models.outbox.deliveries import GIVE_UP_AFTER
+from models.outbox.job_webhooks import reseal
+from models.recovery.sent_attempts import count_sent
+from parsegate.cli.commands.parameters import NAME
+from parsegate.cli.commands.state import opened_state
+from parsegate.runtime.data_folder import database_exists, read_secret_keys, write_private
+
+MOST_KEYS: Final = 3
+"""Each key costs a signature with every event that comes or goes."""
+STEPS_FOR_ONE: Final = ("Restart 'parsegate up'. It then signs with the new key and still accepts the old ones.",)
+STEPS_FOR_MANY: Final = (
+    "Set PARSEGATE_SECRET_KEY to the value above for every process. The newest key comes first.",
+    "Restart every gateway, so that it knows the new key before anything is signed with it.",
+    "Restart the workers and the scheduler. They then sign with the new key.",
+)
+STEPS_FOR_ALL: Final = (
+    "Give callback receivers the new keys from 'parsegate secrets callback'. Their old keys work until you finish.",
+    "After 3 days, when no event or job depends on the old key, run 'parsegate secrets rotate --finish'.",
+)
+STEPS_TO_FINISH: Final = (
+    "Restart every process, in any order. Webhooks signed with the old keys are then rejected, and Parsegate polls "
+    "for those jobs instead.",
+)
+
+
+@click.group()
+def secrets() -> None:
+    """Show signing secrets and rotate the secret key.
+
+    Example: parsegate secrets rotate
+    """
+
+
+@secrets.command("webhook")
+@click.argument("job_id", type=click.UUID)
+def webhook_secret(job_id: UUID) -> None:
+    """Print a job's webhook secret, to sign a test event.
+
+    Example: parsegate secrets webhook 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
+    """
+    settings = read_settings()
+    key = _keys(settings)[0]
+    trouble = _why_unknown(settings, job_id)
+    if trouble is not None:
+        click.echo(f"parsegate: {trouble}", err=True)
+    click.echo(job_secret(bytes.fromhex(key), str(job_id)))
+
+
+@secrets.command("callback")
+@click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant to print keys for.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def callback(tenant: str, as_json: bool) -> None:
+    """Print the keys that verify a tenant's callbacks.
+
+    The secret (whsec_...) is specific to the tenant and works with any Standard Webhooks library. The public key
+    (whpk_...) can verify signatures but not create them, so it is safe to share.
+
+    Example: parsegate secrets callback --tenant acme
+    """
+    key = bytes.fromhex(_keys(read_settings())[0])
+    said = {"tenant": tenant, "secret": callback_secret(key, tenant), "public_key": event_public_key(key)}
+    if as_json:
+        click.echo(json.dumps(said, indent=2))
+        return
+    click.echo(f"secret      {said['secret']}")
+    click.echo(f"public key  {said['public_key']}")
+
+
+@secrets.command("rotate")
+@click.option("--finish", is_flag=True, help="Finish the rotation by removing the old keys.")
+@click.option("--yes", is_flag=True, help="Finish even if the newest key is less than three days old.")
+def rotate(finish: bool, yes: bool) -> None:
+    """Add a new secret key and print the restart sequence.
+
+    A key in the data directory is updated in place. If the key comes from PARSEGATE_SECRET_KEY, the new value is
+    printed on standard output for you to set. The old keys stay valid until you run this with --finish.
+
+    Example: parsegate secrets rotate
+    """
+    settings = read_settings()
+    known = _keys(settings)
+    if finish and len(known) == 1:
+        raise OrderRefused("There is no rotation to finish: only one secret key is active.")
+    if not finish and len(known) >= MOST_KEYS:
+        raise OrderRefused(
+            f"{len(known)} secret keys are active, and the maximum is {MOST_KEYS}. "
+            "Run 'parsegate secrets rotate --finish' first."
+        )
+    notes = _note_rotation(settings, known, finish=finish, soon=yes)
+    value = known[0] if finish else ",".join([token_hex(32), *known])
+    if settings.secret_key:
+        click.echo(value)
+        steps: Sequence[str] = STEPS_TO_FINISH if finish else STEPS_FOR_MANY + STEPS_FOR_ALL
+        if finish:
+            steps = ("Set PARSEGATE_SECRET_KEY to the value above for every process.", *steps)
+    else:
+        path = _key_file(settings)
+        write_private(path, value)
+        click.echo(f"Removed the old keys from {path}." if finish else f"Added a new key to {path}.", err=True)
+        steps = STEPS_TO_FINISH if finish else STEPS_FOR_ONE + STEPS_FOR_ALL
+    for number, step in enumerate(steps, 1):
+        click.echo(f"{number}. {step}", err=True)
+    for note in notes:
+        click.echo(note, err=True)
+
+
+def _note_rotation(settings: Settings, known: Sequence[str], *, finish: bool, soon: bool) -> Sequence[str]:
+    """Put it on record; at the end also seal anew, with the key that stays, what callers have given.
+
+    Args:
+        soon: it may be finished before what the older keys signed and sealed has had its three days.
+
+    Returns:
+        What a person must know of that, a sentence each.
+
+    Raises:
+        OrderRefused: at the end, too soon, or when the database can't be had: what the older keys seal would be lost.
+    """
+    if not database_exists(database_url(settings)):
+        return ["No database was found, so the rotation is not in the audit log and no stored secrets are affected."]
+    try:
+        with opened_state(settings):
+            if finish and not soon:
+                _check_age()
+            renewed = reseal([bytes.fromhex(key) for key in known]) if finish else 0
+            left = count_sent() if finish else 0
+            said = {"finished": finish, "keys": 1 if finish else len(known) + 1}
+            record_change(What.KEY_ROTATED, "secret key", who=OPERATOR, now=server_now(), after=said)
+    except TooSoon:
+        raise
+    except ParsegateError as error:
+        if finish:
+            raise OrderRefused(
+                f"The keys were not changed, because stored secrets could not be re-encrypted: {error}"
+            ) from error
+        return [f"The rotation could not be added to the audit log: {error}"]
+    notes = [f"Webhook secrets re-encrypted with the new key: {renewed:,}."] if renewed else []
+    if left:
+        notes.append(f"Jobs still at the provider: {left:,}. If their webhooks are rejected, Parsegate polls for them.")
+    return notes
+
+
+def _check_age() -> None:
+    begun = next((change.at for change in list_changes(1, what=What.KEY_ROTATED)), None)
+    if begun is not None and server_now() - begun < GIVE_UP_AFTER:
+        raise TooSoon(
+            f"The newest key was added at {begun:%Y-%m-%d %H:%M} UTC, less than three days ago. Pending events and "
+            "processes that were not restarted may still use the old key. Wait, or add --yes to finish now."
+        )
+
+
+class TooSoon(OrderRefused):
+    """The newest key is less than three days old, so the rotation cannot be finished yet."""
+
+    reason = "too_soon"
+
+
+def _why_unknown(settings: Settings, job_id: UUID) -> str | None:
+    """Why a job may be none, as a sentence; None for one that is known."""
+    try:
+        with opened_state(settings):
+            known = find_job(job_id) is not None
+    except ParsegateError as error:
+        return f"Could not check whether job {job_id} exists: {error}"
+    return None if known else f"Job {job_id} was not found in this database."
+
+
+def _keys(settings: Settings) -> Sequence[str]:
+    """The keys in force, newest first.
+
+    Raises:
+        BadSetting: there is none, or it can't be read.
+    """
+    if settings.secret_key:
+        return [key.get_secret_value() for key in settings.secret_key]
+    return read_secret_keys(_key_file(settings))
+
+
+def _key_file(settings: Settings) -> Path:
+    path = settings.data_dir / SECRET_KEY_FILE
+    if not path.exists():
+        raise BadSetting(f"PARSEGATE_SECRET_KEY is not set and {path} does not exist. Set it, or PARSEGATE_DATA_DIR.")
+    return path

@@ -1,0 +1,153 @@
+"""Commands about the webhooks that come in and go out."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import click
+
+from domain.settings import read_settings
+from parsegate.cli.http_client import connect
+
+
+@click.group()
+def webhooks() -> None:
+    """Inspect outgoing callbacks and rejected incoming webhooks.
+
+    Example: parsegate webhooks rejected
+    """
+
+
+@webhooks.command("rejected")
+@click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON, including headers.")
+def show_rejected(limit: int, as_json: bool) -> None:
+    """List rejected incoming webhooks, newest first.
+
+    Also shows a count for each reason. The reason is never returned to the sender. Only a hash of each body is stored.
+
+    Example: parsegate webhooks rejected --limit 5 --json
+    """
+    with connect(read_settings()) as api:
+        said = api.rejected_webhooks(limit=limit)
+    if as_json:
+        click.echo(json.dumps(said, indent=2))
+        return
+    if not said["counts"]:
+        click.echo("No rejected webhooks.")
+        return
+    _print(said)
+
+
+def _print(said: Mapping[str, Any]) -> None:
+    from parsegate.cli.tables import plain, print_table, text_cells, text_table, time_words
+
+    for reason, count in said["counts"].items():
+        click.echo(plain(f"{count:,} {reason.replace('_', ' ')}"))
+    table = text_table("time", "reason", "job", "body")
+    table.columns[2].no_wrap = True  # an id is copied as a whole
+    for one in said["items"]:
+        body = "-" if one["body_sha256"] is None else f"{one['body_bytes']:,} bytes, {one['body_sha256'][:12]}"
+        at = time_words(one["at"])
+        table.add_row(*text_cells(at, one["reason"].replace("_", " "), one["job_id"] or "-", body))
+    print_table(table)
+
+
+@webhooks.command("deliveries")
+@click.option("--state", type=click.Choice(["open", "delivered", "given_up"]), default=None, help="Filter by state.")
+@click.option("--job", "job_id", type=click.UUID, default=None, help="Filter by job.")
+@click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def show_deliveries(state: str | None, job_id: object, limit: int, as_json: bool) -> None:
+    """List outgoing callbacks and their outcome, newest first.
+
+    Example: parsegate webhooks deliveries --state given_up
+    """
+    asked = {"state": state, "job_id": None if job_id is None else str(job_id), "limit": str(limit)}
+    with connect(read_settings()) as api:
+        found = api.deliveries({name: value for name, value in asked.items() if value is not None})["items"]
+    if as_json:
+        click.echo(json.dumps(found, indent=2))
+        return
+    if not found:
+        click.echo("No deliveries found.")
+        return
+    from parsegate.cli.tables import print_rows
+
+    rows = [
+        {
+            "delivery": one["delivery_id"],
+            "event": one["event"],
+            "state": one["state"],
+            "attempts": one["tries"],
+            "to": one["url"],
+            "last error": one["last_error"] or "",
+        }
+        for one in found
+    ]
+    print_rows(rows, folds={"to", "last error"}, drops=["last error", "attempts", "event"])
+
+
+@webhooks.command("redeliver")
+@click.argument("delivery_ids", nargs=-1, required=True, type=click.UUID)
+def redeliver(delivery_ids: Sequence[object]) -> None:
+    """Send events again with the same ids.
+
+    Example: parsegate webhooks redeliver 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
+    """
+    with connect(read_settings()) as api:
+        for delivery_id in delivery_ids:
+            said = api.redeliver(str(delivery_id))
+            click.echo(f"{said['delivery_id']}  {said['state']}")
+
+
+@webhooks.command("endpoints")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def show_endpoints(as_json: bool) -> None:
+    """List failing and disabled callback endpoints.
+
+    A disabled endpoint receives no events until you enable it.
+
+    Example: parsegate webhooks endpoints
+    """
+    with connect(read_settings()) as api:
+        found = api.endpoints()["items"]
+    if as_json:
+        click.echo(json.dumps(found, indent=2))
+        return
+    if not found:
+        click.echo("No failing or disabled endpoints.")
+        return
+    from parsegate.cli.tables import print_rows, time_words
+
+    rows = [
+        {
+            "endpoint": one["endpoint_id"],
+            "state": "failing" if one["disabled_at"] is None else "disabled",
+            "failing since": time_words(one["failing_since"]),
+            "failures": one["failures"],
+            "url": one["url"],
+            "last error": one["last_error"],
+        }
+        for one in found
+    ]
+    print_rows(rows, folds={"url", "last error"}, drops=["last error", "failures", "failing since"])
+
+
+@webhooks.command("enable")
+@click.argument("endpoint_id", type=click.UUID)
+def enable_endpoint(endpoint_id: object) -> None:
+    """Enable a disabled callback endpoint.
+
+    Use 'parsegate webhooks redeliver' to send the events that it missed.
+
+    Example: parsegate webhooks enable 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
+    """
+    from parsegate.cli.tables import plain
+
+    with connect(read_settings()) as api:
+        said = api.enable_endpoint(str(endpoint_id))
+    words = "was already enabled." if said["disabled_at"] is None else "is enabled again."
+    click.echo(plain(f"{said['url']} {words}"))

@@ -1,0 +1,18 @@
+"""Formatting shared by the commands' output. It imports little, so that ``--help`` stays quick."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+
+from domain.money.amounts import format_usd
+
+
+def dollars(amount: float) -> str:
+    """Format a dollar amount from an API response."""
+    return format_usd(Decimal(str(amount)))
+
+
+def sentence(message: object) -> str:
+    """Add a full stop if a message lacks one, so that another sentence can follow it."""
+    text = str(message)
+    return text if text.endswith((".", "?", "!", "?)")) else f"{text}."

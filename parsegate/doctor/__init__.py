@@ -1,0 +1,1 @@
+"""The checks behind `parsegate doctor` and `parsegate live-check`."""

@@ -1,0 +1,141 @@
+"""Live checks of provider behaviour that is undocumented or disputed. Parsegate handles most outcomes either way."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from http import HTTPStatus
+from typing import Final
+
+from domain.errors import CallRefused, failure_reason
+from domain.money.amounts import format_credits, name_credits
+from domain.money.pricing import Terms
+from llamaparse.downloads import DownloadFailed
+from llamaparse.egress.address_guard import AddressGuard
+from llamaparse.schemas import Job, JobStatus
+from parsegate.doctor.live_session import Differs, Observation, Sample, Session
+from parsegate.doctor.sample_xlsx import XLSX_TYPE, small_xlsx
+
+SHEETS: Final = 2
+CELLS_PER_SHEET: Final = 3
+REPORT: Final = "report it with this output"
+_INVALID: Final = (HTTPStatus.BAD_REQUEST, HTTPStatus.UNSUPPORTED_MEDIA_TYPE, HTTPStatus.UNPROCESSABLE_ENTITY)
+
+
+def spreadsheet_estimate(terms: Terms) -> int:
+    """The millicredits that Parsegate expects the sample workbook to cost."""
+    return SHEETS * (terms.sheet_price + terms.cells_price)
+
+
+def spreadsheet_allowance(terms: Terms) -> int:
+    """A page limit may not cap a spreadsheet's bill, so allow a whole page's price for every sheet and every cell."""
+    return max(spreadsheet_estimate(terms), SHEETS * (1 + CELLS_PER_SHEET) * terms.page_price)
+
+
+def metadata(session: Session, sent: Mapping[str, str], created: Job, listed: Job | None) -> Observation:
+    """Whether Parsegate's five metadata entries are accepted, and which responses return them."""
+    if session.metadata_refusal is not None:
+        words = f"one entry is accepted, but not the five that Parsegate sends: {session.metadata_refusal}"
+        raise Differs(words, f"do not go live: every job would be refused; {REPORT}", "refused")
+    jobs = {"create": created, "get": session.get(created.id).job} | ({"list": listed} if listed else {})
+    returned = {name: job.user_metadata for name, job in jobs.items() if job.user_metadata}
+    if altered := [name for name, entries in returned.items() if not sent.items() <= entries.items()]:
+        words = f"entries are missing or changed in the responses to {', '.join(altered)}"
+        raise Differs(words, f"do not go live: jobs could not be matched after a lost response; {REPORT}", "altered")
+    words = f"all five entries are accepted, and returned by {', '.join(returned)}"
+    if omitted := [name for name in jobs if name not in returned]:
+        return Observation(f"omitted_by_{'_'.join(omitted)}", f"{words}, but not by {', '.join(omitted)}")
+    return Observation("returned", words)
+
+
+def fast_markdown(session: Session, job_id: str) -> Observation:
+    """Whether the latest version of ``fast`` has Markdown."""
+    try:
+        pages = session.get(job_id, "markdown").markdown_pages
+    except CallRefused as error:
+        if error.status not in _INVALID:
+            raise
+        return Observation("refused", f"refused with {error.status}; Parsegate falls back to the text")
+    if not any(page.markdown for page in pages or ()):
+        return Observation("empty", "accepted, but the response has no Markdown")
+    return Observation("available", "the latest version of fast has Markdown")
+
+
+def link(session: Session, job_id: str) -> Observation:
+    """Whether a presigned link can be downloaded as a worker does it: without the key, through the address guard."""
+    files = session.get(job_id, "text_content_metadata").raw.get("result_content_metadata")
+    entries = files.items() if isinstance(files, dict) else ()
+    found = [(key, entry) for key, entry in entries if isinstance(entry, dict) and entry.get("presigned_url")]
+    if not found:
+        return Observation("none", "the provider offers no link to the text")
+    key, entry = found[0]
+    guard = AddressGuard(session.settings.private_hosts)
+    try:
+        with session.client.downloader(guard) as downloader, downloader.open(str(entry["presigned_url"])) as file:
+            size = sum(map(len, file.chunks))
+    except DownloadFailed as error:
+        if error.permanent:  # its message names the host, which may be a private one
+            words, mend = "the link was refused", "if its host is private, add it to PARSEGATE_PRIVATE_HOSTS"
+        else:
+            words, mend = f"the download failed: {error}", "check that your firewall lets it through, and try again"
+        raise Differs(f"{words}, so results would lack their files", mend, "failed") from None
+    announced = entry.get("size_bytes")
+    if announced and announced != size:
+        raise Differs(f"expected {announced} bytes but received {size}", REPORT, "wrong_size")
+    words = f"{size} bytes of {file.content_type or 'no stated type'} downloaded without the key (listed as {key!r})"
+    return Observation("downloaded", words)
+
+
+def same_file(session: Session, sample: Sample, first_id: str, settle_s: float) -> Observation:
+    """What the provider's cache does with the same bytes and options under different metadata."""
+    job = session.submit(sample)
+    if job.id == first_id:
+        return Observation("earlier_job", f"the create call returns the earlier job ({job.status}), not a new one")
+    _completed(session, job.id, "the same PDF")
+    billed = session.cost(job.id, settle_s)
+    if billed is None:
+        return Observation("new_job_no_usage", f"a new job; its usage is still null after {settle_s:.0f} s")
+    if billed:
+        return Observation("billed_again", f"a new job, billed again: {name_credits(billed)}")
+    details = session.get(job.id, "job_metadata").raw.get("job_metadata")
+    if isinstance(details, dict) and details.get("job_is_cache_hit") is True:
+        return Observation("free_marked", "a new job at 0 credits, marked as a cache hit")
+    return Observation("free_unmarked", "a new job at 0 credits, not marked as a cache hit")
+
+
+def failed_job(session: Session, settle_s: float) -> Observation:
+    """What a broken PDF costs, and how its failure is reported."""
+    try:
+        job = session.submit(Sample("live-check-broken.pdf", f"%PDF-1.7\n% {session.check_id}\n".encode()))
+    except CallRefused as error:
+        if error.status not in _INVALID:
+            raise
+        return Observation("refused", f"a broken PDF is refused with {error.status}, before a job exists")
+    job = session.ended(job.id)
+    billed = session.cost(job.id, settle_s)
+    reason = failure_reason(job.error_message)
+    detail = repr((job.error_message or "")[:200]) if reason == "UNKNOWN" else reason
+    words = f"a broken PDF ends as {job.status} ({detail})"
+    if billed is None:
+        return Observation("usage_null", f"{words}; its usage is still null after {settle_s:.0f} s")
+    return Observation("billed" if billed else "free", f"{words} and costs {name_credits(billed)}")
+
+
+def spreadsheet(session: Session, settle_s: float) -> Observation:
+    """Whether a small workbook costs no more than Parsegate estimates."""
+    cells = [[f"{session.check_id} {sheet} {row}" for row in range(CELLS_PER_SHEET)] for sheet in range(SHEETS)]
+    job = session.submit(Sample("live-check.xlsx", small_xlsx(cells), XLSX_TYPE), max_pages=SHEETS)
+    _completed(session, job.id, "a small workbook")
+    billed, expected = session.cost(job.id, settle_s), spreadsheet_estimate(session.terms)
+    what = f"{SHEETS} sheets of {CELLS_PER_SHEET} cells"
+    if billed is None:
+        return Observation("usage_null", f"the usage for {what} is still null after {settle_s:.0f} s")
+    words = f"{what} cost {name_credits(billed)}; Parsegate estimates {format_credits(expected)}"
+    if billed > expected:
+        raise Differs(words, f"raise sheet and thousand_cells in PARSEGATE_PRICES, and {REPORT}", "above_estimate")
+    return Observation("as_estimated" if billed == expected else "below_estimate", words)
+
+
+def _completed(session: Session, job_id: str, what: str) -> None:
+    job = session.ended(job_id)
+    if job.status is not JobStatus.COMPLETED:
+        raise Differs(f"{what} ended as {job.status}: {job.error_message}", REPORT, "not_completed")

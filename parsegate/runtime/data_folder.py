@@ -1,0 +1,120 @@
+"""The data folder of an embedded installation: its secret key, its admin token, and where it listens."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import re
+import secrets
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TextIO
+from urllib.parse import unquote, urlsplit
+
+from pydantic import SecretStr
+
+from domain.config.sources import LOCK_FILE, SECRET_KEY_FILE
+from domain.errors import BadSetting, StoreUnavailable
+from domain.settings import Settings
+
+
+def with_secret_key(settings: Settings) -> Settings:
+    """The settings with a secret key: the one that is set, or the data folder's, made on its first start."""
+    if settings.secret_key:
+        return settings
+    path = settings.data_dir / SECRET_KEY_FILE
+    if not path.exists():
+        write_private(path, secrets.token_hex(32))
+    keys = tuple(SecretStr(key) for key in read_secret_keys(path))
+    return settings.model_copy(update={"secret_key": keys})
+
+
+def read_secret_keys(path: Path) -> tuple[str, ...]:
+    """The secret keys that a file has, 64 hex digits each, comma-separated, newest first.
+
+    Raises:
+        BadSetting: it has something else, or can't be read.
+    """
+    try:
+        keys = [key.strip().lower() for key in path.read_text().split(",")]
+    except OSError as error:
+        raise BadSetting(f"Cannot read the secret key {path}: {error.strerror}.") from None
+    except UnicodeDecodeError:
+        keys = [""]
+    if not all(re.fullmatch(r"[0-9a-f]{64}", key) for key in keys):
+        raise BadSetting(
+            f"The secret key in {path} is invalid. It must be 64 hex digits, or several such keys separated by commas. "
+            "Restore it from a backup, or delete it so that 'parsegate up' creates a new one."
+        )
+    return tuple(keys)
+
+
+def database_exists(url: str) -> bool:
+    """False for a SQLite database that nobody has made."""
+    return not url.startswith("sqlite:") or _sqlite_path(url).exists()
+
+
+def _sqlite_path(url: str) -> Path:
+    return Path(unquote(urlsplit(url).path)[1:])
+
+
+def check_database_file(url: str) -> None:
+    """Refuse to look into a SQLite database that is not there, since opening it would make it.
+
+    Raises:
+        BadSetting: there is none; says how to get one.
+    """
+    if not database_exists(url):
+        path = _sqlite_path(url)
+        raise BadSetting(
+            f"No database found at {path}. Run this in the directory where 'parsegate up' runs, set "
+            "PARSEGATE_DATA_DIR, or create a database with 'parsegate db migrate'."
+        )
+
+
+def read_line(path: Path) -> str | None:
+    """What a small file of the data folder says; None if it can't be read."""
+    try:
+        return path.read_text().strip()
+    except (OSError, UnicodeDecodeError):
+        return None
+
+
+@contextlib.contextmanager
+def sole_use(data_dir: Path) -> Iterator[TextIO]:
+    """Hold the data folder: an embedded installation is one process. Who comes second is told the URL written here.
+
+    Raises:
+        StoreUnavailable: another process holds it, or it can't be written.
+    """
+    with contextlib.ExitStack() as stack:
+        try:
+            data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+            held = stack.enter_context((data_dir / LOCK_FILE).open("a"))
+            fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            held.truncate(0)
+        except BlockingIOError:
+            url = read_line(data_dir / LOCK_FILE)
+            who = f"Another Parsegate process is using {data_dir}" + (f" and listening on {url}" if url else "")
+            raise StoreUnavailable(f"{who}. Use it, stop it, or set a different PARSEGATE_DATA_DIR.") from None
+        except OSError as error:
+            raise StoreUnavailable(f"Cannot use the data directory {data_dir}: {error.strerror}.") from error
+        yield held
+
+
+def write_private(path: Path, text: str) -> None:
+    """Write a file that only its owner may read, as a whole or not at all.
+
+    Raises:
+        StoreUnavailable: it can't be written.
+    """
+    part = path.with_name(f"{path.name}.{secrets.token_hex(4)}.part")
+    try:
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        with os.fdopen(descriptor, "w") as opened:
+            opened.write(text + "\n")
+        part.replace(path)
+    except OSError as error:
+        raise StoreUnavailable(f"Cannot write {path}: {error.strerror}.") from error

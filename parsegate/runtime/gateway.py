@@ -1,0 +1,104 @@
+"""The gateway as a part of a process: its HTTP server, its threads, and its way to the queues."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Final
+
+from domain.clock import Clock
+from domain.config.servers import place
+from domain.settings import Settings
+from gateway.app import Dependencies, create_app
+from gateway.publishing.publisher import AmqpPublisher, Publisher
+from gateway.server.event_lane import lane_of
+from gateway.server.threaded import ServerThread
+from models.db.database import CLOCK_CHECK_S, DatabaseClock, close_connection
+from models.db.startup import configure_budget, store_url, wait_for
+from models.storage.store import Store
+from parsegate.runtime.supervisor import Part, Running, running_thread
+
+POOL_THREADS: Final = 8
+
+
+@contextlib.contextmanager
+def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[Running]:
+    """The gateway over RabbitMQ, which is waited for. The database is open.
+
+    Raises:
+        StoreUnavailable: RabbitMQ did not come in time.
+        Misconfigured: it refuses us.
+    """
+    configure_budget(settings, DatabaseClock()())
+    url = settings.amqp_url_with_vhost()
+    publisher = AmqpPublisher(url)
+    keeper = Part("the gateway's connection to RabbitMQ", lambda: publisher.is_running)
+    with thread_pool() as pool, serving(settings, publisher, pool, listening) as gateway:
+        wait_for(f"RabbitMQ at {place(url)}", publisher.check, settings.start_wait_seconds)
+        yield Running(gateway.url, (*gateway.parts, keeper))
+
+
+@contextlib.contextmanager
+def serving(
+    settings: Settings, publisher: Publisher, pool: ThreadPoolExecutor, listening: socket.socket
+) -> Iterator[Running]:
+    """The HTTP server alone, over any publisher. The database is open."""
+    with _ticking_clock() as (clock, ticking):
+        dependencies = Dependencies(
+            settings=settings,
+            publisher=publisher,
+            store=Store(store_url(settings)),
+            clock=clock,
+            configured_mode=settings.effective_mode,
+            pool=pool,
+        )
+        gateway = ServerThread(
+            create_app(dependencies),
+            listening,
+            before=publisher.start,
+            after=publisher.stop,
+            lane=lane_of(dependencies),
+            proxies=settings.trusted_proxies,
+        )
+        gateway.start()
+        try:
+            yield Running(gateway.url, (Part("the gateway", lambda: gateway.is_running), ticking))
+        finally:
+            gateway.stop()
+            dependencies.parsers.close()
+
+
+@contextlib.contextmanager
+def _ticking_clock() -> Iterator[tuple[Clock, Part]]:
+    """The database's time for an event loop: a thread asks the database, the loop never waits for it."""
+    clock = DatabaseClock()
+    clock.refresh()
+
+    def run(stop: threading.Event) -> None:
+        while not stop.wait(CLOCK_CHECK_S):
+            clock.refresh()
+
+    with running_thread("the database time sync", run) as part:
+        yield clock.steady, part
+
+
+@contextlib.contextmanager
+def thread_pool() -> Iterator[ThreadPoolExecutor]:
+    """Threads for what blocks; each closes its database connection at the end."""
+    pool = ThreadPoolExecutor(POOL_THREADS, thread_name_prefix="gateway-pool")
+    try:
+        yield pool
+    finally:
+        barrier = threading.Barrier(POOL_THREADS)
+        for _ in range(POOL_THREADS):
+            pool.submit(_leave, barrier)
+        pool.shutdown()
+
+
+def _leave(barrier: threading.Barrier) -> None:
+    # Each thread comes here once: none may take two of these calls while another has not closed its connection.
+    barrier.wait()
+    close_connection()

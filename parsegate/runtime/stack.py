@@ -1,0 +1,145 @@
+"""Wiring: which parts run in a process, and in which order they start and stop."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from collections.abc import Callable, Iterator
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+import dramatiq
+
+import actors
+from actors.broker import EmbeddedBroker
+from actors.context import log
+from actors.middleware.chain import around_actors
+from actors.recovery.in_doubt import recover
+from actors.registry import declare_actors
+from actors.startup import build_services, close_services, tell_mode
+from domain.config.servers import place
+from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
+from domain.errors import OrderRefused
+from domain.settings import Settings
+from gateway.publishing.publisher import EmbeddedPublisher
+from gateway.server.threaded import bind
+from models.admin.tokens import Scope, create_token, find_bearer, revoke_token
+from models.db.database import DatabaseClock, close_connection, open_database
+from models.db.startup import check_start, database_url, wait_for
+from models.migrations import migrate
+from models.recovery.sent_attempts import newest_sent
+from parsegate.runtime.data_folder import read_line, sole_use, with_secret_key, write_private
+from parsegate.runtime.gateway import running_gateway, serving, thread_pool
+from parsegate.runtime.scheduler import running_clock
+from parsegate.runtime.supervisor import Part, Running
+
+WORKER_THREADS: Final = 8
+STOP_MS: Final = 10_000
+ADMIN_NAME: Final = "admin of the data folder"
+
+Provider = Callable[[Settings, socket.socket], contextlib.AbstractContextManager[Settings]]
+"""Given the settings and where the gateway listens, it answers the settings that use it."""
+
+
+@contextlib.contextmanager
+def running_up(settings: Settings, host: str, port: int, provider: Provider | None = None) -> Iterator[Running]:
+    """Gateway, workers and clock in this process, over RabbitMQ and PostgreSQL if they are set, else embedded.
+
+    Args:
+        provider: what stands in for the real one (`parsegate.runtime.simulator`); it runs as long.
+
+    Raises:
+        Misconfigured, StoreUnavailable: with one sentence that says what to do.
+    """
+    with contextlib.ExitStack() as stack:
+        # Before the port: who starts it twice is told of the one that runs, not to choose another port.
+        lock = stack.enter_context(sole_use(settings.data_dir)) if settings.amqp_url is None else None
+        listening = bind(host, port)
+        stack.callback(listening.close)
+        if provider is not None:
+            settings = stack.enter_context(provider(settings, listening))
+        had_key = bool(settings.secret_key) or (settings.data_dir / SECRET_KEY_FILE).exists()
+        settings = with_secret_key(settings)
+        check_start(settings)
+        _migrate(settings)
+        if not had_key:
+            _warn_if_a_key_is_lost()
+        if lock is not None:
+            running = stack.enter_context(_embedded(settings, listening))
+        else:
+            clock = stack.enter_context(running_worker(settings))
+            gateway = stack.enter_context(running_gateway(settings, listening))
+            running = Running(gateway.url, (*clock, *gateway.parts))
+        _ensure_admin_token(settings.data_dir, DatabaseClock()())
+        write_private(settings.data_dir / URL_FILE, running.url)
+        if lock is not None:
+            print(running.url, file=lock, flush=True)
+        yield running
+
+
+def _warn_if_a_key_is_lost() -> None:
+    if newest_sent(DatabaseClock()()) is not None:
+        log.warning(
+            "created a new secret key for a database that used another one",
+            fix="Restore the old key. Otherwise webhooks for running jobs are rejected and callback signatures change.",
+        )
+    close_connection()
+
+
+def _migrate(settings: Settings) -> None:
+    url = database_url(settings)
+    open_database(url)
+    wait_for(f"the database at {place(url)}", migrate, settings.start_wait_seconds)
+    close_connection()
+
+
+@contextlib.contextmanager
+def _embedded(settings: Settings, listening: socket.socket) -> Iterator[Running]:
+    """SQLite and the in-process broker."""
+    with contextlib.ExitStack() as stack:
+        broker = EmbeddedBroker(middleware=[])
+        services = build_services(settings, send=broker.send, emit=None)
+        stack.callback(close_services, services)
+        tell_mode(services)
+        for middleware in around_actors(lambda: services):
+            broker.add_middleware(middleware)
+        declare_actors(broker, lambda: services)
+        recover(services)
+        worker = dramatiq.Worker(broker, worker_threads=WORKER_THREADS, worker_timeout=100)
+        worker.start()
+        stack.callback(worker.stop, STOP_MS)
+        clock = stack.enter_context(running_clock(services))
+        pool = stack.enter_context(thread_pool())
+        publisher = EmbeddedPublisher(broker.send, pool, services.clock)
+        gateway = stack.enter_context(serving(settings, publisher, pool, listening))
+        yield Running(gateway.url, (*clock, *gateway.parts))
+
+
+@contextlib.contextmanager
+def running_worker(settings: Settings) -> Iterator[tuple[Part, ...]]:
+    """Worker threads and a clock in this process, over RabbitMQ."""
+    services = actors.boot.start(actors.broker, settings)
+    tell_mode(services)
+    worker = dramatiq.Worker(actors.broker, worker_threads=WORKER_THREADS)
+    worker.start()
+    try:
+        with running_clock(services) as parts:
+            yield parts
+    finally:
+        worker.stop(STOP_MS)
+        actors.broker.close()
+
+
+def _ensure_admin_token(data_dir: Path, now: datetime) -> None:
+    """Make the data folder's admin token, unless one that is in force is there (mode 0600)."""
+    path = data_dir / TOKEN_FILE
+    if path.exists() and find_bearer(read_line(path) or "", now) is not None:
+        return
+    try:
+        token = create_token(ADMIN_NAME, Scope.ADMIN, now=now)
+    except OrderRefused:
+        # The database knows one that the folder lost: it is taken out of use.
+        token = create_token(f"{ADMIN_NAME}, {now:%Y-%m-%d %H:%M:%S.%f}", Scope.ADMIN, now=now)
+        revoke_token(ADMIN_NAME, now)
+    write_private(path, token)

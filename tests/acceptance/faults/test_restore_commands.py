@@ -1,0 +1,93 @@
+"""An older copy is put back with the commands of `docs/backup.md`, and nothing is paid twice."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from uuid import UUID, uuid4
+
+import httpx
+
+from tests.acceptance.usage.test_embedded import client_of, settings_of
+from tests.conftest import fresh_database
+from tests.support.samples.documents import TestDocument, make_documents
+from tests.support.samples.fifty_documents import stats_of, upload, wait_for_jobs
+from tests.support.system.processes import Program
+from tests.support.system.servers import postgres_binary
+
+Start = Callable[..., Program]
+
+
+@contextmanager
+def running(start: Start, settings: dict[str, str]) -> Iterator[httpx.Client]:
+    """All of Parsegate in one process over RabbitMQ and PostgreSQL."""
+    up = start("up", "--port", "0", environment=settings)
+    with client_of(Path(settings["PARSEGATE_DATA_DIR"]), up.ready_url()) as http:
+        yield http
+    assert up.stop() == 0, up.output
+
+
+def order(http: httpx.Client, documents: Mapping[TestDocument, UUID]) -> None:
+    """Order them all, and wait until they have ended."""
+    job_ids = [upload(http, document, "fast", document_id) for document, document_id in documents.items()]
+    wait_for_jobs(http, job_ids, lambda: True)
+
+
+def run(tool: str, *arguments: str) -> None:
+    """One of PostgreSQL's own tools."""
+    program = postgres_binary(tool)
+    assert program is not None
+    subprocess.run([program, *arguments], check=True)
+
+
+def test_the_documented_commands(start_program: Start, tmp_path: Path, fresh_amqp_url: str, postgres_url: str) -> None:
+    simulator_url = start_program("simulator", "--port", "0", "--parse-limit", "500/1").ready_url()
+    settings = settings_of(tmp_path, simulator_url) | {
+        "PARSEGATE_AMQP_URL": fresh_amqp_url,
+        "PARSEGATE_DATABASE_URL": postgres_url,
+    }
+    store, copy, dump = tmp_path / "data" / "store", tmp_path / "copy-of-store", tmp_path / "parsegate.dump"
+    (tmp_path / "documents").mkdir()
+    documents = {document: uuid4() for document in make_documents(6, tmp_path / "documents", 5)}
+    with running(start_program, settings) as http:
+        order(http, dict(list(documents.items())[:3]))
+        run("pg_dump", "--format=custom", f"--file={dump}", postgres_url)
+        shutil.copytree(store, copy)
+        order(http, documents)
+    paid = stats_of(simulator_url)["jobs_created"]
+    with fresh_database() as empty:
+        run("pg_restore", "--no-owner", "--single-transaction", f"--dbname={empty}", str(dump))
+        shutil.rmtree(store)
+        shutil.copytree(copy, store)
+        settings["PARSEGATE_DATABASE_URL"] = empty
+        for command in (("db", "migrate"), ("db", "restored", "--yes")):
+            program = start_program(*command, environment=settings)
+            assert program.wait() == 0, program.output
+            assert "PARSEGATE_DATA_DIR" not in program.output
+        with running(start_program, settings) as http:
+            # Whoever uploads sends again what was ordered since the copy, under the same ids.
+            order(http, documents)
+    stats = stats_of(simulator_url)
+    assert stats["jobs_created"] == paid
+    assert set(stats["by_parsegate_job"].values()) == {1}
+
+
+def test_who_marks_a_new_database_in_place_of_the_copy_is_warned(start_program: Start) -> None:
+    assert start_program("db", "migrate").wait() == 0
+    program = start_program("db", "restored", "--yes")
+    assert (program.wait(), "PARSEGATE_DATA_DIR" in program.output) == (0, True)
+
+
+def test_who_forgets_the_secret_key_is_warned(start_program: Start, tmp_path: Path) -> None:
+    data, first = tmp_path / "parsegate-data", start_program("up", "--simulator", "--port", "0")
+    with client_of(data, first.ready_url()) as http:
+        job_id = http.post("/v1/documents", files={"file": ("a.txt", b"A note.")}).json()["job_id"]
+        wait_for_jobs(http, [job_id], lambda: True)
+    first.stop()
+    (data / "secret-key").unlink()
+    second = start_program("up", "--simulator", "--port", "0")
+    second.ready_url()
+    assert ["secret key" in up.output for up in (first, second)] == [False, True]

@@ -1,0 +1,75 @@
+"""A worker that is asked to end has ten seconds: what it holds by then is somebody else's."""
+
+from __future__ import annotations
+
+import sysconfig
+import time
+from pathlib import Path
+from typing import Any, Final
+from uuid import uuid4
+
+import pytest
+
+from domain.wire.messages import QUEUES
+from tests.support.samples.documents import make_documents
+from tests.support.samples.fifty_documents import submit_message
+from tests.support.system.installation import Installation, Start, installation
+from tests.support.system.processes import Program
+from tests.support.system.raw_server import Conversation, RawServer, answering, reply
+
+STOP_S: Final = 10.0
+DRAMATIQ: Final = str(Path(sysconfig.get_path("scripts")) / "dramatiq")
+COMMANDS: Final[list[tuple[str | None, tuple[str, ...]]]] = [
+    (None, ("worker",)),
+    (DRAMATIQ, ("actors", "--processes", "1")),
+]
+
+
+def silent(conversation: Conversation) -> None:
+    """A server that takes the request and says nothing."""
+    conversation.read()
+    conversation.hang()
+
+
+def waiting(system: Installation) -> int:
+    """The messages that nobody holds."""
+    channel: Any = system.amqp.channel()
+    counts = [channel.queue_declare(queue, passive=True).method.message_count for queue in QUEUES]
+    channel.close()
+    return sum(counts)
+
+
+@pytest.mark.quiet(1)
+def test_a_worker_ends_within_ten_seconds_and_hands_back_what_it_is_at(
+    start_program: Start, amqp_url: str, postgres_url: str, tmp_path: Path
+) -> None:
+    """With a fetch that says nothing at hand; by our command, and by Dramatiq's own."""
+    document = next(made for made in make_documents(8, tmp_path, seed=5) if made.failure is None)
+    answer = answering(reply(200, document.path.read_bytes(), "application/octet-stream"))
+    with (
+        RawServer(silent, silent, answer) as source,
+        installation(
+            start_program, amqp_url, postgres_url, tmp_path, workers=(), PARSEGATE_PRIVATE_HOSTS="127.0.0.1"
+        ) as system,
+    ):
+        document_id = uuid4()
+        system.publish(submit_message(document, "fast", document_id, source=f"{source.url}/{document.filename}"))
+        for asked, (executable, words) in enumerate(COMMANDS, 1):
+            with Program(*words, folder=tmp_path, environment=system.settings, executable=executable) as worker:
+                worker.wait_for("worker ready")
+                until = time.monotonic() + 60
+                while len(source.requests) < asked:
+                    assert time.monotonic() < until, worker.output
+                    time.sleep(0.05)
+                begun = time.monotonic()
+                worker.process.terminate()
+                assert worker.wait(60) == 0, worker.output
+                took_s = time.monotonic() - begun
+            print(f"\n{executable or 'parsegate'} ended after {took_s:.1f} s")
+            assert took_s < STOP_S, worker.output
+            assert "Traceback" not in worker.output
+            assert waiting(system) == 1
+        start_program("worker", environment=system.settings).wait_for("worker ready")
+        job = system.http.get(f"/v1/documents/{system.job_of(document_id)}").json()
+        assert job["state"] == "completed"
+        assert system.http.get("/v1/usage").json()["credits"] > 0

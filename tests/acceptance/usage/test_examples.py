@@ -1,0 +1,113 @@
+"""The examples as somebody would start them, around a whole installation."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from shutil import copy
+from typing import Any
+from uuid import uuid4
+
+import httpx
+import playwright
+import pytest
+
+from domain.wire.signatures import callback_secret
+from parsegate.demo.documents import SAMPLES, sample_path
+from tests.support.database import database_of
+from tests.support.system.installation import SECRET_KEY, Installation, installation
+from tests.support.system.processes import Program
+from tests.support.system.servers import ROOT
+
+EXAMPLES = ROOT / "examples"
+NODE = Path(playwright.__file__).parent / "driver" / "node"
+"""Playwright brings its own."""
+IN_ONE_PIECE = """
+import os, sys
+from llama_parse import LlamaParse
+
+done = LlamaParse(api_key=os.environ["PARSEGATE_TOKEN"], base_url=os.environ["PARSEGATE_URL"]).parse(sys.argv[1])
+for text in (done.get_markdown(), done.get_text(), done.get_json()["pages"][0]["md"]):
+    assert sys.argv[2] in text, text
+"""
+LETTER = sample_path(SAMPLES[0])
+
+
+@pytest.fixture
+def site(fresh_amqp_url: str, tmp_path: Path) -> Iterator[Installation]:
+    programs: list[Program] = []
+
+    def start(*command: str, **said: Any) -> Program:
+        programs.append(Program(*command, folder=tmp_path, **said))
+        return programs[-1]
+
+    with database_of("postgresql", tmp_path) as url:
+        try:
+            with installation(start, fresh_amqp_url, url, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as made:
+                yield made
+        finally:
+            for program in reversed(programs):
+                program.stop()
+
+
+def test_what_is_uploaded_is_parsed_and_told(
+    site: Installation, fresh_amqp_url: str, node_modules: Path, tmp_path: Path
+) -> None:
+    told = {"AMQP_URL": fresh_amqp_url, "UPLOADS": str(tmp_path), "PORT": "0"}
+    node = {"SECRET": callback_secret(bytes.fromhex(SECRET_KEY), "default"), "PORT": "0"}
+    (tmp_path / "node_modules").symlink_to(node_modules)
+
+    def example(name: str, environment: dict[str, str], executable: str = sys.executable) -> Program:
+        return Program(str(EXAMPLES / name), folder=tmp_path, environment=environment, executable=executable)
+
+    with (
+        example("listen.py", told) as listener,
+        example(copy(EXAMPLES / "listen.mjs", str(tmp_path)), told, str(NODE)) as node_listener,
+        example("upload_service.py", told) as uploads,
+        example("callbacks.mjs", node, str(NODE)) as callbacks,
+    ):
+        for one in (listener, node_listener):
+            one.wait_for("^ready")
+        answer = httpx.put(f"{uploads.ready_url()}/documents/{LETTER.name}", content=LETTER.read_bytes(), timeout=30)
+        assert answer.status_code == 202, uploads.output
+        for one in (listener, node_listener):
+            one.wait_for(f"document.parsed {answer.json()['document_id']} completed")
+        with LETTER.open("rb") as file:
+            form = {"callback_url": callbacks.ready_url(), "tier": "fast"}
+            ordered = site.http.post("/v1/documents", files={"file": file}, data=form).raise_for_status().json()
+        callbacks.wait_for(f"document.parsed {ordered['document_id']} completed")
+        forged = httpx.post(callbacks.ready_url(), json={}, headers={"webhook-id": "1", "webhook-signature": "v1,eA=="})
+        assert forged.status_code == 401
+
+
+def test_the_smallest_upload_service_says_what_parsegate_says(tmp_path: Path) -> None:
+    example, letter = str(EXAMPLES / "over_http.py"), LETTER.read_bytes()
+    with Program(example, folder=tmp_path, executable=sys.executable) as untold:
+        assert untold.wait() == 1
+        assert "PARSEGATE_TOKEN" in untold.output
+    with Program("up", "--simulator", "--port", "0", folder=tmp_path) as up:
+        token = (up.ready_url(), (tmp_path / "parsegate-data" / "admin-token").read_text().strip())
+        said = dict(zip(("PARSEGATE_URL", "PARSEGATE_TOKEN"), token, strict=True)) | {"PORT": "0"}
+        with Program(example, folder=tmp_path, environment=said, executable=sys.executable) as service:
+            documents = f"{service.ready_url()}/documents"
+            refused = httpx.put(f"{documents}/a.pdf", content=b"", timeout=30)
+            unknown = httpx.get(f"{documents}/{uuid4()}", timeout=30)
+            assert (refused.status_code, unknown.status_code) == (422, 404)
+            assert "empty" in refused.json()["description"]
+            up.stop()
+            assert httpx.put(f"{documents}/a.pdf", content=letter, timeout=30).status_code == 503
+
+
+def test_llamaindexs_own_reader_loads_documents(reader_python: str, tmp_path: Path) -> None:
+    samples = SAMPLES[0], SAMPLES[-1]
+    with Program("up", "--simulator", "--port", "0", folder=tmp_path) as up:
+        said = {"PARSEGATE_URL": up.ready_url()}
+        said["PARSEGATE_TOKEN"] = (tmp_path / "parsegate-data" / "admin-token").read_text().strip()
+        example = [str(EXAMPLES / "llamaindex.py"), *(str(sample_path(sample)) for sample in samples)]
+        with Program(*example, folder=tmp_path, environment=said, executable=reader_python) as reader:
+            assert reader.wait() == 0, reader.output
+        asking = ["-c", IN_ONE_PIECE, str(sample_path(SAMPLES[0])), str(SAMPLES[0].snippet)]
+        with Program(*asking, folder=tmp_path, environment=said, executable=reader_python) as whole:
+            assert whole.wait() == 0, whole.output
+    assert [sample.filename for sample in samples if sample.snippet not in reader.output] == []

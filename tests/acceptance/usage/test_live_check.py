@@ -1,0 +1,189 @@
+"""`parsegate live-check` against the simulator, as it should be and with each thing that Parsegate relies on broken."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sysconfig
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, Final
+
+import httpx
+import pytest
+
+from tests.support.provider.proxy import Exchange, Twist, standing_in
+from tests.support.system.processes import Program, environment_without_settings
+from tests.support.system.servers import free_port
+
+CHECKS: Final = (
+    *("key", "wrong key", "create", "list", "metadata", "result", "price", "webhook", "fast Markdown", "link"),
+    *("end is final", "cancel", "unknown job", "same file", "failed job", "spreadsheet"),
+)
+NEVER: Final = frozenset({"list_lag", "usage_never", "webhook_lost"})
+"""Faults by which something does not come."""
+Settings = dict[str, str]
+
+
+@pytest.fixture(scope="module")
+def settings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Settings]:
+    """Those of an embedded installation that runs, and reaches a simulator."""
+    folder, port = tmp_path_factory.mktemp("live"), free_port()
+    with Program("simulator", "--port", "0", "--latency", "0.2", folder=folder) as simulator:
+        said = {
+            "LLAMA_CLOUD_BASE_URL": simulator.ready_url(),
+            "LLAMA_CLOUD_API_KEY": "llx-live",
+            "PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}",
+            "PARSEGATE_DAILY_BUDGET_USD": "1",
+            "PARSEGATE_DATA_DIR": str(folder / "data"),
+        }
+        with Program("up", "--port", str(port), folder=folder, environment=said) as up:
+            up.ready_url()
+            yield said
+
+
+def check(settings: Settings, *arguments: str, said: str = "") -> subprocess.CompletedProcess[str]:
+    command = [str(Path(sysconfig.get_path("scripts")) / "parsegate"), "live-check", *arguments]
+    environment = environment_without_settings() | settings
+    return subprocess.run(
+        command, env=environment, input=said, capture_output=True, text=True, timeout=120, check=False
+    )
+
+
+def found(settings: Settings, wait_s: int = 60, **faults: float) -> dict[str, Any]:
+    """What it says of each thing, for which it waits so long."""
+    simulator, named = settings["LLAMA_CLOUD_BASE_URL"], {name.replace("_", "-"): rate for name, rate in faults.items()}
+    httpx.put(f"{simulator}/_sim/faults", json=named).raise_for_status()
+    try:
+        done = check(settings, "--yes", "--json", "--wait", str(wait_s))
+    finally:
+        httpx.put(f"{simulator}/_sim/faults", json=dict.fromkeys(named, 0)).raise_for_status()
+    answer = json.loads(done.stdout)
+    assert (done.returncode == 0) == answer["ok"]
+    return {one["name"]: one for one in answer["checks"]}
+
+
+def test_everything_is_as_it_is_taken_to_be_within_the_stated_cost(settings: Settings) -> None:
+    simulator = settings["LLAMA_CLOUD_BASE_URL"]
+    before = httpx.get(f"{simulator}/_sim/stats").json()
+    checks = found(settings)
+    assert [name for name, one in checks.items() if not one["well"]] == []
+    assert tuple(checks) == CHECKS
+    after = httpx.get(f"{simulator}/_sim/stats").json()
+    assert after["jobs_created"] - before["jobs_created"] == 5
+    assert after["credits_billed"] - before["credits_billed"] <= 12
+
+
+def test_nothing_is_paid_without_a_yes(settings: Settings) -> None:
+    simulator = settings["LLAMA_CLOUD_BASE_URL"]
+    before = httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"]
+    done = check(settings, said="n\n")
+    assert (done.returncode, done.stdout) == (130, "")
+    assert re.search(r"12 credits \(\$0\.02\).*\[y/N\]", done.stderr)
+    assert httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"] == before
+
+
+@pytest.mark.parametrize(
+    ("fault", "name", "words"),
+    [
+        ("unauthorized", "key", "401"),
+        ("payment_required", "create", "credits"),
+        ("list_lag", "list", "4 s"),
+        ("job_fails", "result", "FAILED"),
+        ("usage_wrong", "price", "2 credits"),
+        ("usage_never", "price", "4 s"),
+        ("webhook_lost", "webhook", "4 s"),
+        ("webhook_badly_signed", "webhook", "signature_"),
+    ],
+)
+def test_what_differs_is_said_with_what_to_do(settings: Settings, fault: str, name: str, words: str) -> None:
+    one = found(settings, 4 if fault in NEVER else 60, **{fault: 1})[name]
+    assert not one["well"]
+    assert words in one["words"]
+    assert one["mend"]
+
+
+PARSE: Final = "/api/v2/parse"
+_seen: list[dict[str, Any]] = []
+
+
+def jobs_in(said: Any) -> Iterator[dict[str, Any]]:
+    """The jobs that an answer tells of."""
+    if isinstance(said, dict):
+        if "user_metadata" in said:
+            yield said
+        for part in said.values():
+            yield from jobs_in(part)
+    elif isinstance(said, list):
+        for part in said:
+            yield from jobs_in(part)
+
+
+def any_key_is_good(each: Exchange) -> None:
+    each.headers["Authorization"] = "Bearer llx-live"
+
+
+def a_limit_counts_for_nothing(each: Exchange) -> None:
+    if each.asked is not None:
+        each.asked.pop("page_ranges", None)
+
+
+def a_job_forgets_our_words(each: Exchange) -> None:
+    if (each.method, each.path) != ("GET", PARSE):
+        for job in jobs_in(each.said):
+            job["user_metadata"] = None
+
+
+def the_list_forgets_our_words(each: Exchange) -> None:
+    if (each.method, each.path) == ("GET", PARSE):
+        for job in jobs_in(each.said):
+            job["user_metadata"] = None
+
+
+def it_parses_something_else(each: Exchange) -> None:
+    if each.method == "GET" and each.said.get("text"):
+        each.said["text"]["pages"][0]["text"] = "Another document."
+
+
+def what_has_ended_can_be_cancelled(each: Exchange) -> None:
+    _seen.extend(jobs_in(each.said))
+    if each.path.endswith("/cancel") and each.status >= 400:
+        job_id = each.path.removesuffix("/cancel").rpartition("/")[2]
+        each.status, each.said = 200, next(job for job in _seen if job["id"] == job_id)
+
+
+def a_cancelled_job_fails(each: Exchange) -> None:
+    for job in jobs_in(each.said):
+        job["status"] = "FAILED" if job["status"] == "CANCELLED" else job["status"]
+
+
+def every_job_is_there(each: Exchange) -> None:
+    _seen.extend(jobs_in(each.said))
+    if each.method == "GET" and each.status == 404:
+        each.status, each.said = 200, {"job": _seen[0] | {"id": each.path.rpartition("/")[2]}}
+
+
+@pytest.mark.parametrize(
+    ("twist", "name", "words"),
+    [
+        (any_key_is_good, "wrong key", "accepted"),
+        (a_limit_counts_for_nothing, "result", "page"),
+        (a_job_forgets_our_words, "create", "user_metadata"),
+        (the_list_forgets_our_words, "list", "user_metadata"),
+        (it_parses_something_else, "result", "'Another document.'"),
+        (what_has_ended_can_be_cancelled, "end is final", "cancelled"),
+        (a_cancelled_job_fails, "cancel", "FAILED"),
+        (every_job_is_there, "unknown job", "unknown"),
+    ],
+    ids=lambda said: getattr(said, "__name__", None),
+)
+def test_a_provider_that_is_another_one_is_noticed(settings: Settings, twist: Twist, name: str, words: str) -> None:
+    is_asked = twist in {any_key_is_good, a_limit_counts_for_nothing}
+    asks, tells = (twist, lambda each: None) if is_asked else (lambda each: None, twist)
+    with standing_in(settings["LLAMA_CLOUD_BASE_URL"], asks, tells) as url:
+        done = check(settings | {"LLAMA_CLOUD_BASE_URL": url}, "--yes", "--json", "--wait", "60")
+    [one] = [one for one in json.loads(done.stdout)["checks"] if one["name"] == name]
+    assert (done.returncode, one["well"]) == (1, False)
+    assert words in one["words"]
+    assert one["mend"]

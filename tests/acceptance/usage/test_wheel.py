@@ -1,0 +1,59 @@
+"""The package as others install it: a wheel, in an environment of its own, far from this checkout."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import sys
+import sysconfig
+from importlib.metadata import distributions
+from pathlib import Path
+
+from tests.support.system.processes import environment_without_settings
+from tests.support.system.servers import ROOT
+
+
+def borrow(packages: Path) -> None:
+    """Link what stands in requirements/runtime.txt, and nothing that only tests need."""
+    here = Path(sysconfig.get_path("purelib"))
+    names = re.findall(r"^([\w.-]+)==", (ROOT / "requirements" / "runtime.txt").read_text(), re.MULTILINE)
+    found = [one for one in distributions(path=[str(here)]) if one.name.lower().replace("_", "-") in names]
+    assert len(found) > len(names) / 2
+    for file in {file.parts[0] for one in found for file in one.files or ()} - {"..", "__pycache__"}:
+        if not (packages / file).exists():
+            (packages / file).symlink_to(here / file)
+
+
+def test_an_installed_wheel_passes_the_demo(tmp_path: Path) -> None:
+    """Only what it says that it depends on is borrowed from this environment."""
+    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
+    build = ["wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(tmp_path / "wheel")]
+    source = tmp_path / "source"
+    listed = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+    for name in filter(None, subprocess.check_output(listed, cwd=ROOT, text=True).split("\0")):
+        if (ROOT / name).exists():
+            (source / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(ROOT / name, source / name)
+    subprocess.run([*pip, *build, str(source)], check=True)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(tmp_path / "venv")], check=True)
+    python = tmp_path / "venv" / "bin" / "python"
+    [wheel] = (tmp_path / "wheel").glob("parsegate-*.whl")
+    subprocess.run([*pip, "--python", str(python), "install", "--no-deps", str(wheel)], check=True)
+    ask = "import site; print(site.getsitepackages()[0])"
+    packages = Path(subprocess.check_output([python, "-c", ask], text=True).strip())
+    borrow(packages)
+    ask = "import parsegate, gateway; print(parsegate.__file__, gateway.__file__)"
+    where = subprocess.check_output([python, "-c", ask], cwd=tmp_path, text=True)
+    assert where.count(str(packages)) == 2
+    said = subprocess.run(
+        [python.with_name("parsegate"), "demo"],
+        cwd=tmp_path,
+        env=environment_without_settings(),
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=120,
+    )
+    assert said.returncode == 0, said.stdout + said.stderr
+    assert "policy-letter.pdf" in said.stdout

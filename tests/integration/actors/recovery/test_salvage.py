@@ -1,0 +1,186 @@
+"""What the provider has been paid for already is asked for before a document is paid for once more."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+from uuid import uuid4
+
+import pytest
+
+from actors.recovery.in_doubt import search_in_doubt
+from actors.recovery.salvage import MOST_IN_VAIN
+from actors.scheduler.loop import sweep
+from actors.steps.send import start_parse
+from domain.job.states import AttemptState, JobState, Provenance
+from domain.wire.messages import EventMessage
+from llamaparse.client import LlamaParseClient
+from models.jobs import attempts, records
+from models.jobs.redo import open_retry
+from models.tables import Attempt, Job
+from tests.support.orphan_jobs import letters, look, made_and_never_listed, made_there
+from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing, once
+from tests.support.world import KEY, World
+
+
+def until_paid_call(world: World, job: Job) -> Job:
+    """It waits for nothing but its paid call, which nobody makes."""
+    world.handle_until("start_parse")
+    return records.get_job(job.job_id)
+
+
+def cancelled_too_late(world: World) -> tuple[Job, str]:
+    """A document that is ordered again, and the provider's job of which nobody has taken in the result."""
+    job = world.run_until(world.order_sample(options={"disable_cache": True}), JobState.PARSING)
+    world.settle_simulator()
+    world.cancel(job)
+    for _ in range(2):
+        world.ahead += timedelta(minutes=1)
+        sweep(world.services)
+        world.drain()
+    (paid,) = attempts.attempts_of(job.job_id)
+    assert (paid.state, paid.billed) == (AttemptState.COMPLETED, 3000)
+    again = open_retry(records.get_job(job.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+    sweep(world.services)
+    return until_paid_call(world, again), str(paid.provider_job_id)
+
+
+@pytest.mark.parametrize("is_gone", [False, True])
+def test_of_two_that_are_about_to_pay_one_does_at_most(world: World, hands: Hands, is_gone: bool) -> None:
+    """They ask for an earlier result first, and one is done with it before the other has its answer."""
+    job, paid = cancelled_too_late(world)
+    if is_gone:
+        assert world.services.provider is not None
+        world.services.provider.delete_job(paid)
+    hands.ask = once("GET", PARSE, lambda: start_parse(world.services, job.job_id))
+    start_parse(world.services, job.job_id)
+    ended = world.run_until(job)
+    assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.REAL if is_gone else Provenance.CACHED)
+    assert len(attempts.attempts_of(job.job_id)) == 1
+    assert world.stats()["jobs_created"] == (2 if is_gone else 1)
+
+
+def test_a_result_that_can_not_be_had_is_asked_for_a_while_and_then_paid_for_again(world: World, hands: Hands) -> None:
+    job, paid = cancelled_too_late(world)
+    hands.ask = answering("GET", f"{PARSE}/{paid}", 500)
+    for _ in range(MOST_IN_VAIN - 1):
+        start_parse(world.services, job.job_id)
+    waiting = records.get_job(job.job_id)
+    assert (waiting.state, "500" in waiting.message) == (JobState.RESERVED, True)
+    assert world.stats()["jobs_created"] == 1
+    start_parse(world.services, job.job_id)
+    ended = world.run_until(job)
+    assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)
+
+
+@pytest.mark.parametrize(("path", "times"), [(PARSE, 1), ("/", 2 * MOST_IN_VAIN)], ids=["once", "an outage"])
+def test_neither_waiting_nor_an_outage_uses_up_the_asking(world: World, hands: Hands, path: str, times: int) -> None:
+    job, _ = cancelled_too_late(world)
+    world.ahead += timedelta(hours=1)
+    hands.ask = answering("GET", path, 503)
+    for _ in range(times):
+        start_parse(world.services, job.job_id)
+    hands.ask = nothing
+    world.ahead += timedelta(minutes=10)
+    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.CACHED, 1)
+
+
+def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_for(world: World, hands: Hands) -> None:
+    job, event = made_and_never_listed(world, hands)
+    hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 503)
+    world.handle_event(event)
+    world.ahead += timedelta(minutes=20)
+    search_in_doubt(world.services, job.job_id)
+    assert records.get_job(job.job_id).state == JobState.IN_DOUBT
+    hands.ask = nothing
+    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
+    assert len(attempts.attempts_of(job.job_id)) == 1
+
+
+def test_a_job_that_an_event_has_named_and_that_is_never_had_holds_nothing_for_ever(world: World, hands: Hands) -> None:
+    job, event = made_and_never_listed(world, hands)
+    hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 500)
+    world.handle_event(event)
+    world.cancel(job)
+    world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds, minutes=20)
+    search_in_doubt(world.services, job.job_id)
+    assert attempts.is_settled(job.job_id)
+
+
+@pytest.mark.parametrize("whose", ["its own", "a retry's", "a twin's"])
+def test_an_event_about_an_attempt_that_was_given_up_keeps_the_next_from_paying(
+    world: World, hands: Hands, whose: str
+) -> None:
+    job, event = made_and_never_listed(world, hands)
+    world.ahead += timedelta(minutes=20)
+    search_in_doubt(world.services, job.job_id)
+    assert records.get_job(job.job_id).state == JobState.RESERVED
+    world.handle_event(event)
+    if whose == "a retry's":
+        job = open_retry(world.cancel(job), who="me", token=None, now=world.now(), due_at=world.now())
+    elif whose == "a twin's":
+        world.cancel(job)
+        job = world.order_file(world.folder / "0.txt")
+    assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 1)
+
+
+def test_an_event_about_a_call_that_was_said_to_be_refused_keeps_it_from_being_repeated(
+    world: World, hands: Hands
+) -> None:
+    made = list[str]()
+
+    def refuse(each: Exchange) -> None:
+        if (each.method, each.path) == ("POST", PARSE):
+            made.append(each.said["id"])
+            each.status, each.said = 429, {"detail": "too fast"}
+
+    hands.tell = refuse
+    (job,) = letters(world, 1)
+    hands.tell = nothing
+    assert job.state == JobState.RESERVED
+    world.handle_event(EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made[0]))
+    assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
+
+
+def test_an_event_that_names_a_neighbours_job_gives_nobody_its_text(world: World) -> None:
+    (neighbour,) = letters(world, 1)
+    named = attempts.attempts_of(neighbour.job_id)[0].provider_job_id
+    world.faults(create_500_before=1)
+    (job,) = letters(world, 1)
+    world.faults(create_500_before=0)
+    world.handle_event(EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=named))
+    assert world.run_until(job).parsed_sha256 != world.run_until(neighbour).parsed_sha256
+    assert set(world.stats()["by_parsegate_job"].values()) == {1}
+
+
+def test_what_was_paid_at_another_address_is_not_asked_for_here(world: World) -> None:
+    job, _ = cancelled_too_late(world)
+    right = world.services
+    with LlamaParseClient(world.simulator.base_url, KEY) as other:
+        world.services = replace(right, provider=other)
+        ended = world.run_until(job)
+    world.services = right
+    assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)
+
+
+def test_while_an_earlier_job_for_a_document_goes_on_nothing_is_paid(world: World, hands: Hands) -> None:
+    """Nobody knew the document when that was found, and the provider would not stop it."""
+    first, document_id = world.order_sample(), uuid4()
+    world.drain()
+    world.faults(job_stuck=1)
+    lost = {"parsegate_document": str(document_id), "parsegate_job": str(uuid4()), "parsegate_attempt": str(uuid4())}
+    stray = made_there(world, first, **lost)
+    hands.ask = answering("POST", f"{PARSE}/{stray.id}/cancel", 400)
+    look(world)
+    world.faults(job_stuck=0)
+    world.services = replace(world.services, settings=world.services.settings.model_copy(update={"reuse_seconds": 0}))
+    job = world.order_sample(document_id=document_id)
+    world.drain()
+    waiting = records.get_job(job.job_id)
+    assert (waiting.state, "cancelled" in waiting.message) == (JobState.RESERVED, True)
+    assert world.stats()["jobs_created"] == 2
+    hands.ask = nothing
+    assert world.services.provider is not None
+    world.services.provider.cancel_job(stray.id)
+    assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3)
+    assert Attempt.select().where(Attempt.provider_job_id == stray.id).count() == 0

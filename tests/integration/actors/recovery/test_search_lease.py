@@ -1,0 +1,195 @@
+"""A long list is read for those in doubt by one thread at a time: the others go on with documents."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from actors.context import LEASE
+from actors.recovery import search_lease
+from actors.recovery.in_doubt import recover
+from actors.scheduler.loop import TOGETHER, sweep
+from domain.job.states import AttemptState, JobState
+from llamaparse.client import LlamaParseClient
+from llamaparse.simulator import RunningSimulator
+from models.jobs import records
+from models.jobs.cancel import cancel_job
+from models.jobs.schedule import Searcher, claim_list, release_list
+from models.tables import Attempt, Job
+from tests.support.database import KINDS, state_of
+from tests.support.orphan_jobs import letters, look, states
+from tests.support.world import World, world_of
+
+
+@pytest.fixture(params=KINDS)
+def world(
+    request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[World]:
+    monkeypatch.setattr(search_lease, "LONG_LIST", 1)
+    with state_of(request.param, tmp_path), world_of(simulator, tmp_path) as built:
+        built.faults(job_stuck=1)
+        yield built
+
+
+def in_doubt(world: World, count: int) -> list[Job]:
+    """Documents whose jobs were made, and nobody knows that."""
+    world.faults(create_answer_lost=1)
+    orders = letters(world, count)
+    world.faults(create_answer_lost=0)
+    assert states(orders) == {JobState.IN_DOUBT}
+    return orders
+
+
+def pass_time(world: World, seconds: float) -> None:
+    world.ahead += timedelta(seconds=seconds)
+    sweep(world.services)
+    world.drain()
+
+
+def during_first_listing(monkeypatch: pytest.MonkeyPatch, with_each_row: Callable[[], None]) -> list[None]:
+    """Let something happen while the next list is read; answers a list that grows with each listing."""
+    iterate, listings = LlamaParseClient.iterate_jobs, list[None]()
+
+    def slowly(client: LlamaParseClient, **said: Any) -> Iterator[Any]:
+        listings.append(None)
+        is_first = len(listings) == 1
+        for made in iterate(client, **said):
+            if is_first:
+                with_each_row()
+            yield made
+
+    monkeypatch.setattr(LlamaParseClient, "iterate_jobs", slowly)
+    return listings
+
+
+@pytest.mark.parametrize("first", [1, TOGETHER], ids=["read for one", "read for many"])
+def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
+    world: World, monkeypatch: pytest.MonkeyPatch, first: int
+) -> None:
+    """One after the other, so that each alone would begin a listing; and for longer than a lease."""
+    letters(world, 1)
+    look(world)  # the hourly comparison, which would find them as well
+    orders, later = in_doubt(world, first), list[Job]()
+    for _ in range(TOGETHER):
+        assert states(letters(world, 1)) == {JobState.PARSING}  # rows that come before the one that is sought
+    Job.update(due_at=world.now() + timedelta(hours=1)).where(Job.state == JobState.PARSING).execute()
+
+    def one_more() -> None:
+        if len(later) <= TOGETHER:
+            later.extend(in_doubt(world, 1))
+            pass_time(world, LEASE.total_seconds() / 3)
+
+    listings = during_first_listing(monkeypatch, one_more)
+    pass_time(world, 2)
+    assert (len(listings), states(orders), states(later)) == (1, {JobState.PARSING}, {JobState.IN_DOUBT})
+    assert {records.get_job(job.job_id).tries for job in later} == {0}, "waiting is not trying"
+    pass_time(world, search_lease.AGAIN_S)
+    assert (len(listings), states(later)) == (2, {JobState.PARSING})
+
+
+def test_the_turn_of_a_killed_process_runs_out(world: World) -> None:
+    orders = in_doubt(world, 1)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    pass_time(world, 2)
+    assert states(orders) == {JobState.IN_DOUBT}
+    pass_time(world, LEASE.total_seconds())
+    assert states(orders) == {JobState.PARSING}
+
+
+def test_the_only_process_does_not_wait_for_the_turn_of_the_last(world: World) -> None:
+    orders = in_doubt(world, 1)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    recover(world.services)
+    pass_time(world, 2)
+    assert states(orders) == {JobState.PARSING}
+
+
+def test_who_read_the_clock_a_moment_earlier_takes_nobodys_turn(world: World) -> None:
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    assert not claim_list(Searcher.AWAITED, world.now() - timedelta(seconds=1), LEASE)
+    assert claim_list(Searcher.AWAITED, world.now() - timedelta(hours=1), LEASE), "the clock was set back"
+
+
+def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
+    world.faults(job_stuck=0)
+    silent = letters(world, TOGETHER)
+    world.faults(create_500_before=1)
+    doubtful = letters(world, TOGETHER)
+    world.settle_simulator()
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    pass_time(world, 30)
+    assert (states(silent), states(doubtful)) == ({JobState.COMPLETED}, {JobState.IN_DOUBT})
+    assert {records.get_job(job.job_id).tries for job in doubtful} == {0}, "nobody has looked for them"
+
+
+def test_a_short_list_is_read_by_anybody(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(search_lease, "LONG_LIST", 2)
+    orders = in_doubt(world, 1)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    pass_time(world, 2)
+    assert states(orders) == {JobState.PARSING}
+
+
+@pytest.mark.parametrize("taken", Searcher)
+def test_a_cancelled_job_has_a_turn_of_its_own(world: World, taken: Searcher) -> None:
+    """It shares no listing, so a dozen of them would leave no turn to those that somebody waits for."""
+    [job] = in_doubt(world, 1)
+    cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
+    assert claim_list(taken, world.now(), LEASE)
+    pass_time(world, 2)
+    assert (Attempt.get().state == AttemptState.IN_DOUBT) is (taken is Searcher.OTHER)
+    pass_time(world, LEASE.total_seconds())
+    assert Attempt.get().state != AttemptState.IN_DOUBT
+
+
+def shares_no_listing(world: World, why: str) -> None:
+    """One attempt in doubt that is searched for alone."""
+    [job] = in_doubt(world, 1)
+    if why == "cancelled":
+        cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
+    else:
+        Attempt.update(key_id="an earlier key").execute()
+
+
+@pytest.mark.parametrize("why", ["cancelled", "another key"])
+def test_who_shares_no_listing_asks_for_its_turn_seldom(world: World, why: str) -> None:
+    shares_no_listing(world, why)
+    assert claim_list(Searcher.OTHER, world.now(), LEASE)
+    pass_time(world, 2)
+    release_list(Searcher.OTHER, world.now())
+    pass_time(world, 10)
+    assert Attempt.get().state == AttemptState.IN_DOUBT
+    pass_time(world, search_lease.OTHERS_AGAIN_S)
+    assert Attempt.get().state != AttemptState.IN_DOUBT
+
+
+def test_the_only_process_frees_the_second_turn_too(world: World) -> None:
+    shares_no_listing(world, "cancelled")
+    assert claim_list(Searcher.OTHER, world.now(), LEASE)
+    recover(world.services)
+    pass_time(world, 2)
+    assert Attempt.get().state != AttemptState.IN_DOUBT
+
+
+def test_a_large_group_is_put_off_for_longer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(search_lease, "ASKING_AT_ONCE", 1)
+    letters(world, 1)
+    look(world)  # the hourly comparison, which would find them as well
+    orders = in_doubt(world, TOGETHER)
+    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    soonest = world.now() + timedelta(seconds=2 + TOGETHER * search_lease.AGAIN_S)
+    pass_time(world, 2)
+    assert states(orders) == {JobState.IN_DOUBT}
+    for job in orders:
+        assert soonest < (records.get_job(job.job_id).due_at or soonest) < world.now() + LEASE / 2
+
+
+def test_those_who_wait_ask_again_together_and_many_ask_seldom() -> None:
+    even = datetime(2026, 11, 24, 12, tzinfo=UTC)
+    again = {search_lease.next_try(even + timedelta(seconds=seconds)) for seconds in (0, 0.1, 1.9)}
+    assert again == {even + timedelta(seconds=2)}
+    assert search_lease.next_try(even, waiting=1000) == even + timedelta(seconds=42)

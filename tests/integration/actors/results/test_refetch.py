@@ -1,0 +1,103 @@
+"""A result that the store has lost comes back as it was, for nothing; what was deleted does not."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+from actors.results.refetch import refetch_result
+from actors.scheduler.loop import sweep
+from domain.job.states import JobState, Provenance
+from domain.settings import Mode
+from llamaparse.client import LlamaParseClient
+from llamaparse.simulator import RunningSimulator
+from models.storage.erasures import open_erasure
+from models.storage.results import is_whole
+from models.tables import Job
+from tests.support.database import KINDS, state_of
+from tests.support.world import World, world_of
+
+
+@pytest.fixture(params=KINDS)
+def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
+    with state_of(request.param, tmp_path), world_of(simulator, tmp_path) as built:
+        yield built
+
+
+def files(world: World) -> dict[Path, bytes]:
+    """All that the store has but for raw documents."""
+    found = (world.folder / "store").rglob("*")
+    return {path: path.read_bytes() for path in found if path.is_file() and path.parent.name != "raw"}
+
+
+def lost(world: World) -> Job:
+    job = world.run_until(world.order_sample())
+    for path in files(world):
+        path.unlink()
+    return job
+
+
+@pytest.mark.parametrize("suffix", [".md", ".json"])
+def test_a_damaged_result_and_its_copy_come_back_as_they_were(world: World, suffix: str) -> None:
+    both = [world.run_until(world.order_sample()) for _ in range(2)]
+    assert [job.provenance for job in both] == [Provenance.REAL, Provenance.CACHED]
+    before = files(world)
+    for path, content in before.items():
+        if path.suffix == suffix:
+            path.write_bytes(content.replace(b"olicy", b"olice"))
+    for job in both:
+        assert not is_whole(world.services.store, job)
+        refetch_result(world.services, job.job_id)
+    assert (files(world), world.stats()["jobs_created"]) == (before, 1)
+
+
+def test_the_provider_is_not_asked_for_what_is_there_or_was_never_its_own(world: World) -> None:
+    world.mode = Mode.MOCK
+    mocked = lost(world)
+    world.mode = Mode.REAL
+    whole, unfinished = world.run_until(world.order_sample()), world.order_sample()
+    before = world.stats()["requests"]
+    for job_id in (mocked.job_id, whole.job_id, unfinished.job_id, uuid4()):
+        refetch_result(world.services, job_id)
+    assert world.stats()["requests"] == before
+
+
+def test_what_can_not_be_had_now_comes_back_for_the_next_reader(world: World) -> None:
+    job = lost(world)
+    for is_away in (True, False):
+        world.faults(html_error=int(is_away))
+        refetch_result(world.services, job.job_id)
+        assert is_whole(world.services.store, job) is not is_away
+
+
+def test_another_result_than_the_one_that_was_told_of_is_not_taken(world: World) -> None:
+    job = lost(world)
+    Job.update(parsed_sha256="0" * 64).execute()
+    refetch_result(world.services, job.job_id)
+    assert files(world) == {}
+
+
+def test_what_is_deleted_while_it_is_fetched_stays_deleted(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    job, get_result = lost(world), LlamaParseClient.get_result
+
+    def deleted_meanwhile(*said: Any, **more: Any) -> Any:
+        open_erasure(job.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=False)
+        return get_result(*said, **more)
+
+    monkeypatch.setattr(LlamaParseClient, "get_result", deleted_meanwhile)
+    refetch_result(world.services, job.job_id)
+    assert files(world) == {}
+
+
+def test_what_was_taken_over_from_a_cancelled_order_comes_back_too(world: World) -> None:
+    first = world.run_until(world.order_sample(), JobState.PARSING)
+    world.settle_simulator()
+    world.cancel(first)
+    sweep(world.services)
+    job = lost(world)
+    refetch_result(world.services, job.job_id)
+    assert (is_whole(world.services.store, job), world.stats()["jobs_created"]) == (True, 1)

@@ -1,0 +1,308 @@
+"""Everything that the provider made is stored before a job is completed, whatever its links do."""
+
+import json
+import zipfile
+from collections import Counter
+from collections.abc import Callable
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from datetime import timedelta
+from itertools import count
+from urllib.parse import parse_qs
+
+import pytest
+
+from actors.results.refetch import refetch_result
+from domain.errors import NotFound, ResultLost
+from domain.job.states import JobState, Provenance
+from domain.job.submission import archive_path
+from models.db.database import close_connection
+from models.jobs import records
+from models.storage import erasures
+from models.storage.result_archive import open_archive
+from models.storage.results import is_whole, read_markdown
+from models.tables import Job
+from tests.support.database import state_of
+from tests.support.provider.proxy import PARSE, standing_in
+from tests.support.system.raw_server import RawServer, reply
+from tests.support.world import KEY, World, world_of
+
+SIGNATURE = "s3cr3t-signature"
+PICTURE = bytes(range(256)) * 40
+
+
+@dataclass
+class Site:
+    """A provider whose results link to a separate file server."""
+
+    world: World = field(init=False)
+    files: RawServer = field(init=False)
+    images: list[str] = field(default_factory=lambda: ["a.png", "b.png"])
+    extra: dict = field(default_factory=dict)
+    answers: dict[str, list[bytes]] = field(default_factory=dict)
+    """Raw responses by path, used in turn; the last one is repeated."""
+    links_issued: int = 0
+    fails: Callable[[list[str]], int] = lambda query: 0
+    """The error status for a request with these expansions, or 0."""
+
+    def fail(self, exchange):
+        if status_code := self.fails(parse_qs(exchange.query).get("expand", [])):
+            exchange.status, exchange.said = status_code, {"detail": "no"}
+
+    def serve_file(self, conversation):
+        waiting = self.answers.get(conversation.read().target.partition("?")[0], [picture()])
+        conversation.send(waiting.pop(0) if len(waiting) > 1 else waiting[0])
+
+    def enrich(self, exchange):
+        if exchange.method == "GET" and exchange.path.startswith(f"{PARSE}/") and exchange.status == 200:
+            exchange.said.pop("result_content_metadata", None)
+            self.links_issued += 1
+            images = [
+                {"filename": name, "index": index, "presigned_url": self.link(index)}
+                for index, name in enumerate(self.images)
+            ]
+            exchange.said |= {"images_content_metadata": {"images": images, "total_count": len(images)}, **self.extra}
+
+    def link(self, index):
+        return f"{self.files.url}/{index}?issue={self.links_issued}&signature={SIGNATURE}"
+
+    def parse(self, **request):
+        job = self.world.run_until(self.world.order_sample(**request))
+        assert job.state == JobState.COMPLETED
+        return job
+
+    def stored(self, job):
+        """The bytes of each artifact; None for a missing one."""
+        with open_archive(self.world.services.store, records.get_job(job.job_id)) as archive:
+            return {
+                name: b"".join(archive.iter_artifact(name)) if artifact.is_stored else None
+                for name, artifact in archive.artifacts.items()
+            }
+
+    def archive_file(self, job):
+        return self.world.folder / "store" / archive_path(job.document.user_id, job.document_id)
+
+    def downloads(self):
+        return Counter(request.target.partition("?")[0] for request in self.files.requests)
+
+
+def picture(**headers):
+    return reply(200, PICTURE, "image/png", {"Connection": "close", **headers})
+
+
+def status(code, **headers):
+    return reply(code, b"", None, {"Connection": "close", **headers})
+
+
+@contextmanager
+def site_of(simulator, folder, **environment):
+    site = Site()
+    with (
+        RawServer(site.serve_file) as site.files,
+        standing_in(simulator.base_url, site.fail, site.enrich) as url,
+        state_of("sqlite", folder),
+        world_of(simulator, folder, LLAMA_CLOUD_BASE_URL=url, **environment) as site.world,
+    ):
+        yield site
+        assert list((folder / "store" / "staging").iterdir()) == []
+
+
+@pytest.fixture
+def site(simulator, tmp_path):
+    with site_of(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as built:
+        yield built
+
+
+def test_parts_and_files_are_stored_as_sent(site):
+    site.extra = {"items": {"pages": [{"page_number": 1, "later": [1.5, "é"]}]}, "brand_new": {"a": "\ud800"}}
+    job = site.parse()
+    assert site.stored(job) == {"a.png": PICTURE, "b.png": PICTURE}
+    assert (job.warnings, job.failed_pages) == ([], [])
+    with open_archive(site.world.services.store, job) as archive:
+        assert {name: archive.load_part(name) for name in site.extra} == site.extra
+        assert archive.artifacts["a.png"].content_type == "image/png"
+        with pytest.raises(NotFound):
+            archive.iter_artifact("c.png")
+
+
+def test_no_credential_is_sent_with_a_download_or_stored(site):
+    site.extra = {"raw_parameters": {"tier": "fast", "webhook_configurations": [{"webhook_signing_secret": SIGNATURE}]}}
+    job = site.parse()
+    assert site.files.requests
+    assert not any(KEY in str(request) or "authorization" in request.headers for request in site.files.requests)
+    with zipfile.ZipFile(site.archive_file(job)) as archive:
+        assert not any(SIGNATURE.encode() in archive.read(member) for member in archive.namelist())
+
+
+def test_urls_in_parsed_content_are_never_downloaded(site):
+    item = {"type": "image", "url": f"{site.files.url}/content", "presigned_url": f"{site.files.url}/content"}
+    site.images, site.extra = [], {"items": {"pages": [{"page_number": 1, "items": [item]}]}}
+    site.parse()
+    assert site.files.connections == 0
+
+
+def test_hostile_file_names_are_made_safe(site, tmp_path):
+    site.images = ["../../../escaped.png", "a.png", "a.png"]
+    names = list(site.stored(site.parse()))
+    assert len(set(names)) == 3
+    assert not any("/" in name for name in names)
+    assert list(tmp_path.parent.rglob("escaped.png")) == []
+
+
+def test_another_port_of_the_providers_host_is_refused(simulator, tmp_path):
+    with site_of(simulator, tmp_path) as site:
+        job = site.parse()
+        assert (site.files.connections, len(job.warnings)) == (0, 1)
+        assert site.stored(job) == {"a.png": None, "b.png": None}
+
+
+def test_a_redirect_from_the_provider_passes_the_guard(simulator, tmp_path):
+    def redirect(exchange):
+        if exchange.path == "/file":
+            exchange.status, exchange.told = 302, {"Location": f"{files.url}/0"}
+            redirected.append(exchange.headers)
+
+    def link_to_itself(exchange):
+        if exchange.method == "GET" and exchange.path.startswith(f"{PARSE}/"):
+            exchange.said["result_content_metadata"] = {"xlsx": {"size_bytes": 1, "presigned_url": f"{url}/file"}}
+            exchange.said["images_content_metadata"] = None
+
+    redirected = []
+    with (
+        RawServer(lambda conversation: None) as files,
+        standing_in(simulator.base_url, redirect, link_to_itself) as url,
+        state_of("sqlite", tmp_path),
+        world_of(simulator, tmp_path, LLAMA_CLOUD_BASE_URL=url) as world,
+    ):
+        job = world.run_until(world.order_sample())
+        assert (job.state, len(job.warnings), files.connections) == (JobState.COMPLETED, 1, 0)
+    assert [KEY in str(headers) for headers in redirected] == [False]
+
+
+def test_allowed_redirects_are_followed_but_not_in_circles(site):
+    site.answers = {"/0": [status(307, Location="/elsewhere")], "/1": [status(302, Location="/1")]}
+    assert site.stored(site.parse()) == {"a.png": PICTURE, "b.png": None}
+    assert site.downloads()["/1"] == 6
+
+
+@pytest.mark.parametrize("failure", [status(500), picture()[:-100], b""], ids=["500", "cut", "closed"])
+@pytest.mark.parametrize("times", [1, 7])
+def test_a_download_that_fails_for_a_while_is_repeated(site, failure, times):
+    site.answers = {"/1": [failure] * times + [picture()]}
+    job = site.parse()
+    assert (site.stored(job), job.warnings) == ({"a.png": PICTURE, "b.png": PICTURE}, [])
+
+
+def test_links_that_expire_during_the_download_are_renewed(site):
+    site.answers = {"/1": [status(403), picture()]}
+    job = site.parse()
+    _, expired, renewed = (request.target for request in site.files.requests)
+    assert expired != renewed
+    assert site.stored(job)["b.png"] == PICTURE
+
+
+def test_a_download_that_keeps_failing_ends_in_a_warning_and_can_be_fetched_later(site):
+    site.answers = {"/0": [status(500)]}
+    job = site.parse()
+    assert site.stored(job) == {"a.png": None, "b.png": PICTURE}
+    assert read_markdown(site.world.services.store, job)
+    assert len(job.warnings) == 1
+    assert SIGNATURE not in json.dumps(job.warnings)
+    assert site.world.ahead < timedelta(minutes=2)
+    with open_archive(site.world.services.store, job) as archive, pytest.raises(ResultLost):
+        archive.iter_artifact("a.png")
+
+    site.answers = {"/1": [status(500)]}
+    refetch_result(site.world.services, job.job_id)
+    assert site.stored(job) == {"a.png": PICTURE, "b.png": PICTURE}
+    assert (records.get_job(job.job_id).warnings, site.world.stats()["jobs_created"]) == ([], 1)
+
+
+def test_a_refetch_never_replaces_an_archive_by_a_smaller_one(site):
+    site.answers = {"/0": [status(500)]}
+    job = site.parse()
+    site.images = []
+    refetch_result(site.world.services, job.job_id)
+    assert site.stored(job) == {"a.png": None, "b.png": PICTURE}
+    assert records.get_job(job.job_id).warnings == job.warnings
+
+
+@pytest.mark.parametrize("damage", [lambda data: b"", lambda data: data[:80] + b"damage" + data[86:]])
+def test_a_damaged_archive_is_fetched_again(site, damage):
+    job = site.parse()
+    file = site.archive_file(job)
+    file.write_bytes(damage(file.read_bytes()))
+    assert not is_whole(site.world.services.store, job)
+    refetch_result(site.world.services, job.job_id)
+    assert is_whole(site.world.services.store, job)
+    assert site.stored(job) == {"a.png": PICTURE, "b.png": PICTURE}
+
+
+def test_a_cached_copy_keeps_its_files_when_the_original_is_deleted(site):
+    world = site.world
+    original, copy = site.parse(), site.parse()
+    assert (copy.provenance, site.downloads()) == (Provenance.CACHED, {"/0": 1, "/1": 1})
+    erasures.open_erasure(original.document_id, who="me", why="asked", now=world.now(), instance="t", exchange=False)
+    erasures.remove_stored(world.services.store, original.document, world.now())
+    assert not site.archive_file(original).exists()
+    assert site.stored(copy) == {"a.png": PICTURE, "b.png": PICTURE}
+
+
+def test_a_copy_of_a_result_without_an_archive_is_completed_from_the_provider(site):
+    original = site.parse()
+    site.archive_file(original).unlink()
+    Job.update(archive_bytes=None, warnings=None, failed_pages=None).execute()  # as release 0.1 stored it
+    assert is_whole(site.world.services.store, records.get_job(original.job_id))
+    copy = site.parse()
+    assert (copy.provenance, copy.warnings, site.world.stats()["jobs_created"]) == (Provenance.CACHED, [], 1)
+    assert site.stored(copy) == {"a.png": PICTURE, "b.png": PICTURE}
+
+
+def test_a_result_taken_over_from_a_cancelled_job_has_its_files(site):
+    first = site.world.run_until(site.world.order_sample(), JobState.PARSING)
+    site.world.until_completed_there()
+    site.world.cancel(first)
+    site.answers = {"/1": [status(500)] * 4 + [picture()]}
+    assert site.stored(site.parse()) == {"a.png": PICTURE, "b.png": PICTURE}
+    assert site.world.stats()["jobs_created"] == 1
+
+
+def test_a_slow_download_keeps_the_scheduler_away(site):
+    def slowly(conversation):
+        site.world.ahead += timedelta(seconds=50)
+        due_in.append(Job.get().due_at - site.world.now())
+        close_connection()
+        site.serve_file(conversation)
+
+    due_in, site.images = [], ["a", "b", "c", "d"]
+    with RawServer(slowly) as site.files:
+        site.parse()
+    assert min(due_in[1:]) > timedelta()
+
+
+@pytest.mark.parametrize("has_markdown", [True, False])
+def test_fast_stores_markdown_if_the_provider_has_it(site, has_markdown):
+    site.world.faults(fast_no_markdown=int(not has_markdown))
+    job = site.parse(tier="fast")
+    with open_archive(site.world.services.store, job) as archive:
+        assert ("markdown" in archive.parts, "text" in archive.parts, job.warnings) == (has_markdown, True, [])
+
+
+@pytest.mark.parametrize(
+    ("expansion", "status_code", "warnings"), [("xlsx_content_metadata", 404, 0), ("items", 500, 1)]
+)
+def test_one_part_that_keeps_failing_does_not_cost_the_others(site, expansion, status_code, warnings):
+    site.fails = lambda query: status_code if expansion in query else 0
+    job = site.parse()
+    with open_archive(site.world.services.store, job) as archive:
+        assert {"markdown", "text", "metadata", "images_content_metadata"} <= set(archive.parts)
+    assert len(job.warnings) == warnings
+
+
+@pytest.mark.parametrize("failed_calls", [4, 5, 6, 7])
+def test_an_outage_costs_no_part(site, failed_calls):
+    calls = count()
+    site.fails = lambda query: 503 if "text" in query and next(calls) < failed_calls else 0
+    job = site.parse()
+    with open_archive(site.world.services.store, job) as archive:
+        assert ({"items", "markdown_full"} <= set(archive.parts), job.warnings) == (True, [])

@@ -1,0 +1,225 @@
+"""The same work is paid once, whatever lies between admission and paid call: hours, restarts, other processes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+from typing import Any, BinaryIO, NoReturn
+from uuid import uuid4
+
+import pytest
+
+from actors.recovery.in_doubt import recover
+from actors.scheduler.loop import sweep
+from actors.steps import send
+from actors.steps.budget_check import check_budget
+from domain.errors import ProviderUnavailable
+from domain.job.states import JobState, Provenance
+from domain.settings import Mode
+from llamaparse.client import LlamaParseClient
+from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
+from models.jobs import records
+from models.jobs.redo import find_mocked, open_redo, open_retry
+from models.money import ledger_check
+from models.tables import Job
+from tests.support.database import KINDS, state_of
+from tests.support.orphan_jobs import made_there, restore, search
+from tests.support.world import World, world_of
+
+HOURS = timedelta(minutes=130)
+"""Longer than `PARSEGATE_STUCK_AFTER_SECONDS`."""
+
+
+@pytest.fixture
+def simulator() -> Iterator[RunningSimulator]:
+    """Without a cache of its own, which would hide what is paid twice."""
+    settings = SimulatorSettings(latency_s=0.01, cache_hours=0, parse_limit="500/1", upload_limit="500/1")
+    running = serve(settings, "127.0.0.1", 0)
+    yield running
+    running.stop()
+
+
+@pytest.fixture(params=KINDS)
+def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
+    with state_of(request.param, tmp_path), world_of(simulator, tmp_path) as built:
+        yield built
+        assert ledger_check.find_faults() == []
+
+
+def check_paid_once(world: World, *twins: Job) -> None:
+    ended = [world.run_until(job) for job in twins]
+    assert {job.state for job in ended} == {JobState.COMPLETED}
+    assert {job.provenance for job in ended} == {Provenance.REAL, Provenance.CACHED}
+    assert world.stats()["jobs_created"] == 1
+
+
+def wait_in_vain(world: World) -> None:
+    """Time passes, the clock sweeps, and all that it asks for is tried."""
+    for _ in range(26):
+        world.ahead += HOURS / 26
+        sweep(world.services)
+        world.drain()
+
+
+def test_while_uploads_fail_for_hours(world: World) -> None:
+    world.faults(upload_500=1)
+    twins = world.order_sample(), world.order_sample()
+    world.drain()
+    wait_in_vain(world)
+    world.faults(upload_500=0)
+    check_paid_once(world, *twins)
+
+
+def test_who_can_not_be_sent_holds_up_nobody_for_ever(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Nothing was paid for the first one: the second one goes after PARSEGATE_STUCK_AFTER_SECONDS."""
+    first, second = world.order_sample(), world.order_sample()
+    upload, stuck = LlamaParseClient.upload_file, list[str]()
+
+    def upload_file(client: LlamaParseClient, content: BinaryIO, filename: str, **said: Any) -> Any:
+        stuck.append(str(said["external_file_id"]))
+        if said["external_file_id"] == stuck[0]:
+            raise ProviderUnavailable("503")
+        return upload(client, content, filename, **said)
+
+    monkeypatch.setattr(LlamaParseClient, "upload_file", upload_file)
+    world.drain()
+    wait_in_vain(world)
+    assert world.run_until(second).provenance == Provenance.REAL
+    monkeypatch.undo()
+    check_paid_once(world, first, second)
+
+
+def test_while_the_list_is_away_for_hours(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first may have been paid: who orders the same again waits until that is known."""
+
+    def away(*_: object, **said: object) -> NoReturn:
+        raise ProviderUnavailable("503")
+
+    world.faults(create_answer_lost=1)
+    first = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    world.faults(create_answer_lost=0)
+    monkeypatch.setattr(LlamaParseClient, "list_jobs", away)
+    second = world.order_sample()
+    world.drain()
+    wait_in_vain(world)
+    monkeypatch.undo()
+    check_paid_once(world, first, second)
+
+
+def test_after_hours_in_which_nothing_ran(world: World) -> None:
+    """The first one's result is there, and the second one is looked at before it."""
+    first = world.run_until(world.order_sample(), JobState.PARSING)
+    second = world.order_sample()
+    world.drain()
+    world.until_completed_there()
+    world.ahead += HOURS
+    recover(world.services)
+    sweep(world.services)
+    check_budget(world.services, second.job_id)
+    check_paid_once(world, second, first)
+
+
+def test_when_a_restored_copy_adopts_the_other_one(world: World) -> None:
+    """The copy knows neither as admitted; the first was paid since, and the second is looked at first."""
+    first, second = world.order_sample(), world.order_sample()
+    world.queue.clear()
+    restore(world)
+    check_budget(world.services, second.job_id)
+    check_budget(world.services, first.job_id)
+    world.drain()
+    made_there(world, records.get_job(first.job_id), parsegate_attempt=str(uuid4()))
+    search(world)
+    check_paid_once(world, first, second)
+
+
+def mocked(world: World) -> Job:
+    """A document that the local parser stood in for."""
+    world.mode = Mode.MOCK
+    job = world.run_until(world.order_sample())
+    world.mode = Mode.REAL
+    return job
+
+
+def redo(world: World, job: Job) -> Job | None:
+    made = open_redo(job, who="me", now=world.now(), due_at=world.now())
+    return None if made is None else records.get_job(made)
+
+
+def test_what_a_retry_has_done_for_real_is_not_done_again(world: World) -> None:
+    job = mocked(world)
+    first = redo(world, job)
+    assert first is not None
+    again = open_retry(world.cancel(first), who="me", token=None, now=world.now(), due_at=world.now())
+    assert world.run_until(again).provenance == Provenance.REAL
+    assert find_mocked(10) == []
+    assert redo(world, job) is None
+
+
+def test_what_may_still_be_paid_for_is_not_done_again(world: World) -> None:
+    job = mocked(world)
+    first = redo(world, job)
+    assert first is not None
+    world.faults(create_answer_lost=1)
+    world.run_until(first, JobState.IN_DOUBT)
+    world.faults(create_answer_lost=0)
+    world.cancel(first)
+    assert find_mocked(10) == []
+    assert redo(world, job) is None
+
+
+def test_an_order_by_the_official_sdk_is_the_same_work_as_one_of_our_own_interface(world: World) -> None:
+    """The SDK names the version that is asked for anyway."""
+    first = world.run_until(world.order_sample())
+    second = world.run_until(world.order_sample(options={"version": "latest"}))
+    assert (first.provenance, second.provenance) == (Provenance.REAL, Provenance.CACHED)
+    assert (second.reused_from, world.stats()["jobs_created"]) == (first.job_id, 1)
+
+
+@pytest.mark.parametrize("state", [JobState.PARSING, JobState.IN_DOUBT])
+def test_what_a_cancelled_order_has_paid_for_goes_to_the_one_that_waited(world: World, state: JobState) -> None:
+    """The cancel comes too late for the provider, and the second order is looked at before that is known."""
+    world.faults(create_answer_lost=int(state is JobState.IN_DOUBT))
+    first = world.run_until(world.order_sample(), state)
+    world.faults(create_answer_lost=0)
+    second = world.order_sample()
+    world.drain()
+    world.settle_simulator()
+    world.cancel(first)
+    check_budget(world.services, second.job_id)
+    done = world.run_until(second)
+    assert (done.state, done.provenance, done.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
+    assert world.stats()["jobs_created"] == 1
+
+
+@pytest.mark.parametrize("fault", ["job_stuck", "create_500_before"])
+def test_who_waited_pays_if_the_cancelled_order_came_to_nothing(world: World, fault: str) -> None:
+    world.faults(**{fault: 1})
+    first = world.run_until(world.order_sample(), JobState.PARSING, JobState.IN_DOUBT)
+    world.faults(**{fault: 0})
+    second = world.order_sample()
+    world.drain()
+    world.cancel(first)
+    assert world.run_until(second).provenance == Provenance.REAL
+
+
+def test_a_twin_that_is_cancelled_just_before_the_claim_is_not_paid_again(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The first lay reserved for hours, so the second was sent; that is cancelled as the first one goes on."""
+    first = world.order_sample()
+    world.handle_until("start_parse")
+    world.ahead += HOURS
+    second, claim = world.order_sample(), send._claim
+    world.drain()
+    world.settle_simulator()
+
+    def cancel_and_claim(*said: Any) -> bool:
+        assert world.cancel(second).state == JobState.CANCELLED
+        return claim(*said)
+
+    with monkeypatch.context() as meanwhile:
+        meanwhile.setattr(send, "_claim", cancel_and_claim)
+        send.start_parse(world.services, first.job_id)
+    assert world.run_until(first).provenance == Provenance.CACHED
+    assert world.stats()["jobs_created"] == 1

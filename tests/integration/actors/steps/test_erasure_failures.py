@@ -1,0 +1,157 @@
+"""Deleting at a provider that refuses, forgets and lists as it likes: all goes in the end, or is named as given up."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+from io import BytesIO
+from uuid import uuid4
+
+import pytest
+
+from actors.scheduler.loop import sweep
+from actors.steps.erase import GIVE_UP_AFTER, erase_document
+from domain.wire.messages import Message
+from llamaparse.client import LlamaParseClient
+from models.service_tables import Pace
+from models.storage import erasures
+from models.tables import Attempt, Job
+from tests.support.orphan_jobs import look, made_there
+from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, answering, nothing, once
+from tests.support.worker import working
+from tests.support.world import KEY, World
+
+
+def parsed(world: World) -> Job:
+    """A document that has ended, and of which the provider has a job and a file."""
+    return world.run_until(world.order_sample())
+
+
+def delete(world: World, job: Job) -> None:
+    erasures.open_erasure(job.document_id, who="me", why="asked for", now=world.now(), instance="i", exchange=True)
+    erase_document(world.services, job.document_id)
+
+
+def try_again(world: World) -> None:
+    world.ahead += timedelta(hours=1)
+    sweep(world.services)
+    world.drain()
+
+
+def waits_for(job: Job) -> str:
+    """Why something is left; empty if nothing is."""
+    erasure = erasures.get_erasure(job.document_id)
+    assert erasure is not None
+    assert (erasure.finished_at is None) == (erasure.last_error is not None)
+    return erasure.last_error or ""
+
+
+def outcomes(job: Job) -> dict[str, str]:
+    """How it went for what was at the provider, by the last part of its place."""
+    things = erasures.things_of(job.document_id)
+    return {thing.place.rpartition("/")[2]: thing.outcome for thing in things if thing.what.startswith("provider")}
+
+
+@pytest.mark.parametrize(("method", "path"), [("DELETE", PARSE), ("DELETE", FILES), ("GET", FILES)])
+def test_what_the_provider_refuses_to_remove_is_tried_again(world: World, hands: Hands, method: str, path: str) -> None:
+    job = parsed(world)
+    hands.ask = answering(method, path, 400, "not while it is in use")
+    delete(world, job)
+    assert "not while it is in use" in waits_for(job)
+    hands.ask = nothing
+    try_again(world)
+    assert waits_for(job) == ""
+    assert (world.stats()["jobs_deleted"], world.stats()["files"]) == (1, 0)
+
+
+@pytest.mark.parametrize("status", [404, 405, 422])
+def test_where_uploads_can_not_be_looked_for_the_deletion_ends_and_says_so(
+    world: World, hands: Hands, status: int
+) -> None:
+    """A server that speaks the provider's API may have no such list."""
+    job = parsed(world)
+    hands.ask = answering("GET", FILES, status)
+    delete(world, job)
+    sought = f"files?external_file_id={Attempt.get().attempt_id}"
+    assert (waits_for(job), outcomes(job)[sought]) == ("", "given_up")
+    assert sorted(outcomes(job).values()) == ["given_up", "removed", "removed"]
+
+
+def test_a_list_that_shows_what_was_deleted_proves_nothing(world: World, hands: Hands) -> None:
+    """It may be a while behind."""
+    job, ours = parsed(world), str(Attempt.get().attempt_id)
+
+    def behind(each: Exchange) -> None:
+        if (each.method, each.path) == ("GET", FILES):
+            each.said["items"] = [{"id": "dfl-gone", "name": "a.pdf", "project_id": "p", "external_file_id": ours}]
+
+    hands.tell = behind
+    delete(world, job)
+    assert "deleted" in waits_for(job)
+    hands.tell = nothing
+    try_again(world)
+    assert waits_for(job) == ""
+
+
+@pytest.mark.parametrize(("status", "is_done"), [(404, True), (400, False)])
+def test_an_upload_that_is_gone_when_it_is_to_be_removed_holds_up_no_other_one(
+    world: World, hands: Hands, status: int, is_done: bool
+) -> None:
+    """Somebody else may have removed it since the list was made; what is refused is tried again."""
+    job, ours = parsed(world), str(Attempt.get().attempt_id)
+    assert world.services.provider is not None
+    world.services.provider.upload_file(BytesIO(b"%PDF-"), "a.pdf", external_file_id=ours)
+    listed = [{"id": "dfl-first", "external_file_id": ours}]
+
+    def first(each: Exchange) -> None:
+        if (each.method, each.path) == ("GET", FILES):
+            each.said["items"] = [*listed, *each.said["items"]]
+        if each.path == f"{FILES}/dfl-first":
+            listed.clear()
+            each.status, each.said = status, {"detail": "no"}
+
+    hands.tell = first
+    delete(world, job)
+    assert (waits_for(job) == "", world.stats()["files"] == 0) == (is_done, is_done)
+    try_again(world)
+    assert (waits_for(job), world.stats()["files"]) == ("", 0)
+
+
+def test_what_lies_at_another_address_waits_for_it_and_is_given_up_in_the_end(world: World) -> None:
+    job, right = parsed(world), world.services
+    with LlamaParseClient(world.simulator.base_url, KEY) as other:
+        world.services = replace(right, provider=other)
+        delete(world, job)
+        assert right.provider.base_url in waits_for(job)
+        assert set(outcomes(job).values()) == set()
+        world.ahead += GIVE_UP_AFTER
+        try_again(world)
+    world.services = right
+    assert (waits_for(job), set(outcomes(job).values())) == ("", {"given_up"})
+
+
+def test_a_second_job_that_is_found_while_the_last_thing_is_removed_is_removed_too(world: World, hands: Hands) -> None:
+    """The list may be compared at any moment; what it cost is asked for first."""
+    job = parsed(world)
+    made_there(world, job, parsegate_attempt=str(Attempt.get().attempt_id))
+    world.settle_simulator()
+    hands.ask = once("GET", FILES, lambda: look(world))
+    delete(world, job)
+    assert waits_for(job)
+    assert world.stats()["jobs_deleted"] == 1
+    assert Attempt.select().count() == 2
+    for _ in range(3):
+        try_again(world)
+    assert (waits_for(job), world.stats()["jobs_deleted"]) == ("", 2)
+
+
+def test_a_message_about_a_deletion_that_is_done_or_was_never_asked_for_takes_no_slot(world: World) -> None:
+    job, other = parsed(world), parsed(world)
+    delete(world, job)
+    before = world.stats()["requests"]
+    with working(world) as worker:
+        for document_id in (job.document_id, other.document_id, uuid4()):
+            world.queue.append(Message.nudge("erase_document", world.now(), document_id=document_id))
+        worker.drain()
+    assert Pace.select().where(Pace.seen_at.is_null(False)).count() == 0, "nobody took a slot"
+    assert (world.stats()["requests"], len(erasures.things_of(other.document_id))) == (before, 0)

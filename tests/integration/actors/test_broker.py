@@ -1,0 +1,396 @@
+"""The brokers' promises on a real RabbitMQ: what can't be done now goes back, what never can is kept."""
+
+from __future__ import annotations
+
+import gc
+import json
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from typing import Any
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+import dramatiq
+import pika
+import pytest
+from dramatiq.errors import ConnectionClosed
+from pika.exceptions import ChannelClosedByBroker
+
+from actors.broker import AdmittingConsumer, Delivered, EmbeddedBroker, RabbitBroker
+from actors.context import Services
+from actors.middleware.correlation import Correlation
+from actors.middleware.failures import MOST_DELIVERIES, Outcome
+from actors.registry import declare_actors
+from domain.errors import StoreRefused, StoreUnavailable
+from domain.wire.dead_letters import REASON_HEADER
+from domain.wire.messages import MAX_BODY, QUEUES, SUBMIT_EXCHANGE, Message, dead_letter_arguments, queue_arguments
+from models.admin.dead_letters import looking
+from tests.support.system.tcp_proxy import line_to
+from tests.support.waiting import until
+
+LIMIT_S = 30.0
+
+
+def job_message() -> Message:
+    return Message("check_budget", {"job_id": str(uuid4())}, str(uuid4()), 1)
+
+
+@contextmanager
+def working(broker: dramatiq.Broker) -> Iterator[dramatiq.Worker]:
+    worker = dramatiq.Worker(broker, worker_threads=2, worker_timeout=100)
+    worker.start()
+    try:
+        yield worker
+    finally:
+        worker.stop(10_000)
+
+
+@pytest.fixture
+def channel(fresh_amqp_url: str) -> Iterator[Any]:
+    connection = pika.BlockingConnection(pika.URLParameters(fresh_amqp_url))
+    yield connection.channel()
+    connection.close()
+
+
+def rabbit(
+    url: str, services: Callable[[], Services], probe: Callable[[], None] = lambda: None, **said: Any
+) -> RabbitBroker:
+    broker = RabbitBroker(confirm_delivery=True, middleware=[Correlation(), Outcome(probe)], **said)
+    broker.connect_to(url)
+    declare_actors(broker, services)
+    broker.declare_topology()
+    return broker
+
+
+def never() -> Services:
+    raise AssertionError("not to be asked for")
+
+
+def count(channel: Any, queue: str) -> int:
+    return int(channel.queue_declare(queue, passive=True).method.message_count)
+
+
+def dead_letter(channel: Any, queue: str) -> tuple[bytes, str]:
+    def get() -> Any:
+        method, properties, body = channel.basic_get(f"{queue}.XQ", auto_ack=True)
+        return (body, properties.headers[REASON_HEADER]) if method is not None else None
+
+    found: tuple[bytes, str] = until(get, what=f"a dead letter in {queue}.XQ")
+    return found
+
+
+def test_every_queue_is_a_quorum_queue_and_dead_letters_stay(fresh_amqp_url: str, channel: Any) -> None:
+    broker = rabbit(fresh_amqp_url, never)
+    broker.declare_topology()
+    for queue in QUEUES:
+        channel.queue_declare(queue, durable=True, arguments=queue_arguments(queue))
+        channel.queue_declare(f"{queue}.DQ", durable=True, arguments=queue_arguments(queue))
+        channel.queue_declare(f"{queue}.XQ", durable=True, arguments=dead_letter_arguments())
+    channel.exchange_declare("parsegate.submit", passive=True)
+    channel.exchange_declare("parsegate.events", passive=True)
+    broker.close()
+
+
+def test_a_message_says_which_job_order_and_tenant_it_is_about(fresh_amqp_url: str, channel: Any) -> None:
+    """In its queue, and as a dead letter."""
+    labels = {"correlation_id": str(uuid4()), "tenant": "Bäckerei"}
+    broker = rabbit(fresh_amqp_url, never, labels_of=lambda said: labels)
+    message = job_message()
+    broker.send(message)
+    seen = channel.basic_get("budget-check")
+    assert seen[1].headers.items() >= {"job_id": message.kwargs["job_id"], **labels}.items()
+    channel.basic_nack(seen[0].delivery_tag, requeue=True)
+    with working(broker):
+        until(lambda: count(channel, "budget-check.XQ"), what="a dead letter")
+    headers = channel.basic_get("budget-check.XQ", auto_ack=True)[1].headers
+    assert headers.pop(REASON_HEADER)
+    assert headers.items() >= {"job_id": message.kwargs["job_id"], **labels}.items()
+    broker.close()
+
+
+def test_a_message_waits_while_the_store_is_away_and_is_done_afterwards(fresh_amqp_url: str, channel: Any) -> None:
+    away, tries = threading.Event(), []
+    away.set()
+
+    def services() -> Services:
+        tries.append(away.is_set())
+        if away.is_set():
+            raise StoreUnavailable("no database")
+        raise LookupError("reached the actor")
+
+    def probe() -> None:
+        if away.is_set():
+            raise StoreUnavailable("still none")
+
+    broker = rabbit(fresh_amqp_url, services, probe)
+    with working(broker):
+        message = job_message()
+        broker.send(message)
+        until(lambda: tries, what="the first try")
+        away.clear()
+        body, reason = dead_letter(channel, "budget-check")
+    assert tries[0] is True
+    assert tries[-1] is False
+    assert json.loads(body)["message_id"] == message.message_id
+    assert reason == "LookupError: reached the actor"
+    assert count(channel, "budget-check") == 0
+    broker.close()
+
+
+def test_a_header_that_pika_can_not_read_stops_nobody(
+    fresh_amqp_url: str, channel: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A time in the year 146 billion, which whoever may order documents can write."""
+    broker = rabbit(fresh_amqp_url, never)
+    with monkeypatch.context() as patched:
+        patched.setattr("pika.data.calendar.timegm", lambda _: 2**62)
+        odd = pika.BasicProperties(headers={"at": datetime(2026, 1, 1, tzinfo=UTC)})
+        channel.basic_publish("", "submit", b"no order", odd)
+    channel.basic_publish(
+        "", "submit", b"no order", pika.BasicProperties(headers={b"\xff": "x", "long": "x" * 100_000})
+    )
+    with working(broker):
+        for _ in range(2):
+            body, reason = until(lambda: dead_letter(channel, "submit"), what="it is a dead letter")
+            assert (body, "JSON" in reason) == (b"no order", True)
+    broker.close()
+
+
+def test_who_may_order_can_do_nothing_else(fresh_amqp_url: str, channel: Any) -> None:
+    """A nudge about a job comes by the queue of orders too, and its failures count on that job."""
+    broker = rabbit(fresh_amqp_url, never)
+    nudge = Message("fetch_source", {"job_id": str(uuid4())}, str(uuid4()), 1).encode()
+    forged = pika.BasicProperties(headers={"x-delivery-count": MOST_DELIVERIES})
+    channel.basic_publish(SUBMIT_EXCHANGE, "", nudge, forged)
+    with working(broker):
+        body, reason = dead_letter(channel, "submit")
+    assert body == nudge
+    assert SUBMIT_EXCHANGE in reason
+    broker.close()
+
+
+def test_what_a_stopping_worker_holds_goes_back_to_its_queue(fresh_amqp_url: str, channel: Any) -> None:
+    tried = threading.Event()
+
+    def services() -> Services:
+        tried.set()
+        raise StoreUnavailable("no database")
+
+    def probe() -> None:
+        raise StoreUnavailable("still none")
+
+    broker = rabbit(fresh_amqp_url, services, probe)
+    with working(broker):
+        broker.send(job_message())
+        assert tried.wait(LIMIT_S)
+    until(lambda: count(channel, "budget-check") == 1, what="the message is back")
+    assert count(channel, "budget-check.XQ") == 0
+    broker.close()
+
+
+def test_a_message_that_no_worker_finishes_counts_on_its_job(fresh_amqp_url: str, channel: Any) -> None:
+    """RabbitMQ would drop it later without a word to its job, and the clock would send the next one for ever."""
+    reached, counted = threading.Event(), []
+
+    def services() -> Services:
+        reached.set()
+        raise LookupError("reached the actor")
+
+    outcome = Outcome(lambda: None, lambda said, error: counted.append((said, type(error).__name__)))
+    broker = RabbitBroker(confirm_delivery=True, middleware=[outcome])
+    broker.connect_to(fresh_amqp_url)
+    declare_actors(broker, services)
+    broker.declare_topology()
+    message = job_message()
+    broker.send(message)
+    for _ in range(MOST_DELIVERIES):
+        method = until(lambda: channel.basic_get("budget-check")[0], what="it is handed out again")
+        channel.basic_nack(method.delivery_tag, requeue=True)
+    with working(broker):
+        body, reason = dead_letter(channel, "budget-check")
+    assert json.loads(body)["message_id"] == message.message_id
+    assert reason.startswith("NeverFinished:")
+    assert str(MOST_DELIVERIES) in reason
+    assert counted == [(message.kwargs, "NeverFinished")]
+    assert not reached.is_set()
+    broker.close()
+
+
+def test_a_late_acknowledgement_does_not_hit_another_message(fresh_amqp_url: str, channel: Any) -> None:
+    broker = rabbit(fresh_amqp_url, never)
+    broker.send(job_message())
+    first = broker.consume("budget-check", prefetch=1, timeout=100)
+    assert isinstance(first, AdmittingConsumer)
+    old = until(lambda: next(first), what="the message")
+    first.close()
+    second = broker.consume("budget-check", prefetch=1, timeout=100)
+    again = until(lambda: next(second), what="the message again")
+    assert isinstance(old, Delivered)
+    assert isinstance(again, Delivered)
+    assert old.tag == again.tag
+    second.ack(old)
+    second.nack(old)
+    second.close()
+    until(lambda: count(channel, "budget-check") == 1, what="the message is still there")
+    assert count(channel, "budget-check.XQ") == 0
+    broker.close()
+
+
+def test_a_message_whose_line_was_cut_comes_again(fresh_amqp_url: str) -> None:
+    """What was done for it is said on no other connection."""
+    address = urlsplit(fresh_amqp_url)
+    assert address.port is not None
+    with line_to(address.port) as line:
+        broker = rabbit(fresh_amqp_url.replace(f":{address.port}/", f":{line.port}/"), never)
+        broker.send(job_message())
+        consumer = broker.consume("budget-check", prefetch=1, timeout=100)
+        held = until(lambda: next(consumer), what="the message")
+        line.cut()
+        with pytest.raises(ConnectionClosed):
+            until(lambda: next(consumer), what="nothing more")
+        consumer.ack(held)
+        line.mend()
+        following = broker.consume("budget-check", prefetch=1, timeout=100)
+        assert until(lambda: next(following), what="the message again").message_id == held.message_id
+        following.close()
+        broker.close()
+
+
+def test_a_broker_that_is_away_is_said_in_one_sentence() -> None:
+    broker = RabbitBroker(confirm_delivery=True, middleware=[])
+    broker.connect_to("amqp://user:hush@127.0.0.1:9/v?connection_attempts=1&socket_timeout=1")
+    for call in (broker.declare_topology, lambda: broker.send(job_message())):
+        with pytest.raises(StoreUnavailable) as caught:
+            call()
+        assert "hush" not in str(caught.value)
+
+
+@pytest.fixture
+def silent_url() -> Iterator[str]:
+    """A server that accepts connections and never says a word."""
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        yield f"amqp://user:hush@127.0.0.1:{silent.getsockname()[1]}/v?stack_timeout=0.2"
+
+
+def test_a_broker_that_says_nothing_is_away(silent_url: str) -> None:
+    broker = RabbitBroker(confirm_delivery=True, middleware=[])
+    broker.connect_to(silent_url)
+    for call in (broker.declare_topology, lambda: broker.send(job_message())):
+        with pytest.raises(StoreUnavailable, match="RabbitMQ") as caught:
+            call()
+        assert "hush" not in str(caught.value)
+    with pytest.raises(ConnectionClosed):
+        broker.consume("budget-check", timeout=100)
+
+
+def test_a_broker_that_refuses_us_says_so(fresh_amqp_url: str) -> None:
+    parts = urlsplit(fresh_amqp_url)
+    wrong = parts._replace(netloc=parts.netloc.replace(f":{parts.password}@", ":hush@")).geturl()
+    for url, words in ((wrong, "ACCESS_REFUSED"), (parts._replace(path="/nowhere").geturl(), "nowhere")):
+        broker = RabbitBroker(confirm_delivery=True, middleware=[])
+        broker.connect_to(url)
+        with pytest.raises(StoreRefused, match=words) as caught:
+            broker.declare_topology()
+        assert "hush" not in str(caught.value)
+
+
+def test_an_event_without_listeners_is_no_fault(fresh_amqp_url: str) -> None:
+    broker = rabbit(fresh_amqp_url, never)
+    broker.emit_event("document.parsed", "{}", event_id="e", headers={})
+    broker.close()
+
+
+def test_a_connection_that_the_server_closed_is_made_anew(fresh_amqp_url: str, channel: Any) -> None:
+    broker = rabbit(fresh_amqp_url, never)
+    broker.send(job_message())
+    broker.connection.close()
+    broker.send(job_message())
+    until(lambda: count(channel, "budget-check") == 2, what="both messages")
+    broker.close()
+
+
+def test_the_embedded_broker_runs_the_same_actors() -> None:
+    asked = threading.Event()
+
+    def services() -> Services:
+        asked.set()
+        raise LookupError("reached")
+
+    broker = EmbeddedBroker(middleware=[Outcome(lambda: None)])
+    declare_actors(broker, services)
+    with working(broker):
+        broker.send(job_message())
+        assert asked.wait(LIMIT_S)
+    assert broker.dead_letters == []
+
+
+def test_a_queue_that_is_lost_under_a_worker_is_declared_again(fresh_amqp_url: str, channel: Any) -> None:
+    came, before = threading.Event(), open_connections()
+
+    def services() -> Services:
+        came.set()
+        raise LookupError("reached the actor")
+
+    broker = rabbit(fresh_amqp_url, services)
+    with working(broker):
+        until(lambda: consumers(fresh_amqp_url, "budget-check"), what="the worker listens")
+        channel.queue_delete("budget-check")
+        until(lambda: consumers(fresh_amqp_url, "budget-check"), what="it is there, and the worker listens again")
+        broker.send(job_message())
+        assert came.wait(LIMIT_S)
+    broker.close()
+    assert open_connections() <= before, "one for each try would be left"
+
+
+def test_a_lost_queue_of_orders_has_its_binding_again(fresh_amqp_url: str, channel: Any) -> None:
+    """Else RabbitMQ would confirm each order that an upload service sends to the exchange, and drop it."""
+    broker = rabbit(fresh_amqp_url, never)
+    with working(broker):
+        until(lambda: consumers(fresh_amqp_url, "submit"), what="the worker listens")
+        channel.queue_delete("submit")
+        until(lambda: consumers(fresh_amqp_url, "submit"), what="it is there, and the worker listens again")
+        channel.confirm_delivery()
+        channel.basic_publish(SUBMIT_EXCHANGE, "", b"{}", mandatory=True)
+        until(lambda: count(channel, "submit.XQ"), what="what is no order is a dead letter")
+    broker.close()
+
+
+def test_lost_dead_letters_stop_nobody(fresh_amqp_url: str, channel: Any) -> None:
+    broker = rabbit(fresh_amqp_url, never)
+    with working(broker):
+        for _ in range(2):
+            channel.queue_delete("submit.XQ")
+            channel.basic_publish(SUBMIT_EXCHANGE, "", b" " * (MAX_BODY + 1))
+            channel.basic_publish("", "submit", b"{}")
+            until(lambda: seen(fresh_amqp_url, "submit.XQ")[0] == 2, what="both are kept, in a new queue")
+            found = sorted(dead_letter(channel, "submit") for _ in range(2))
+            assert [len(body) for body, _ in found] == [MAX_BODY, 2]
+            assert str(MAX_BODY + 1) in found[0][1].replace(",", "")
+    channel.queue_delete("parse.XQ")
+    with looking(fresh_amqp_url) as letters:
+        assert [letters.count(queue) for queue in QUEUES] == [0] * len(QUEUES)
+    broker.close()
+
+
+def open_connections() -> int:
+    """To any RabbitMQ, of this process."""
+    made = [each for each in gc.get_objects() if isinstance(each, pika.BlockingConnection)]
+    return sum(each.is_open for each in made if each._impl is not None)  # None: it never came to be
+
+
+def consumers(url: str, queue: str) -> int:
+    """How many listen on a queue; none if it is not there."""
+    return seen(url, queue)[1]
+
+
+def seen(url: str, queue: str) -> tuple[int, int]:
+    """The messages and the consumers of a queue that may not be there."""
+    with pika.BlockingConnection(pika.URLParameters(url)) as connection:
+        try:
+            found = connection.channel().queue_declare(queue, passive=True).method
+        except ChannelClosedByBroker:
+            return 0, 0
+        return int(found.message_count), int(found.consumer_count)

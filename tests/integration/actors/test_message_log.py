@@ -1,0 +1,167 @@
+"""Messages in a job's story: a real worker with the production middleware, and what it leaves in the database."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+from uuid import uuid4
+
+import dramatiq
+import pytest
+from structlog.contextvars import bound_contextvars
+
+from actors.broker import Delivered, EmbeddedBroker, for_dramatiq
+from actors.middleware.chain import around_actors
+from actors.middleware.message_log import MOST_NOTES, Journal
+from actors.registry import declare_actors
+from domain.errors import StoreUnavailable
+from domain.settings import Mode
+from domain.wire.messages import QUEUES, Message
+from gateway.dashboard.money import Writer
+from gateway.dashboard.timeline import FATES, story_of
+from llamaparse.simulator import RunningSimulator
+from models.db.database import close_connection, database, open_database
+from models.jobs.message_log import Fate, Handled, keep_messages, messages_of
+from models.service_tables import PastMessage
+from models.tables import Delivery, Job
+from tests.support.database import KINDS, state_of
+from tests.support.money import a_job
+from tests.support.world import World, world_of
+
+BROKER = EmbeddedBroker(middleware=[])
+
+
+@pytest.fixture(params=KINDS)
+def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
+    with state_of(request.param, tmp_path), world_of(simulator, tmp_path, mode=Mode.MOCK) as built:
+        yield built
+
+
+class Disconnects(dramatiq.Middleware):
+    """Elsewhere a thread's connection ends with its process."""
+
+    def before_worker_thread_shutdown(self, broker: dramatiq.Broker, thread: object) -> None:
+        close_connection()
+
+
+def work_off(world: World, *messages: Message) -> None:
+    """A worker takes these and all that follow from them, and stops."""
+    broker = EmbeddedBroker(middleware=[*around_actors(lambda: services), Disconnects()])
+    services = replace(world.services, send=broker.send)
+    declare_actors(broker, lambda: services)
+    for message in messages:
+        broker.send(message)
+    worker = dramatiq.Worker(broker, worker_threads=1, worker_timeout=10)
+    worker.start()
+    try:
+        for queue in QUEUES:
+            broker.join(queue, timeout=60_000)
+    finally:
+        worker.stop()
+
+
+def an_order(world: World) -> Message:
+    path = world.folder / "note.txt"
+    path.write_text("A note.")
+    return Message("submit_document", {"document_id": str(uuid4()), "source": path.as_uri()}, "m", 0)
+
+
+@contextmanager
+def in_hand(world: World, journal: Journal, job: Job) -> Iterator[Delivered]:
+    message = Delivered(for_dramatiq(Message.nudge("start_parse", world.now(), job_id=job.job_id), "parse"), None, 1)
+    with bound_contextvars(job_id=str(job.job_id)):
+        journal.before_process_message(BROKER, message)
+        yield message
+
+
+def test_a_story_has_every_message_from_the_order_to_the_event(world: World) -> None:
+    order = an_order(world)
+    work_off(world, order)
+    work_off(world, order, Message.nudge("notify", world.now(), delivery_id=Delivery.get().delivery_id))
+    story = story_of(Job.get().job_id, Writer.at(world.now(), world.services.settings), is_admin=False)
+    shown = [moment.words for moment in story if moment.kind == "message"]
+    assert story[0].kind == "message"
+    assert "2 times" in shown[0]
+    queues = {"submit_document": "submit", "check_budget": "budget-check", "upload_file": "parse", "notify": "notify"}
+    for words, (actor, queue) in zip(shown, queues.items(), strict=True):
+        assert actor in words
+        assert queue in words.replace(actor, "", 1)
+        assert FATES[Fate.DONE] in words
+
+
+def test_what_is_about_no_known_job_leaves_nothing(world: World) -> None:
+    now = world.now()
+    strays = Message.nudge("start_parse", now, job_id=uuid4()), Message.nudge("notify", now, delivery_id=uuid4())
+    work_off(world, Message.nudge("check_waiting", now), *strays)
+    assert PastMessage.select().count() == 0
+
+
+@pytest.mark.parametrize(("error", "fate"), [(StoreUnavailable("full"), Fate.INTERRUPTED), (KeyError(), Fate.FAILED)])
+def test_an_outage_is_told_from_a_failure(world: World, error: Exception, fate: Fate) -> None:
+    job, journal = a_job(world.now()), Journal(world.now)
+    with in_hand(world, journal, job) as message:
+        journal.after_process_message(BROKER, message, exception=error)
+        message.requeue = fate is Fate.INTERRUPTED
+        message.fail()
+        journal.after_skip_message(BROKER, message)
+    journal.write()
+    assert [(row.fate, row.times) for row in messages_of(job.job_id)] == [(fate, 2)]
+
+
+def test_what_comes_during_a_write_waits_for_the_next(world: World) -> None:
+    job, journal = a_job(world.now()), Journal(world.now)
+    with in_hand(world, journal, job) as message:
+        journal.after_process_message(BROKER, message)
+
+        def another(_: object) -> None:
+            database.obj.query_hooks.clear()
+            journal.after_process_message(BROKER, message)
+
+        database.obj.query_hooks.append(another)
+        for times in (1, 2):
+            journal.write()
+            assert PastMessage.get().times == times
+
+
+@pytest.mark.parametrize("world", ["postgresql"], indirect=True)
+def test_what_the_database_refuses_does_not_end_the_journal(world: World) -> None:
+    job, journal = a_job(world.now()), Journal(world.now)
+    for change in ("ADD CONSTRAINT refuses CHECK (false)", "DROP CONSTRAINT refuses"):
+        database.execute_sql(f"ALTER TABLE past_message {change}")
+        with in_hand(world, journal, job) as message:
+            journal.after_process_message(BROKER, message)
+        journal.write()
+    assert PastMessage.get().times == 1
+
+
+def test_a_story_tells_of_actors_that_are_no_more(world: World) -> None:
+    job = a_job(world.now())
+    keep_messages([Handled(("job_id", job.job_id), "renamed", Fate.DONE, world.now())])
+    story = story_of(job.job_id, Writer.at(world.now(), world.services.settings), is_admin=False)
+    assert (story[-1].kind, "renamed" in story[-1].words) == ("message", True)
+
+
+def test_workers_may_write_in_any_order(world: World) -> None:
+    job, times = a_job(world.now()), [world.now() + timedelta(seconds=seconds) for seconds in (2, 3, 0, 1)]
+    for at in times:
+        keep_messages([Handled(("job_id", job.job_id), "start_parse", Fate.DONE, at)])
+    [row] = messages_of(job.job_id)
+    assert (row.times, row.first_at, row.last_at) == (4, min(times), max(times))
+
+
+def test_while_the_database_is_away_notes_are_held_up_to_a_limit(world: World) -> None:
+    job, journal, there = a_job(world.now()), Journal(world.now), database.obj
+    open_database("postgresql://nobody@127.0.0.1:1/away")
+    try:
+        with in_hand(world, journal, job) as message:
+            journal.after_skip_message(BROKER, message)
+            journal.write()
+            for _ in range(MOST_NOTES + 7):
+                journal.after_process_message(BROKER, message)
+    finally:
+        database.initialize(there)
+    journal.write()
+    assert {row.fate: row.times for row in messages_of(job.job_id)} == {Fate.PUT_OFF: 1, Fate.DONE: MOST_NOTES}

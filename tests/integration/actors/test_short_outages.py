@@ -1,0 +1,70 @@
+"""A database or a store that is slow, or away for a moment, holds up nothing for longer than that."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NoReturn
+from zoneinfo import ZoneInfo
+
+import psycopg
+import pytest
+
+from actors.broker import Delivered, EmbeddedBroker
+from actors.middleware.failures import Outcome
+from actors.middleware.rate_limit import RateLimit
+from actors.registry import declare_actors
+from domain.errors import StoreUnavailable
+from domain.money.amounts import Millicredits
+from domain.money.budgets import GLOBAL_DAY
+from llamaparse.simulator import RunningSimulator
+from models.money.budgets import set_budget
+from models.ratelimit.limiter import Pacer
+from models.storage.store import Store
+from tests.support.database import state_of
+from tests.support.world import World, world_of
+
+
+def away(*said: object) -> NoReturn:
+    raise StoreUnavailable("the database is away")
+
+
+def about_to_upload(world: World) -> tuple[EmbeddedBroker, Delivered]:
+    """A worker's middleware, and the message that it is about to take."""
+    broker = EmbeddedBroker(
+        middleware=[Outcome(lambda: None, pause=lambda _: False), RateLimit(lambda: world.services)]
+    )
+    declare_actors(broker, lambda: world.services)
+    world.order_sample()
+    while (message := world.queue.popleft()).actor_name != "upload_file":
+        world.handle(message)
+    return broker, Delivered(broker.get_actor("upload_file").message(**message.kwargs), None, 1, {})
+
+
+def test_a_message_goes_back_if_the_limiter_has_no_database(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """It may be that of a worker that died in an upload, whose job is not due for a quarter of an hour."""
+    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world, pytest.MonkeyPatch.context() as patched:
+        broker, message = about_to_upload(world)
+        patched.setattr(Pacer, "take", away)
+        with pytest.raises(StoreUnavailable) as raised:
+            broker.emit_before("process_message", message)
+        broker.emit_after("process_message", message, exception=raised.value)
+    assert message.requeue
+
+
+def test_no_budget_is_locked_while_a_result_is_put_in_place(
+    simulator: RunningSimulator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A store elsewhere copies it, for as long as that takes."""
+    move, free = Store.move, list[int]()
+
+    def looking(store: Store, source: str, target: str) -> None:
+        with psycopg.connect(url) as other:
+            free.append(other.execute("SELECT FROM budget_window FOR UPDATE SKIP LOCKED").rowcount)
+        move(store, source, target)
+
+    with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
+        set_budget(GLOBAL_DAY, Millicredits(10**9), who="test", now=world.now(), zone=ZoneInfo("UTC"))
+        job = world.order_sample()
+        monkeypatch.setattr(Store, "move", looking)
+        assert world.run_until(job).cost
+    assert free[-2:] == [1, 1]

@@ -1,0 +1,464 @@
+"""The dashboard over HTTP: who gets in and for how long, what each answer says for safety, and what a form does."""
+
+from __future__ import annotations
+
+import re
+import socket
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from datetime import datetime, timedelta
+from html import unescape
+from pathlib import Path
+from typing import Final
+from uuid import uuid4
+
+import httpx
+import pytest
+from structlog.testing import capture_logs
+
+from domain.errors import StoreUnavailable
+from domain.money.budgets import GLOBAL_DAY
+from gateway.app import routes
+from gateway.dashboard.session import COOKIE, FailedLogins
+from gateway.dashboard.static import ASSETS
+from gateway.dependencies import Dependencies, host_now
+from gateway.http.auth import CACHE_S, Guarded
+from gateway.http.middleware import is_page
+from models.admin import audit_log
+from models.admin.tokens import Scope, create_token, revoke_token
+from models.money import drifts, ledger_check
+from models.money.budgets import balance
+from models.storage.store import Store
+from models.tables import Attempt
+from tests.integration.gateway.v1.test_drifts import assumed
+from tests.support.database import KINDS, state_of
+from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway, settings_of, worker_threads
+from tests.support.money import ZONE, limit
+
+CSP: Final = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
+)
+HOSTILE: Final = "<script>alert(1)</script>\"'>{{ 7919 * 7927 }}<img src=x onerror=alert(2)>"
+
+
+class Clocks:
+    """Times of a gateway that a test moves on."""
+
+    def __init__(self) -> None:
+        self.now, self.seconds, self.is_away = host_now(), 1_000_000.0, False
+
+    def __call__(self) -> datetime:
+        if self.is_away:
+            raise StoreUnavailable("PostgreSQL at secret-host does not answer")
+        return self.now
+
+    def monotonic(self) -> float:
+        return self.seconds
+
+    def pass_by(self, span: timedelta) -> None:
+        self.now += span
+        self.seconds += span.total_seconds()
+
+
+@pytest.fixture
+def clocks() -> Clocks:
+    return Clocks()
+
+
+@pytest.fixture(params=KINDS)
+def gateway(request: pytest.FixtureRequest, tmp_path: Path, clocks: Clocks) -> Iterator[Gateway]:
+    with (
+        state_of(request.param, tmp_path),
+        running_gateway(tmp_path / "store", clock=clocks, monotonic=clocks.monotonic) as running,
+    ):
+        limit(GLOBAL_DAY, 8000)
+        yield running
+
+
+class Visitor:
+    """A browser's part of it: cookies, the header that says where a form was, and the form's key."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self.url = gateway.url
+        self.http = httpx.Client(base_url=gateway.url, timeout=30)
+
+    def log_in(self, token: str, wanted: str = "/dashboard") -> httpx.Response:
+        return self.post("/dashboard/login", {"token": token, "next": wanted})
+
+    def post(self, path: str, fields: Mapping[str, str], **headers: str) -> httpx.Response:
+        return self.http.post(path, data=dict(fields), headers={"Origin": self.url, **headers})
+
+    def form_key(self) -> str:
+        found = re.search(r'name="form_key" value="([^"]+)"', self.http.get("/dashboard").text)
+        assert found is not None
+        return found[1]
+
+
+def visit(gateway: Gateway) -> Iterator[Visitor]:
+    """Somebody with a browser of his own."""
+    made = Visitor(gateway)
+    with made.http:
+        yield made
+
+
+@pytest.fixture
+def visitor(gateway: Gateway) -> Iterator[Visitor]:
+    yield from visit(gateway)
+
+
+@pytest.fixture
+def other(gateway: Gateway) -> Iterator[Visitor]:
+    yield from visit(gateway)
+
+
+def detail_of(answer: httpx.Response) -> str:
+    """The message of an error page, or the error shown above a form."""
+    (detail,) = re.findall(r'<p id="(?:detail|fault)"[^>]*>([^<]+)<', answer.text)
+    return unescape(detail)
+
+
+def notice_of(page: str) -> str:
+    """The confirmation that a page shows after an action."""
+    (notice,) = re.findall(r'<p class="notice"[^>]*>([^<]+)<', page)
+    return unescape(notice)
+
+
+def is_in(visitor: Visitor) -> bool:
+    return visitor.http.get("/dashboard").status_code == 200
+
+
+def test_a_token_opens_a_session_that_does_not_hold_it(gateway: Gateway, visitor: Visitor) -> None:
+    token = gateway.token(Scope.READ)
+    answer = visitor.log_in(token, "/dashboard?explained=1")
+    assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard?explained=1")
+    assert token not in answer.headers["set-cookie"]
+    assert "Secure" not in answer.headers["set-cookie"]
+    assert is_in(visitor)
+    page = visitor.http.get("/dashboard")
+    assert token not in page.text
+    assert page.headers["content-security-policy"] == CSP
+    assert (page.headers["referrer-policy"], page.headers["cache-control"]) == ("same-origin", "no-store")
+    assert page.headers["content-type"] == "text/html; charset=utf-8"
+
+
+def test_without_a_session_everybody_is_sent_to_log_in(gateway: Gateway, visitor: Visitor) -> None:
+    answer = visitor.http.get("/dashboard/drifts/3")
+    assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard/login?next=/dashboard/drifts/3")
+    part = {"HX-Request": "true", "HX-Current-URL": f"{gateway.url}/dashboard"}
+    answer = visitor.http.get("/dashboard/money", headers=part)
+    assert (answer.status_code, answer.headers["hx-redirect"]) == (204, "/dashboard/login")
+    bearer = {"Authorization": f"Bearer {gateway.token(Scope.ADMIN)}"}
+    assert visitor.http.get("/dashboard", headers=bearer).status_code == 303
+
+
+def test_a_session_opens_the_dashboard_and_nothing_else(gateway: Gateway, visitor: Visitor) -> None:
+    visitor.log_in(gateway.token(Scope.ADMIN))
+    cookie = {"Cookie": f"{COOKIE}={visitor.http.cookies[COOKIE]}"}
+    assert httpx.get(f"{gateway.url}/dashboard", headers=cookie).status_code == 200
+    assert httpx.get(f"{gateway.url}/v1/budget", headers=cookie).status_code == 401
+
+
+def test_a_session_ends_with_its_token(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+    visitor.log_in(create_token("reader", Scope.READ, now=clocks.now))
+    assert is_in(visitor)
+    revoke_token("reader", clocks.now)
+    clocks.pass_by(timedelta(seconds=CACHE_S))
+    assert CACHE_S < 5
+    assert not is_in(visitor)
+
+
+def test_a_session_ends_when_its_token_does(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+    token = create_token("guest", Scope.READ, now=clocks.now, expires_at=clocks.now + timedelta(hours=1))
+    visitor.log_in(token)
+    clocks.pass_by(timedelta(minutes=59))
+    assert is_in(visitor)
+    clocks.pass_by(timedelta(minutes=2))
+    assert not is_in(visitor)
+
+
+def test_a_session_ends_after_twelve_hours(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+    visitor.log_in(gateway.token(Scope.READ))
+    clocks.pass_by(timedelta(hours=11, minutes=59))
+    assert is_in(visitor)
+    clocks.pass_by(timedelta(minutes=1))
+    assert not is_in(visitor)
+
+
+def test_log_out_ends_it_in_this_browser(gateway: Gateway, visitor: Visitor) -> None:
+    visitor.log_in(gateway.token(Scope.READ))
+    answer = visitor.post("/dashboard/logout", {"form_key": visitor.form_key()})
+    assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard/login")
+    assert re.search("expires=Thu, 01 Jan 1970.*; path=/dashboard;", answer.headers["set-cookie"], re.IGNORECASE)
+    assert COOKIE not in visitor.http.cookies
+    assert not is_in(visitor)
+
+
+def test_a_refused_token_is_told_nothing_about_why(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+    ended = create_token("ended", Scope.ADMIN, now=clocks.now, expires_at=clocks.now + timedelta(seconds=1))
+    revoked = create_token("revoked", Scope.ADMIN, now=clocks.now)
+    revoke_token("revoked", clocks.now)
+    clocks.pass_by(timedelta(seconds=2))
+    with capture_logs() as logs:
+        answers = [visitor.log_in(token) for token in ("pg_nobody", ended, revoked, "", "x" * 300, "\u00e9")]
+    assert {answer.status_code for answer in answers} == {403}
+    assert len({answer.text for answer in answers}) == 1
+    assert all("set-cookie" not in answer.headers for answer in answers)
+    assert ended not in str(logs)
+    assert revoked not in answers[2].text
+
+
+def test_too_many_failed_log_ins_wait(gateway: Gateway, visitor: Visitor, other: Visitor, clocks: Clocks) -> None:
+    token = gateway.token(Scope.READ)
+    other.log_in(token)
+    clocks.seconds = 6_000_000.0
+    for _ in range(FailedLogins.MOST):
+        assert visitor.log_in("pg_nobody").status_code == 403
+    for attempt in ("pg_nobody", token):
+        answer = visitor.log_in(attempt)
+        assert (answer.status_code, answer.headers["retry-after"]) == (429, "60")
+        assert answer.headers["content-type"].startswith("text/html")
+    assert is_in(other), "who is in already is not touched"
+    clocks.pass_by(timedelta(seconds=60))
+    assert visitor.log_in(token).status_code == 303
+
+
+def test_every_form_wants_its_session_and_its_own_pages(
+    gateway: Gateway, visitor: Visitor, other: Visitor, tmp_path: Path
+) -> None:
+    """A page that is added later is tried here too."""
+    visitor.log_in(gateway.token(Scope.ADMIN))
+    other.log_in(gateway.token(Scope.ADMIN))
+    key, foreign = visitor.form_key(), other.form_key()
+    tried = 0
+    for template, resource in table(tmp_path).items():
+        if not is_page(template) or not hasattr(resource, "on_post"):
+            continue
+        tried += 1
+        path = re.sub(r"{[^}]*}", "1", re.sub(r"{[^}]*:uuid}", str(uuid4()), template))
+        evil = visitor.post(path, {"form_key": key}, Origin="https://evil.example")
+        assert (evil.status_code, "origin" in detail_of(evil)) == (403, True), path
+        silent = visitor.http.post(path, data={"form_key": key})
+        assert (silent.status_code, "origin" in detail_of(silent)) == (403, True), path
+        if resource.scopes is None:
+            continue
+        for fields in ({"explanation": "x"}, {"form_key": foreign}):
+            refused = visitor.post(path, fields)
+            if refused.status_code == 415:
+                document = {"file": ("a.txt", b"A letter")}
+                own = {name: text for name, text in fields.items() if name == "form_key"}
+                refused = visitor.http.post(path, data=own, files=document, headers={"Origin": visitor.url})
+            assert (refused.status_code, "session" in detail_of(refused)) == (403, True), path
+    assert tried == 8
+
+
+def table(folder: Path) -> dict[str, Guarded]:
+    with worker_threads() as pool:
+        settings = settings_of()
+        store = Store(str(folder))
+        dependencies = Dependencies(
+            settings, RecordingPublisher(), store, host_now, settings.effective_mode, pool
+        )  # fmt: skip
+        return dict(routes(dependencies))
+
+
+def test_errors_are_pages(gateway: Gateway, visitor: Visitor) -> None:
+    visitor.log_in(gateway.token(Scope.READ))
+    missing = visitor.http.get("/dashboard/drifts/99")
+    assert (missing.status_code, "99" in detail_of(missing)) == (404, True)
+    nowhere = visitor.http.get("/dashboard/nowhere")
+    key = visitor.form_key()
+    forbidden = visitor.post("/dashboard/drifts/99", {"form_key": key, "explanation": "x"})
+    assert (forbidden.status_code, "admin" in detail_of(forbidden)) == (403, True)
+    wrong = visitor.http.put("/dashboard")
+    for answer, status in ((missing, 404), (nowhere, 404), (forbidden, 403)):
+        assert answer.status_code == status
+        assert answer.headers["content-type"] == "text/html; charset=utf-8"
+        assert answer.headers["content-security-policy"] == CSP
+        assert answer.headers["correlation-id"] in answer.text
+    assert wrong.status_code in {403, 405}
+    assert wrong.headers["content-type"].startswith("text/html")
+    assert httpx.get(f"{gateway.url}/nowhere").headers["content-type"] == "application/problem+json"
+
+
+def test_a_database_that_is_away_is_a_page_too(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+    visitor.log_in(gateway.token(Scope.READ))
+    clocks.is_away = True
+    for answer in (visitor.http.get("/dashboard"), visitor.log_in("pg_nobody")):
+        assert (answer.status_code, answer.headers["retry-after"]) == (503, "5")
+        assert answer.headers["content-type"].startswith("text/html")
+        assert detail_of(answer)
+        assert "secret-host" not in answer.text
+
+
+def test_right_log_ins_are_not_limited(gateway: Gateway, visitor: Visitor) -> None:
+    token = gateway.token(Scope.READ)
+    assert {visitor.log_in(token).status_code for _ in range(FailedLogins.MOST + 2)} == {303}
+
+
+def test_many_wrong_ones_at_once_are_limited_too(gateway: Gateway, visitor: Visitor) -> None:
+    """They are counted before they are looked at."""
+    with ThreadPoolExecutor(16) as pool:
+        answers = list(pool.map(lambda _: visitor.log_in("pg_nobody").status_code, range(40)))
+    assert answers.count(403) == FailedLogins.MOST
+    assert answers.count(429) == 40 - FailedLogins.MOST
+
+
+def test_bodies_that_are_held_back_pass_no_limit(gateway: Gateway) -> None:
+    most, host = FailedLogins.MOST + 5, gateway.url.removeprefix("http://")
+    body = b"token=pg_nobody&next=/dashboard"
+    head = (
+        f"POST /dashboard/login HTTP/1.1\r\nHost: {host}\r\nOrigin: {gateway.url}\r\nConnection: close\r\n"
+        f"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {len(body)}\r\n\r\n"
+    ).encode()
+    with ExitStack() as open_ones:
+        held = [open_ones.enter_context(socket.create_connection(_place(host), timeout=30)) for _ in range(most)]
+        for each in held:
+            each.sendall(head + body[:-1])
+        for each in held:
+            each.sendall(body[-1:])
+        answers = [each.makefile("rb").readline().split()[1] for each in held]
+    assert answers.count(b"403") == FailedLogins.MOST
+    assert answers.count(b"429") == 5
+
+
+def _place(host: str) -> tuple[str, int]:
+    name, _, port = host.partition(":")
+    return name, int(port)
+
+
+@pytest.mark.parametrize("path", ["/dashboard/login", "//dashboard/login", "///dashboard/login"])
+@pytest.mark.parametrize("origin", ["https://evil.example", "null", "http://["])
+def test_another_site_logs_nobody_in_whatever_the_path(gateway: Gateway, path: str, origin: str) -> None:
+    """Falcon routes them all alike."""
+    token = gateway.token(Scope.READ)
+    with httpx.Client(timeout=30) as http:
+        answer = http.post(f"{gateway.url}{path}", data={"token": token}, headers={"Origin": origin})
+    assert (answer.status_code, "set-cookie" in answer.headers) == (403, False)
+
+
+def test_an_odd_page_that_a_part_was_asked_for_from_leads_to_log_in(gateway: Gateway) -> None:
+    with httpx.Client(timeout=30) as http:
+        asked = {"HX-Request": "true", "HX-Current-URL": "http://["}
+        answer = http.get(f"{gateway.url}/dashboard/money", headers=asked)
+    assert (answer.status_code, answer.headers["hx-redirect"]) == (204, "/dashboard/login")
+
+
+def test_files_are_named_by_their_content(gateway: Gateway, visitor: Visitor) -> None:
+    page = visitor.http.get("/dashboard/login").text
+    visitor.log_in(gateway.token(Scope.READ))
+    page += visitor.http.get("/dashboard").text
+    found = set(re.findall(r'(?:src|href)="(/dashboard/static/[^"]+)"', page))
+    assert len(found) == 6
+    for path in found:
+        answer = visitor.http.get(path)
+        assert answer.status_code == 200
+        assert answer.headers["cache-control"] == "public, max-age=31536000, immutable"
+        assert answer.headers["x-content-type-options"] == "nosniff"
+        again = visitor.http.get(path, headers={"If-None-Match": answer.headers["etag"]})
+        assert (again.status_code, again.content) == (304, b"")
+    kinds = {name: asset.media_type.split(";")[0] for name, asset in ASSETS.items()}
+    for name, asset in ASSETS.items():
+        answer = visitor.http.get(f"/dashboard/static/{asset.digest}/{name}")
+        assert answer.headers["content-type"].split(";")[0] == kinds[name]
+    assert kinds["htmx.min.js"] == "text/javascript"
+
+
+@pytest.mark.parametrize("name", ["../session.py", "%2e%2e%2fsession.py", "session.py", "dashboard.css.bak", ""])
+def test_no_other_file_is_served(visitor: Visitor, name: str) -> None:
+    digest = ASSETS["dashboard.css"].digest
+    assert visitor.http.get(f"/dashboard/static/{digest}/{name}").status_code == 404
+    assert visitor.http.get("/dashboard/static/0000000000000000/dashboard.css").status_code == 404
+
+
+def drift_of(attempt: Attempt) -> int:
+    (found,) = [one for one in drifts.find(10) if one.attempt_id == attempt.attempt_id]
+    return found.drift_id
+
+
+def test_an_admin_explains_a_drift(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+    """With the same effect as over the interface for programs: on the money, the drift and the audit log."""
+    drift_id = drift_of(assumed())
+    visitor.log_in(create_token("operator", Scope.ADMIN, now=clocks.now))
+    page = visitor.http.get("/dashboard").text
+    assert f'href="/dashboard/drifts/{drift_id}"' in page
+    said = {"form_key": visitor.form_key(), "explanation": " free of charge ", "billed_credits": "0"}
+    answer = visitor.post(f"/dashboard/drifts/{drift_id}", said)
+    assert (answer.status_code, answer.headers["location"]) == (303, f"/dashboard?explained={drift_id}#drifts")
+    found = drifts.get(drift_id)
+    assert (found.explanation, found.explained_by, found.attempt.billed) == ("free of charge", "operator", 0)
+    assert balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
+    (change,) = audit_log.list_changes(10, what=audit_log.What.DRIFT_EXPLAINED)
+    assert (change.who, change.subject, change.after) == ("operator", str(drift_id), "free of charge")
+    assert ledger_check.find_faults() == []
+    page = visitor.http.get(answer.headers["location"]).text
+    assert str(drift_id) in notice_of(page)
+    assert f'id="drift-{drift_id}"' not in page
+
+
+@pytest.mark.parametrize(
+    ("fields", "named"),
+    [
+        ({"explanation": "  "}, "500"),
+        ({}, "500"),
+        ({"explanation": "x" * 501}, "500"),
+        ({"explanation": "x", "billed_credits": "-1"}, "billed_credits"),
+        ({"explanation": "x", "billed_credits": "1.0001"}, "billed_credits"),
+        ({"explanation": "x", "billed_credits": "many"}, "billed_credits"),
+        ({"explanation": "x", "billed_credits": "NaN"}, "billed_credits"),
+        ({"explanation": "x", "billed_credits": "sNaN"}, "billed_credits"),
+        ({"explanation": "x", "billed_credits": "1e999999"}, "billed_credits"),
+        ({"explanation": "x", "billed_credits": "1e-999999"}, "billed_credits"),
+    ],
+)
+def test_a_form_that_is_not_right_comes_back_as_it_was(
+    gateway: Gateway, visitor: Visitor, fields: dict[str, str], named: str
+) -> None:
+    drift_id = drift_of(assumed())
+    visitor.log_in(gateway.token(Scope.ADMIN))
+    answer = visitor.post(f"/dashboard/drifts/{drift_id}", {"form_key": visitor.form_key(), **fields})
+    assert (answer.status_code, named in detail_of(answer)) == (422, True)
+    if fields.get("billed_credits"):
+        assert f'value="{fields["billed_credits"]}"' in answer.text
+    assert drifts.get(drift_id).explained_at is None
+
+
+def test_others_see_their_own_drifts_without_the_form(gateway: Gateway, visitor: Visitor) -> None:
+    mine, foreign = drift_of(assumed()), drift_of(assumed("other"))
+    visitor.log_in(gateway.token(Scope.SUBMIT))
+    page = visitor.http.get("/dashboard").text
+    assert f'id="drift-{mine}"' in page
+    assert f'id="drift-{foreign}"' not in page
+    assert "/dashboard/drifts/" not in page
+    own = visitor.http.get(f"/dashboard/drifts/{mine}")
+    assert (own.status_code, 'name="explanation"' in own.text) == (200, False)
+    assert visitor.http.get(f"/dashboard/drifts/{foreign}").status_code == 404
+
+
+def test_what_users_wrote_is_text_and_nothing_else(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+    drift_id = drift_of(assumed(HOSTILE))
+    visitor.log_in(create_token(HOSTILE.replace("/", ""), Scope.ADMIN, now=clocks.now))
+    said = {"form_key": visitor.form_key(), "explanation": HOSTILE, "billed_credits": HOSTILE}
+    back = visitor.post(f"/dashboard/drifts/{drift_id}", said)
+    assert back.status_code == 422
+    pages = [back.text, visitor.http.get("/dashboard").text]
+    visitor.post(f"/dashboard/drifts/{drift_id}", said | {"billed_credits": ""})
+    pages.append(visitor.http.get(f"/dashboard/drifts/{drift_id}").text)
+    assert drifts.get(drift_id).explanation == HOSTILE
+    for page in pages:
+        assert "<script>alert" not in page
+        assert "<img" not in page
+        assert HOSTILE in unescape(page)
+        assert str(7919 * 7927) not in page
+
+
+def test_no_page_has_anything_inline(gateway: Gateway, visitor: Visitor) -> None:
+    """The policy would block it; a page that needs it would be broken."""
+    assumed()
+    pages = [visitor.http.get("/dashboard/login").text]
+    visitor.log_in(gateway.token(Scope.ADMIN))
+    pages += [visitor.http.get(path).text for path in ("/dashboard", "/dashboard/drifts/1", "/dashboard/nowhere")]
+    for page in pages:
+        assert not re.search(r"<script(?![^>]*src=)|\sstyle=|\son\w+=|hx-on|javascript:", page)
+        assert not re.search(r'(?:src|href|action)="(?:https?:)?//', page)

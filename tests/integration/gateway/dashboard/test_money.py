@@ -1,0 +1,304 @@
+"""The figures of the page about money: exactly what the books say, on both databases, for whoever may see it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Final
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from domain.money.amounts import Millicredits
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, hours_of, window_at
+from domain.money.budgets import Scope as Whose
+from domain.money.settlement import DriftKind
+from domain.settings import Settings
+from gateway.dashboard.money import KINDS as KIND_LABELS
+from gateway.dashboard.money import MOST_DRIFTS, MOST_TENANTS, BudgetSeen, Reader, Today, today
+from models.admin.tokens import Bearer, Scope
+from models.db.database import transaction
+from models.money.budgets import grant_extra, set_budget
+from tests.browser.day import BERLIN, drifted, spend
+from tests.support.database import KINDS, state_of
+from tests.support.gateway_harness import settings_of
+
+NOON: Final = datetime(2026, 11, 24, 11, 20, tzinfo=UTC)
+USER: Final = UUID(int=5)
+ADMIN: Final = Bearer(UUID(int=1), "operator", Scope.ADMIN, "default")
+READER: Final = Bearer(UUID(int=2), "reader", Scope.READ, "acme")
+BOUND: Final = Bearer(UUID(int=3), "bound", Scope.SUBMIT, "acme", USER)
+SETTINGS: Final = settings_of(PARSEGATE_BUDGET_TIMEZONE="Europe/Berlin")
+HOUR: Final = timedelta(hours=1)
+BOUNDS: Final = r"\d\d:\d\d \w+|\w+/\w+|\d+ hours"
+
+
+@pytest.fixture(params=KINDS)
+def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
+    with state_of(request.param, tmp_path) as url:
+        yield url
+
+
+@pytest.fixture
+def daily(state: str) -> str:
+    set_limit(GLOBAL_DAY, 8000)
+    return state
+
+
+def set_limit(key: BudgetKey, credits_amount: int | None, usd: Decimal | None = None, now: datetime = NOON) -> None:
+    amount = None if credits_amount is None else Millicredits(credits_amount * 1000)
+    set_budget(key, amount, who="test", now=now, zone=BERLIN, usd=usd)
+
+
+def seen(bearer: Bearer = ADMIN, now: datetime = NOON, settings: Settings = SETTINGS) -> Today:
+    return today(bearer, now, settings)
+
+
+def only(found: Today) -> BudgetSeen:
+    (one,) = found.budgets
+    return one
+
+
+def settled(found: Today) -> dict[str, str]:
+    return {hour.label: hour.amount.credits for hour in found.hours if hour.usd}
+
+
+@pytest.mark.usefixtures("state")
+def test_without_a_daily_budget_it_says_so() -> None:
+    found = seen()
+    assert found.no_daily
+    assert (found.budgets, found.tenants, found.drifts, found.open_drifts) == ([], [], [], 0)
+    assert len(found.hours) == 24
+    assert (found.total.usd, found.total.credits) == ("$0.00", "0 credits")
+    set_limit(GLOBAL_DAY, None)
+    assert not seen().no_daily
+    unlimited = only(seen())
+    assert (unlimited.limit, unlimited.free, unlimited.percent, unlimited.spent_percent) == (None, None, None, None)
+    assert (unlimited.level, unlimited.alert) == ("calm", None)
+
+
+@pytest.mark.usefixtures("daily")
+def test_a_budget_is_what_the_books_say() -> None:
+    spend(1000, NOON)
+    spend(500.5, NOON, settle=False)
+    found = only(seen())
+    assert (found.name, found.ends) == ("Daily budget", "2026-11-25 00:00 CET")
+    assert (found.limit, found.spent) == (
+        type(found.spent)("$10.00", "8,000 credits"),
+        type(found.spent)("$1.25", "1,000 credits"),
+    )
+    assert (found.reserved.credits, found.reserved.usd) == ("500.5 credits", "$0.63")
+    assert found.free is not None
+    assert (found.free.credits, found.free.usd) == ("6,499.5 credits", "$8.12")
+    assert (found.percent, found.spent_percent, found.held_percent) == ("18%", 12.5, 6.26)
+    assert (found.level, found.alert, found.thresholds) == ("calm", None, [50, 80])
+    assert (found.forecast.count("$"), "day" in found.forecast) == (3, True), "the expected amount and its range"
+
+
+@pytest.mark.usefixtures("daily")
+@pytest.mark.parametrize(
+    ("taken", "level", "alert"),
+    [
+        (3999.999, "calm", None),
+        (4000, "calm", "50%"),
+        (6399, "calm", "50%"),
+        (6400, "near", "80%"),
+        (7999.999, "near", "80%"),
+        (8000, "full", "2026-11-25 00:00 CET"),
+    ],
+)
+def test_a_threshold_is_reached_to_the_millicredit(taken: float, level: str, alert: str | None) -> None:
+    spend(taken, NOON, settle=False)
+    found = only(seen())
+    assert found.level == level
+    assert found.alert is None if alert is None else alert in found.alert
+
+
+@pytest.mark.usefixtures("daily")
+def test_a_limit_is_shown_as_it_was_written_and_what_is_on_top_until_when() -> None:
+    set_limit(GLOBAL_DAY, 10_000, Decimal("12.75"))
+    grant_extra(GLOBAL_DAY, Millicredits(800_000), NOON + HOUR, who="test", now=NOON, zone=BERLIN)
+    found = only(seen())
+    assert found.limit is not None
+    assert (found.limit.usd, found.limit.credits) == ("$12.75", "10,000 credits")
+    assert found.extra is not None
+    assert (found.extra[0].usd, found.extra[1]) == ("$1.00", "13:20 CET")
+    assert found.free is not None
+    assert found.free.credits == "10,800 credits"
+    assert only(seen(now=NOON + HOUR)).extra is None
+
+
+@pytest.mark.usefixtures("daily")
+def test_a_limit_of_nothing_is_used_up() -> None:
+    set_limit(GLOBAL_DAY, 0)
+    found = only(seen())
+    assert (found.level, found.percent, found.spent_percent, found.held_percent) == ("full", "100%", 100.0, 0)
+    assert found.alert
+    assert found.ends not in found.alert, "the next day does not help a limit of zero"
+
+
+@pytest.mark.usefixtures("daily")
+def test_money_is_in_the_hour_in_which_it_was_settled() -> None:
+    begins = datetime(2026, 11, 23, 23, tzinfo=UTC)
+    for at, amount in (
+        (begins - timedelta(microseconds=1), 1),
+        (begins, 2),
+        (begins + HOUR - timedelta(microseconds=1), 4),
+        (begins + HOUR, 8),
+        (begins + 24 * HOUR - timedelta(microseconds=1), 16),
+        (begins + 24 * HOUR, 32),
+    ):
+        spend(amount, at)
+    found = seen()
+    assert settled(found) == {"00:00": "6 credits", "01:00": "8 credits", "23:00": "16 credits"}
+    assert found.total.credits == "30 credits"
+    assert [hour.label for hour in found.hours] == [f"{number:02}:00" for number in range(24)]
+    assert [hour.is_ahead for hour in found.hours] == [False] * 13 + [True] * 11
+    assert re.findall(BOUNDS, found.bounds) == ["00:00 CET", "00:00 CET", "Europe/Berlin"]
+    assert found.day == "Tuesday 24 November 2026"
+
+
+@pytest.mark.parametrize(
+    ("moment", "labels", "bounds"),
+    [
+        (
+            datetime(2026, 3, 29, 10, tzinfo=UTC),
+            ["00:00", "01:00", "03:00", "04:00"],
+            ["00:00 CET", "00:00 CEST", "Europe/Berlin", "23 hours"],
+        ),
+        (
+            datetime(2026, 10, 25, 10, tzinfo=UTC),
+            ["00:00", "01:00", "02:00 CEST", "02:00 CET", "03:00"],
+            ["00:00 CEST", "00:00 CET", "Europe/Berlin", "25 hours"],
+        ),
+    ],
+)
+def test_a_day_on_which_the_clocks_change_has_its_own_hours(
+    state: str, moment: datetime, labels: list[str], bounds: list[str]
+) -> None:
+    set_limit(GLOBAL_DAY, 8000, now=moment)
+    day = window_at(Period.DAY, moment, BERLIN)
+    for number, begins in enumerate(hours_of(day)):
+        spend(number + 1, begins, zone=BERLIN)
+    found = seen(now=moment)
+    shown = [hour.label for hour in found.hours]
+    assert (shown[: len(labels)], len(shown)) == (labels, len(set(shown)))
+    assert [hour.amount.credits.split()[0] for hour in found.hours] == [str(n + 1) for n in range(len(shown))]
+    assert re.findall(BOUNDS, found.bounds) == bounds
+    assert len(shown) == {"03": 23, "10": 25}[f"{moment:%m}"]
+
+
+def test_hours_of_days_that_are_odd() -> None:
+    """Midnight is skipped in Cairo; on Lord Howe the clocks change by half an hour."""
+
+    def lengths(zone: str, moment: str) -> list[timedelta]:
+        noon = datetime.fromisoformat(f"{moment}T12:00").replace(tzinfo=ZoneInfo(zone))
+        day = window_at(Period.DAY, noon.astimezone(UTC), ZoneInfo(zone))
+        begins = hours_of(day)
+        assert begins[0] == day.starts_at
+        return [after - before for before, after in zip(begins, [*begins[1:], day.ends_at], strict=True)]
+
+    assert lengths("Africa/Cairo", "2026-04-24") == [HOUR] * 23
+    assert lengths("Australia/Lord_Howe", "2026-10-04")[-1] == timedelta(minutes=30)
+    assert lengths("Asia/Kolkata", "2026-11-24") == [HOUR] * 24
+
+
+@pytest.fixture
+def everybodys(daily: str) -> None:
+    """Spending of two tenants and two users, budgets of each, drifts of each."""
+    for key in (
+        BudgetKey(Whose.TENANT, Period.DAY, "acme"),
+        BudgetKey(Whose.TENANT, Period.DAY, "other"),
+        BudgetKey(Whose.USER, Period.DAY, str(USER)),
+    ):
+        set_limit(key, 1000)
+    spend(10, NOON, tenant="acme", user_id=USER)
+    spend(20, NOON, tenant="acme")
+    spend(30, NOON, tenant="other")
+    spend(100, NOON, settle=False, tenant="acme")
+    drifted(NOON, DriftKind.OVER_PRICE, 1, 2, "acme")
+    drifted(NOON, DriftKind.UNEXPLAINED_ZERO, 3, 0, "other")
+
+
+@pytest.mark.usefixtures("everybodys")
+def test_an_admin_sees_all() -> None:
+    found = seen()
+    assert found.whose == "all tenants"
+    assert [one.name for one in found.budgets] == [
+        "Daily budget",
+        "Daily budget of tenant acme",
+        "Daily budget of tenant other",
+        f"Daily budget of user {USER}",
+    ]
+    assert [(one.name, one.amount.credits, one.percent) for one in found.tenants] == [
+        ("other", "33 credits", 51),
+        ("acme", "32 credits", 49),
+    ]
+    assert found.total.credits == "65 credits"
+    assert (len(found.drifts), found.open_drifts, found.may_explain) == (2, 2, True)
+
+
+@pytest.mark.usefixtures("everybodys")
+def test_others_see_their_tenants() -> None:
+    found = seen(READER)
+    assert found.whose == "tenant acme"
+    assert [one.name for one in found.budgets] == ["Daily budget", "Daily budget of tenant acme"]
+    assert [(one.name, one.amount.credits) for one in found.tenants] == [("acme", "32 credits")]
+    assert (found.total.credits, settled(found)) == ("32 credits", {"12:00": "32 credits"})
+    assert [one.tenant for one in found.drifts] == ["acme"]
+    assert (found.open_drifts, found.may_explain) == (1, False)
+    assert "tenant other" not in str(found)
+
+
+@pytest.mark.usefixtures("everybodys")
+def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
+    found = seen(BOUND)
+    assert found.whose == f"user {USER}"
+    assert [one.name for one in found.budgets] == [f"Daily budget of user {USER}"]
+    assert only(found).spent.credits == "10 credits"
+    assert (found.total.credits, settled(found)) == ("10 credits", {"12:00": "10 credits"})
+    assert (found.drifts, found.open_drifts, found.may_explain) == ([], 0, False)
+    drifted(NOON, DriftKind.OVER_PRICE, 4, 5, "acme", user_id=USER)
+    found = seen(BOUND)
+    assert (found.total.credits, len(found.drifts), found.open_drifts) == ("15 credits", 1, 1)
+    assert Reader(Bearer(UUID(int=4), "root", Scope.ADMIN, "acme", USER)).user_id is None
+
+
+@pytest.mark.usefixtures("daily")
+def test_a_drift_says_what_is_known() -> None:
+    told = drifted(NOON - 2 * HOUR, DriftKind.OVER_RESERVATION, 40, 45, "acme")
+    never = drifted(NOON - 30 * HOUR, DriftKind.NEVER_TOLD, 8, None)
+    second, first = seen().drifts
+    assert (first.job_id, second.job_id) == (told.job_id, never.job_id)
+    assert first.kind == KIND_LABELS[DriftKind.OVER_RESERVATION]
+    assert (first.priced.credits, first.tenant) == ("40 credits", "acme")
+    assert first.billed is not None
+    assert first.settled is not None
+    assert (first.billed.credits, first.settled.credits, first.is_assumed) == ("45 credits", "45 credits", False)
+    assert (first.at, first.asked_again) == ("10:20 CET", None)
+    assert second.kind == KIND_LABELS[DriftKind.NEVER_TOLD]
+    assert second.settled is not None
+    assert (second.billed, second.settled.credits, second.is_assumed) == (None, "8 credits", True)
+    assert (second.at, second.asked_again) == ("2026-11-23 06:20 CET", "2026-11-23 07:20 CET")
+
+
+@pytest.mark.usefixtures("daily")
+def test_of_many_drifts_and_tenants_the_rest_is_counted() -> None:
+    with transaction():
+        for number in range(MOST_DRIFTS + 2):
+            drifted(NOON, DriftKind.UNDER_PRICE, 2, 1, f"tenant-{number:03}")
+    found = seen()
+    assert (len(found.drifts), found.open_drifts) == (MOST_DRIFTS, MOST_DRIFTS + 2)
+    assert len(found.tenants) == MOST_TENANTS
+    assert found.others is not None
+    assert (found.others[0], found.others[1].credits) == (82, "82 credits")
+
+
+@pytest.mark.usefixtures("daily")
+def test_the_simulators_money_does_not_pass_for_real() -> None:
+    assert seen(settings=settings_of(LLAMA_CLOUD_API_KEY="llx-simulator")).is_simulated
+    assert not seen(settings=settings_of(LLAMA_CLOUD_API_KEY="llx-real")).is_simulated

@@ -1,0 +1,119 @@
+"""What the gateway does while the database is away, or slow: it says so, loses nothing, and goes on afterwards."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from uuid import uuid4
+
+import falcon.testing
+import pytest
+
+from domain.job.states import JobState
+from domain.wire.messages import Message
+from gateway.dependencies import host_now
+from gateway.publishing.publisher import EmbeddedPublisher
+from gateway.v1.documents.progress import CHECK_S, MOST_S
+from gateway.webhooks.rejections import Rejections
+from models.admin.rejected_webhooks import MOST_KEPT, counts, latest
+from models.admin.tokens import Scope
+from models.db.database import open_database, transaction
+from models.jobs.records import get_job
+from models.tables import Job
+from tests.integration.gateway.dashboard.test_access import Clocks
+from tests.integration.gateway.v1.test_metrics import numbers
+from tests.integration.gateway.v1.test_progress import events
+from tests.support.database import state_of
+from tests.support.gateway_harness import Gateway, end, running_gateway, worker_threads
+from tests.support.money import a_job
+
+AWAY = "postgresql://nobody:nothing@127.0.0.1:1/none"
+
+
+@contextmanager
+def with_a_job(folder: Path) -> Iterator[tuple[Gateway, Clocks, Job]]:
+    """A gateway by clocks of the test's, and a job that waits."""
+    clocks = Clocks()
+    with (
+        state_of("sqlite", folder),
+        running_gateway(folder / "store", clock=clocks, monotonic=clocks.monotonic) as gateway,
+    ):
+        yield gateway, clocks, a_job(host_now())
+
+
+def test_the_metrics_say_that_it_is_away(tmp_path: Path) -> None:
+    open_database(AWAY)
+    with running_gateway(tmp_path) as gateway:
+        numbers(gateway)
+        found = numbers(gateway)
+    assert found["parsegate_database_up",] == 0
+    assert found["parsegate_request_seconds_count", "GET", "/metrics", "200"] == 1, "this process still tells of itself"
+
+
+def test_who_follows_a_job_is_told_the_rest_once_it_is_back(tmp_path: Path) -> None:
+    with with_a_job(tmp_path) as (gateway, clocks, job):
+        http = gateway.client(Scope.READ)
+        with http.stream("GET", f"/v1/documents/{job.job_id}/events", timeout=20) as answer:
+            lines = answer.iter_lines()
+            told = events(lines)
+            assert next(told)["data"]["after"] == "received"
+            clocks.is_away = True
+            clocks.seconds += CHECK_S
+            assert next(line for line in lines if line.startswith(":")) == ": keep-alive"
+            clocks.is_away = False
+            end(job, JobState.RECEIVED, JobState.CANCELLED)
+            assert [event["event"] for event in told] == ["step", "end"]
+
+
+def test_who_follows_a_job_for_long_comes_again(tmp_path: Path) -> None:
+    with with_a_job(tmp_path) as (gateway, clocks, job):
+        with gateway.client(Scope.READ).stream("GET", f"/v1/documents/{job.job_id}/events", timeout=20) as answer:
+            told = events(answer.iter_lines())
+            assert next(told)["event"] == "step"
+            clocks.seconds += MOST_S
+            assert list(told) == []
+        assert get_job(job.job_id).state == JobState.RECEIVED
+
+
+def test_an_event_that_can_not_be_kept_in_time_is_sent_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The provider waits for seconds only: 503 in time is better than an answer that nobody hears."""
+    monkeypatch.setattr("gateway.publishing.publisher.ANSWER_S", 0.2)
+    enqueued: list[Message] = []
+
+    def embedded(pool: ThreadPoolExecutor) -> EmbeddedPublisher:
+        return EmbeddedPublisher(enqueued.append, pool, host_now)
+
+    with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", publisher=embedded) as gateway:
+        job_id = str(a_job(host_now()).job_id)
+        with transaction():
+            late = gateway.post_event(job_id)
+        assert (late.status_code, late.headers["retry-after"], enqueued) == (503, "5", [])
+        assert gateway.post_event(job_id).status_code == 204
+        assert [message.kwargs["job_id"] for message in enqueued] == [job_id]
+
+
+def test_rejected_webhooks_are_counted_once_it_is_back(tmp_path: Path) -> None:
+    """In a flood the last ones are kept, and the others counted."""
+    request = falcon.testing.create_asgi_req()
+    request.scope["headers"] = []
+
+    async def note(reasons: dict[str, int]) -> None:
+        rejections = Rejections(pool, host_now)
+        for reason, count in reasons.items():
+            for _ in range(count):
+                rejections.note(request, reason, job_id=str(uuid4()))
+        open_database(AWAY)
+        await rejections.keep_waiting()
+        open_database(url)
+        await rejections.keep_waiting()
+        assert latest(1) == []
+        rejections.note(request, "last")
+        await rejections.keep_waiting()
+
+    with state_of("sqlite", tmp_path) as url, worker_threads() as pool:
+        asyncio.run(note({"first": 2, "flood": MOST_KEPT}))
+        assert counts() == {"first": 2, "flood": MOST_KEPT, "last": 1}
+        assert [row.reason for row in latest(10)] == ["last"]

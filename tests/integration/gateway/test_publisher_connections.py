@@ -1,0 +1,152 @@
+"""Connections to RabbitMQ that begin late, end early, or are refused: who sends is told, and nothing is left over."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from urllib.parse import urlsplit
+
+import pytest
+
+from domain.errors import StoreUnavailable
+from domain.wire.messages import admit
+from gateway.publishing.amqp_session import AmqpSession, amqp_parameters
+from gateway.publishing.publisher import AmqpPublisher
+from tests.integration.gateway.test_publisher import (
+    QUEUE,
+    READY_S,
+    channel,
+    event,
+    refused,
+    run,
+    started,
+    take_all,
+    until,
+)
+
+
+def test_messages_that_are_begun_together_are_safe_together(fresh_amqp_url: str) -> None:
+    """One word for all of them, when the last one is safe, or as soon as one is not."""
+    told: list[bool] = []
+
+    async def test() -> None:
+        async with started(fresh_amqp_url) as publisher:
+            await publisher.send(event())
+            assert publisher.begin([event(), event(), event()], told.append)
+            await until(lambda: bool(told))
+            assert told == [True]
+            with channel(fresh_amqp_url) as outside:
+                outside.queue_delete(QUEUE)
+            assert publisher.begin([event(), event()], told.append)
+            await until(lambda: len(told) > 1)
+            await publisher.send(event())
+            assert told == [True, False]
+
+    run(test)
+    assert len(take_all(fresh_amqp_url)) == 1
+
+
+def test_nothing_is_sent_over_a_connection_that_is_ending(amqp_url: str) -> None:
+    """Such as pika ends when it hears no heartbeat. Those who were refused take no room."""
+    last = event()
+
+    async def test() -> None:
+        async with started(amqp_url, max_outstanding=1) as publisher:
+            session = publisher._session
+            assert session is not None
+            session._connection.close()
+            assert not publisher.begin([event()], print)
+            for _ in range(2):
+                assert "closing" in (await refused(publisher.send(event())))[0]
+            await until(lambda: publisher.ready and publisher._session is not session)
+            await publisher.send(last)
+
+    run(test)
+    assert [admit(body, QUEUE) for _, body in take_all(amqp_url)] == [last]
+
+
+def test_who_waits_for_room_learns_that_the_connection_is_gone(amqp_url: str) -> None:
+    async def test() -> None:
+        async with started(amqp_url, max_outstanding=1) as publisher:
+            session = publisher._session
+            assert session is not None
+            sending = [asyncio.ensure_future(refused(publisher.send(event()))) for _ in range(3)]
+            await asyncio.sleep(0)
+            await session.close()
+            words = [said for said, _ in await asyncio.gather(*sending)]
+            assert ["lost" in words[0], *("not connected" in said for said in words[1:])] == [True, True, True]
+            await until(lambda: publisher.ready)
+            await publisher.send(event())
+
+    run(test)
+    take_all(amqp_url)
+
+
+def test_a_queue_that_exists_otherwise_is_said_until_it_is_gone(fresh_amqp_url: str) -> None:
+    with channel(fresh_amqp_url) as outside:
+        outside.queue_declare(QUEUE, durable=True, arguments={"x-max-length": 7})
+
+    async def test() -> None:
+        async with started(fresh_amqp_url, ready=False) as publisher:
+            with pytest.raises(StoreUnavailable, match=r"PRECONDITION_FAILED.*result-ingest"):
+                await asyncio.to_thread(publisher.check)
+            with channel(fresh_amqp_url) as outside:
+                outside.queue_delete(QUEUE)
+            await until(lambda: publisher.ready)
+
+    run(test)
+
+
+def test_a_publisher_that_never_started_can_be_stopped() -> None:
+    """As when the process fails before its server runs."""
+    run(AmqpPublisher("amqp://nobody:hush@127.0.0.1:1/v").stop)
+
+
+class Door:
+    """A way to RabbitMQ that is shut at first: who connects is let in, and hears nothing until it is opened."""
+
+    def __init__(self, url: str) -> None:
+        self._parts = urlsplit(url)
+        self.open, self.left = asyncio.Event(), asyncio.Event()
+        self.url = ""
+
+    @asynccontextmanager
+    async def built(self) -> AsyncIterator[None]:
+        server = await asyncio.start_server(self._pass, "127.0.0.1", 0)
+        port = server.sockets[0].getsockname()[1]
+        self.url = self._parts._replace(
+            netloc=f"{self._parts.username}:{self._parts.password}@127.0.0.1:{port}"
+        ).geturl()
+        try:
+            yield
+        finally:
+            server.close()
+
+    async def _pass(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await self.open.wait()
+        there = await asyncio.open_connection(self._parts.hostname, self._parts.port)
+        back = asyncio.create_task(self._copy(there[0], writer))
+        await self._copy(reader, there[1])
+        await back
+        self.left.set()
+
+    async def _copy(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(ConnectionError):
+            while piece := await reader.read(64 * 1024):
+                writer.write(piece)
+        writer.close()
+
+
+def test_a_broker_that_answers_too_late_is_left_again(amqp_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gateway.publishing.amqp_session.CONNECT_TIMEOUT_S", 0.1)
+
+    async def test() -> None:
+        door = Door(amqp_url)
+        async with door.built(), asyncio.timeout(READY_S):
+            with pytest.raises(StoreUnavailable, match="in time"):
+                await AmqpSession.open(amqp_parameters(door.url))
+            door.open.set()
+            await door.left.wait()
+
+    asyncio.run(test())  # uvloop would wait for ever for a connection that is left open

@@ -1,0 +1,249 @@
+"""A job that a person stops: its money is free, or held until the provider has spoken; and a job that is retried."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+from uuid import UUID, uuid4
+
+import pytest
+
+from actors.scheduler.loop import sweep
+from domain.errors import NotFound, OrderConflict
+from domain.job.states import AttemptState, JobState
+from domain.money.amounts import Millicredits
+from domain.money.budgets import GLOBAL_DAY
+from domain.settings import Mode
+from llamaparse.client import LlamaParseClient
+from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
+from models.db.database import transaction
+from models.jobs import records
+from models.jobs.cancel import cancel_job
+from models.jobs.redo import open_retry, redone_by
+from models.money import budgets, ledger_check
+from models.tables import Attempt, Delivery, Job
+from tests.support.database import KINDS, state_of
+from tests.support.refusals import raises_reason
+from tests.support.time_zone import noon_zone
+from tests.support.world import World, world_of
+
+
+@pytest.fixture
+def simulator() -> Iterator[RunningSimulator]:
+    settings = SimulatorSettings(latency_s=30.0, parse_limit="500/1", upload_limit="500/1")
+    running = serve(settings, "127.0.0.1", 0)
+    yield running
+    running.stop()
+
+
+@pytest.fixture(params=KINDS)
+def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
+    zone = noon_zone()
+    with state_of(request.param, tmp_path), world_of(simulator, tmp_path, PARSEGATE_BUDGET_TIMEZONE=zone) as built:
+        budgets.set_budget(GLOBAL_DAY, Millicredits(10_000), who="test", now=built.now(), zone=zone_of(built))
+        yield built
+        assert ledger_check.find_faults() == []
+
+
+def zone_of(world: World) -> Any:
+    return world.services.settings.budget_timezone
+
+
+def cancelled(world: World, job: Job) -> Job:
+    return cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
+
+
+def held(world: World) -> int:
+    return int(budgets.balance(GLOBAL_DAY, world.now(), zone_of(world)).reserved)
+
+
+def spent(world: World) -> int:
+    return int(budgets.balance(GLOBAL_DAY, world.now(), zone_of(world)).spent)
+
+
+def goes_on(world: World, seconds: int) -> None:
+    for _ in range(seconds):
+        world.drain()
+        world.ahead += timedelta(seconds=1)
+        sweep(world.services)
+    world.drain()
+
+
+def test_a_job_that_is_cancelled_as_its_paid_call_is_taken_back_stays_so(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The provider answered 429 and the job was reserved again: the moment before it would be due."""
+    job, get_job = world.order_sample(), records.get_job
+    while world.queue[0].actor_name != "start_parse":
+        world.handle(world.queue.popleft())
+
+    def cancelling(job_id: UUID) -> Job:
+        found = get_job(job_id)
+        if Attempt.get().submitted_at is not None and found.state == JobState.RESERVED:
+            patched.undo()
+            cancelled(world, found)
+        return get_job(job_id)
+
+    world.faults(**{"too-many-requests": 1.0})
+    with monkeypatch.context() as patched:
+        patched.setattr(records, "get_job", cancelling)
+        world.handle(world.queue.popleft())
+    ended = get_job(job.job_id)
+    assert (ended.state, ended.due_at) == (JobState.CANCELLED, None)
+
+
+@pytest.mark.parametrize("state", [JobState.RECEIVED, JobState.RESERVED])
+def test_what_was_not_sent_is_closed_and_its_money_free(world: World, state: JobState) -> None:
+    job = world.order_sample()
+    while records.get_job(job.job_id).state != state:
+        world.handle(world.queue.popleft())
+    job = cancelled(world, job)
+    assert (job.state, job.reason, "me" in job.message.split()) == (JobState.CANCELLED, "cancelled", True)
+    assert (job.due_at, job.turn) == (None, None)
+    assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
+    goes_on(world, 3)
+    assert (held(world), spent(world), world.stats()["jobs_created"]) == (0, 0, 0)
+    assert {one.state for one in Attempt.select()} <= {AttemptState.NEVER_MADE}
+    assert records.get_job(job.job_id).state == JobState.CANCELLED
+
+
+def test_what_is_deferred_is_cancelled(world: World) -> None:
+    budgets.set_budget(GLOBAL_DAY, Millicredits(3000), who="test", now=world.now(), zone=zone_of(world))
+    world.order_sample()
+    waiting = world.folder / "two.txt"
+    waiting.write_text("Two.")
+    job = world.run_until(world.order_file(waiting, tier="fast"), JobState.DEFERRED)
+    assert cancelled(world, job).state == JobState.CANCELLED
+    goes_on(world, 3)
+    assert records.get_job(job.job_id).state == JobState.CANCELLED
+
+
+def test_what_is_at_the_provider_is_stopped_there_and_settled_at_its_bill(world: World) -> None:
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    assert held(world) == 3000
+    job = cancelled(world, job)
+    assert (job.state, held(world)) == (JobState.CANCELLED, 3000)
+    goes_on(world, 30)
+    assert world.stats()["jobs"]["CANCELLED"] == 1
+    attempt = Attempt.get(Attempt.job == job.job_id)
+    assert (attempt.state, attempt.billed, held(world), spent(world)) == (AttemptState.CANCELLED, 0, 0, 0)
+    assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
+
+
+@pytest.mark.parametrize(("fault", "made"), [("create_answer_lost", 1), ("create_500_before", 0)])
+def test_what_is_in_doubt_is_looked_for_and_its_money_held_until_then(world: World, fault: str, made: int) -> None:
+    """Found, it is stopped at the provider; proved not to be there, its money is free. It is never paid again."""
+    world.faults(**{fault: 1.0})
+    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    world.faults(**{fault: 0.0})
+    cancelled(world, job)
+    goes_on(world, 2)
+    attempt = Attempt.get(Attempt.job == job.job_id)
+    if not made:
+        assert (attempt.state, held(world)) == (AttemptState.IN_DOUBT, 3000)
+    goes_on(world, 60)
+    attempt = Attempt.get(Attempt.job == job.job_id)
+    ended = AttemptState.CANCELLED if made else AttemptState.NEVER_MADE
+    assert (attempt.state, attempt.billed, held(world)) == (ended, 0, 0)
+    assert world.stats()["jobs_created"] == made
+    assert world.stats()["jobs"]["CANCELLED"] == made
+    assert records.get_job(job.job_id).state == JobState.CANCELLED
+
+
+@pytest.mark.parametrize(
+    ("fault", "ended", "made"),
+    [
+        (None, AttemptState.CANCELLED, 1),
+        ("create_answer_lost", AttemptState.CANCELLED, 1),
+        ("payment_required", AttemptState.NEVER_MADE, 0),
+    ],
+)
+def test_who_cancels_during_the_paid_call_is_answered_at_once(
+    world: World, monkeypatch: pytest.MonkeyPatch, fault: str | None, ended: AttemptState, made: int
+) -> None:
+    make = LlamaParseClient.create_job
+
+    def create_job(client: LlamaParseClient, request: Any, **said: Any) -> Any:
+        assert cancelled(world, job).state == JobState.CANCELLED
+        return make(client, request, **said)
+
+    monkeypatch.setattr(LlamaParseClient, "create_job", create_job)
+    if fault is not None:
+        world.faults(**{fault: 1.0})
+    job = world.order_sample()
+    goes_on(world, 60)
+    attempt = Attempt.get(Attempt.job == job.job_id)
+    assert (attempt.state, attempt.billed, held(world)) == (ended, 0, 0)
+    assert (world.stats()["jobs_created"], world.stats()["jobs"]["CANCELLED"]) == (made, made)
+    assert records.get_job(job.job_id).state == JobState.CANCELLED
+
+
+def test_who_cancels_twice_is_told_the_same_and_what_has_ended_stays(world: World) -> None:
+    job = world.order_sample()
+    first = cancelled(world, job)
+    again = cancel_job(job.job_id, who="another", now=world.now(), instance="test-instance", exchange=True)
+    assert (again.state, again.message) == (first.state, first.message)
+    assert Delivery.select().where(Delivery.job == job.job_id).count() == 1
+    with pytest.raises(NotFound):
+        cancel_job(UUID(int=7), who="me", now=world.now(), instance="test-instance", exchange=True)
+    world.mode = Mode.MOCK
+    path = world.folder / "done.txt"
+    path.write_text("Done.")
+    done = world.run_until(world.order_file(path))
+    with raises_reason(OrderConflict, "job_has_ended", naming=JobState.COMPLETED):
+        cancelled(world, done)
+
+
+def test_a_retry_is_a_new_job_and_asking_twice_makes_one(world: World) -> None:
+    said = {"callback_url": "https://example.org/told", "correlation_id": uuid4(), "tenant": "acme"}
+    job = cancelled(world, world.order_sample(mode="mock", tags=["a"], priority=3, **said))
+    with transaction():
+        Job.update(user_metadata={"a": "b"}).where(Job.job_id == job.job_id).execute()
+    job = records.get_job(job.job_id)
+    again = open_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
+    twice = open_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
+    assert again.job_id == twice.job_id != job.job_id
+    own = (
+        *("document_id", "tenant", "tier", "options", "tags", "priority"),
+        *("mode", "correlation_id", "callback_url", "user_metadata"),
+    )
+    assert [getattr(again, name) for name in own] == [getattr(job, name) for name in own]
+    assert (again.redoes, again.mode, again.tags, again.priority) == (job.job_id, "mock", ["a"], 3)
+    assert world.run_until(again).state == JobState.COMPLETED
+    assert redone_by(job) == again
+    assert open_retry(job, who="me", token=None, now=world.now(), due_at=world.now()) == again
+    with raises_reason(OrderConflict, "nothing_to_retry"):
+        open_retry(records.get_job(again.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+
+
+def test_a_document_has_one_job_at_a_time_whichever_is_retried(world: World) -> None:
+    first = cancelled(world, world.order_sample())
+    second = open_retry(first, who="me", token=None, now=world.now(), due_at=world.now())
+    second = cancelled(world, second)
+    third = open_retry(second, who="me", token=None, now=world.now(), due_at=world.now())
+    assert open_retry(first, who="me", token=None, now=world.now(), due_at=world.now()) == third
+    cancelled(world, third)
+    world.mode = Mode.MOCK
+    last = world.run_until(open_retry(first, who="me", token=None, now=world.now(), due_at=world.now()))
+    assert (last.state, last.redoes) == (JobState.COMPLETED, third.job_id)
+    assert {redone_by(job) for job in (first, second, third)} == {last}
+
+
+def test_nothing_is_retried_that_may_still_be_billed(world: World) -> None:
+    job = cancelled(world, world.run_until(world.order_sample(), JobState.PARSING))
+    with raises_reason(OrderConflict, "attempt_open"):
+        open_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
+    goes_on(world, 30)
+    assert open_retry(job, who="me", token=None, now=world.now(), due_at=world.now()).state == JobState.RECEIVED
+    with raises_reason(OrderConflict, "nothing_to_retry"):
+        open_retry(world.order_sample(), who="me", token=None, now=world.now(), due_at=world.now())
+
+
+def test_a_clock_that_went_back_makes_no_second_job(world: World) -> None:
+    """As after a failover to a database whose time is behind."""
+    job, earlier = cancelled(world, world.order_sample()), world.now() - timedelta(hours=1)
+    again, twice = (open_retry(job, who="me", token=None, now=earlier, due_at=earlier) for _ in range(2))
+    assert again.job_id == twice.job_id != job.job_id
+    assert records.latest_job_of(job.document_id) == again

@@ -1,0 +1,477 @@
+"""Trouble at the provider and around it: every job ends with a reason, and money waits for the provider's word."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any, NoReturn
+from uuid import UUID, uuid4
+
+import httpx
+import pytest
+from pydantic import SecretStr
+from standardwebhooks.webhooks import Webhook, WebhookVerificationError
+
+from actors.results.fetch import parsed_document
+from actors.scheduler.loop import sweep
+from actors.steps.notify import notify
+from actors.steps.retry import try_again
+from actors.steps.submit import fetch_source
+from domain.errors import CallRefused, OddAnswer
+from domain.job.states import AttemptState, JobState
+from domain.job.submission import Order, raw_path
+from domain.money.amounts import ZERO, Millicredits
+from domain.money.budgets import GLOBAL_DAY
+from domain.money.settlement import Bill
+from domain.settings import read_settings
+from domain.wire.messages import EventMessage
+from domain.wire.signatures import callback_secret
+from llamaparse.client import LlamaParseClient
+from llamaparse.schemas import ParseResult
+from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
+from models.jobs import attempts, records
+from models.jobs.cancel import cancel_job
+from models.jobs.queue import wake_deferred
+from models.money import ledger_check
+from models.money.budgets import set_budget
+from models.storage.store import Store
+from models.tables import Attempt, Delivery, Drift, Job
+from parsegate.demo.documents import SAMPLES, sample_path
+from tests.support.database import KINDS, state_of
+from tests.support.provider.simulator_control import Receiver
+from tests.support.world import KEY, SECRET_KEY, World, world_of
+
+pytest_plugins = ["tests.support.provider.simulator_fixtures"]
+
+ONE_PAGE = SAMPLES[0]
+NEW_KEY = "f" * 64
+
+
+@pytest.fixture(params=KINDS)
+def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
+    with (
+        state_of(request.param, tmp_path),
+        world_of(simulator, tmp_path, PARSEGATE_STUCK_AFTER_SECONDS="600", PARSEGATE_USAGE_WAIT_SECONDS="900") as built,
+    ):
+        yield built
+        assert ledger_check.find_faults() == []
+
+
+def pass_time(world: World, minutes: int) -> None:
+    """Let the clock look at whatever is due, minute by minute."""
+    for _ in range(minutes):
+        world.drain()
+        world.ahead += timedelta(minutes=1)
+        sweep(world.services)
+    world.drain()
+
+
+# No result
+
+
+def test_a_job_that_hangs_at_the_provider_is_cancelled_and_sent_once_more(world: World) -> None:
+    world.faults(job_stuck=1)
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    world.faults(job_stuck=0)
+    for _ in range(30):
+        pass_time(world, 1)
+        if world.stats()["jobs_created"] > 1:
+            world.until_completed_there()
+    job = records.get_job(job.job_id)
+    assert [(attempt.state, attempt.billed) for attempt in Attempt.select().order_by(Attempt.number)] == [
+        (AttemptState.CANCELLED, 0),
+        (AttemptState.COMPLETED, 3000),
+    ]
+    assert (job.state, job.cost, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3000, 2)
+
+
+def test_what_hung_is_not_sent_again_while_the_budget_has_no_room(world: World) -> None:
+    world.faults(job_stuck=1)
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    world.faults(job_stuck=0)
+    set_limit(world, 2000)
+    pass_time(world, 30)
+    job = records.get_job(job.job_id)
+    assert (job.state, job.waits_for, world.stats()["jobs_created"]) == (JobState.DEFERRED, "global/day", 1)
+    assert [(attempt.state, attempt.billed) for attempt in Attempt.select()] == [(AttemptState.CANCELLED, 0)]
+    set_limit(world, 3000)
+    assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 2)
+
+
+def set_limit(world: World, amount: int) -> None:
+    """The day's, in millicredits, from now on."""
+    set_budget(
+        GLOBAL_DAY, Millicredits(amount), who="test", now=world.now(), zone=world.services.settings.budget_timezone
+    )
+    wake_deferred(world.now())
+
+
+def test_a_job_that_hangs_twice_fails_and_its_money_waits_for_the_providers_word(world: World) -> None:
+    world.faults(job_stuck=1)
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    pass_time(world, 60)
+    job = records.get_job(job.job_id)
+    assert (job.state, job.reason) == (JobState.FAILED, "stuck")
+    assert [(attempt.state, attempt.billed) for attempt in Attempt.select()] == [(AttemptState.CANCELLED, 0)] * 2
+    assert world.stats()["jobs"]["CANCELLED"] == 2
+
+
+def test_a_job_that_hangs_and_can_not_be_cancelled_is_not_sent_again(world: World) -> None:
+    """Who is not told that it is cancelled could pay twice."""
+    world.faults(job_stuck=1)
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    provider = world.services.provider
+    assert provider is not None
+
+    def refuse(provider_job_id: str) -> NoReturn:
+        raise CallRefused("it can't be cancelled", status=409)
+
+    object.__setattr__(provider, "cancel_job", refuse)
+    pass_time(world, 60)
+    job = records.get_job(job.job_id)
+    assert (job.state, job.reason, world.stats()["jobs_created"]) == (JobState.FAILED, "stuck", 1)
+    assert [attempt.state for attempt in Attempt.select()] == [AttemptState.SENT]
+
+
+def test_a_job_that_is_gone_at_the_provider_fails_and_its_cost_is_assumed(world: World) -> None:
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    world.settle_simulator()
+    assert world.services.provider is not None
+    (made,) = world.services.provider.iterate_jobs()
+    httpx.delete(
+        f"{world.simulator.base_url}/api/v2/parse/{made.id}", headers={"Authorization": f"Bearer {KEY}"}
+    ).raise_for_status()
+    pass_time(world, 30)
+    job, attempt = records.get_job(job.job_id), Attempt.get()
+    assert (job.state, job.reason) == (JobState.FAILED, "gone_at_provider")
+    assert (attempt.billed, attempt.assumed) == (3000, True)
+    assert [row.kind for row in Drift.select()] == ["never_told"]
+
+
+JOB = {"id": "pjb-1", "project_id": "p", "status": "COMPLETED", "usage": {"credits": 3}}
+MARKDOWN = {"pages": [{"page_number": 1, "markdown": "# a", "success": True}]}
+TEXT = {"pages": [{"page_number": 1, "text": "a"}]}
+
+
+@pytest.mark.parametrize(
+    ("parts", "words"),
+    [
+        ({}, "missing"),
+        ({"markdown": MARKDOWN}, "missing"),
+        ({"text": TEXT}, "missing"),
+        ({"markdown": {"pages": []}, "text": {"pages": []}}, "no pages"),
+        ({"markdown": {"pages": MARKDOWN["pages"] * 2}, "text": TEXT}, "twice"),
+    ],
+)
+def test_half_a_result_is_none(parts: dict[str, Any], words: str) -> None:
+    with pytest.raises(OddAnswer, match=words):
+        parsed_document(ParseResult.model_validate({"job": JOB, **parts}), "agentic")
+
+
+def test_fast_needs_no_markdown() -> None:
+    parsed = parsed_document(ParseResult.model_validate({"job": JOB, "text": TEXT}), "fast")
+    assert [page.text for page in parsed.pages] == ["a"]
+
+
+def test_an_event_that_names_an_impossible_job_changes_nothing(world: World) -> None:
+    world.faults(create_answer_lost=1)
+    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    world.handle_event(EventMessage(job_id=job.job_id, provider_job_id=".."))
+    assert records.get_job(job.job_id).state == JobState.IN_DOUBT
+    world.faults(create_answer_lost=0)
+    assert world.run_until(job).state == JobState.COMPLETED
+
+
+# Sending
+
+
+def test_a_list_of_another_project_proves_nothing(world: World) -> None:
+    world.faults(create_answer_lost=1)
+    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    world.faults(create_answer_lost=0)
+    right = world.services
+    with LlamaParseClient(world.simulator.base_url, "llx-another-project") as other:
+        world.services = replace(right, provider=other)
+        pass_time(world, 20)
+        held = records.get_job(job.job_id)
+    assert held.state == JobState.IN_DOUBT
+    assert "API key" in (held.message or "")
+    world.services = right
+    assert world.run_until(held).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 1
+
+
+def test_a_list_at_another_address_proves_nothing(world: World) -> None:
+    world.faults(create_answer_lost=1)
+    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    world.faults(create_answer_lost=0)
+    right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
+    with LlamaParseClient(elsewhere.base_url, KEY) as other:
+        world.services = replace(right, provider=other)
+        pass_time(world, 20)
+        assert httpx.get(f"{elsewhere.base_url}/_sim/stats").json()["jobs_created"] == 0
+    elsewhere.stop()
+    assert records.get_job(job.job_id).state == JobState.IN_DOUBT
+    world.services = right
+    assert world.run_until(job).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 1
+
+
+def test_an_address_that_is_put_back_gives_what_was_paid_for(world: World) -> None:
+    """For a moment, and long after it was sent: as by `parsegate up --simulator` on the same data."""
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    world.settle_simulator()
+    world.queue.clear()
+    right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
+    with LlamaParseClient(elsewhere.base_url, KEY) as other:
+        world.services = replace(right, provider=other)
+        pass_time(world, 20)
+    elsewhere.stop()
+    assert records.get_job(job.job_id).state == JobState.PARSING
+    world.services = right
+    assert world.run_until(job).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 1
+
+
+def test_who_cancels_what_went_to_another_address_gets_the_hold_back_in_the_end(world: World) -> None:
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    world.queue.clear()
+    right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
+    with LlamaParseClient(elsewhere.base_url, KEY) as other:
+        world.services = replace(right, provider=other)
+        cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
+        pass_time(world, 30)
+    elsewhere.stop()
+    world.services = right
+    assert (Attempt.get().state, Attempt.get().assumed) == (AttemptState.CANCELLED, True)
+
+
+def test_a_file_that_is_gone_at_the_provider_is_uploaded_again(world: World) -> None:
+    job = world.order_sample()
+    while world.queue and world.queue[0].actor_name != "start_parse":
+        world.handle(world.queue.popleft())
+    assert world.services.provider is not None
+    world.services.provider.delete_file(str(Attempt.get().file_id))
+    Attempt.update(tries=10).execute()  # whatever else was in the way before
+    assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
+    assert world.stats()["uploads"] == 2
+    assert world.stats()["jobs_created"] == 1
+
+
+def test_a_worker_that_was_frozen_does_not_pay_late(world: World) -> None:
+    """Between the commit and the call it stood still for longer than a doubt lasts."""
+    job = world.order_sample()
+    while world.queue and world.queue[0].actor_name != "start_parse":
+        world.handle(world.queue.popleft())
+    steady = world.services.clock
+
+    def freezing() -> datetime:
+        claimed = Attempt.select().where(Attempt.state == AttemptState.SUBMITTING).exists()
+        return steady() + timedelta(hours=1 if claimed else 0)
+
+    world.services = replace(world.services, clock=freezing)
+    world.handle(world.queue.popleft())
+    assert world.stats()["jobs_created"] == 0
+    world.services = replace(world.services, clock=steady)
+    world.ahead += timedelta(hours=2)
+    assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 1
+
+
+def test_a_worker_that_was_frozen_leaves_the_next_attempt_alone(world: World) -> None:
+    """Others have given its attempt up, and are making the paid call of the next one, as it goes on."""
+    job = world.order_sample()
+    while world.queue and world.queue[0].actor_name != "start_parse":
+        world.handle(world.queue.popleft())
+    steady, first = world.services.clock, Attempt.get()
+
+    def freezing() -> datetime:
+        if attempts.get_attempt(first.attempt_id).state == AttemptState.OPEN:
+            return steady()
+        if attempts.get_attempt(first.attempt_id).state == AttemptState.SUBMITTING:
+            pay_again()
+        return steady() + timedelta(hours=1)
+
+    def pay_again() -> None:
+        given_up = attempts.get_attempt(first.attempt_id)
+        services, now = replace(world.services, clock=steady), steady()
+        try_again(
+            services, records.get_job(job.job_id), given_up, AttemptState.NEVER_MADE, Bill(ZERO), why="not listed"
+        )
+        following = attempts.attempt_under_way(job.job_id)
+        assert following is not None
+        assert attempts.step_attempt(
+            following, AttemptState.OPEN, AttemptState.SUBMITTING, why="paid call", now=now, submitted_at=now
+        )
+        before, after = JobState.RESERVED, JobState.SUBMITTING
+        assert records.step(job.job_id, before, after, who="another", why="paid call", now=now, due_at=now)
+
+    world.services = replace(world.services, clock=freezing)
+    world.handle(world.queue.popleft())
+    assert records.get_job(job.job_id).state == JobState.SUBMITTING
+    world.services = replace(world.services, clock=steady)
+    world.ahead += timedelta(hours=2)
+    assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 1
+
+
+# Sources and callbacks
+
+
+def test_an_order_cannot_read_the_database_by_another_name(world: World) -> None:
+    """A hard link to it, or a database that lies elsewhere in a folder of sources."""
+    (world.folder / "parsegate.db").write_text("private")
+    os.link(world.folder / "parsegate.db", world.folder / "letter.pdf")
+    elsewhere = world.folder / "elsewhere.db"
+    elsewhere.write_text("private")
+    settings = world.services.settings.model_copy(update={"database_url": SecretStr(f"sqlite:///{elsewhere}")})
+    world.services = replace(world.services, settings=settings)
+    for path in (world.folder / "letter.pdf", elsewhere):
+        job = world.order_file(path)
+        assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("secret-key", "admin-token", "url", "lock", ".env", "secret-key.0f.part", "admin-token.old"),
+        *("parsegate.db", "store/files/x.pdf", "./store/../lock"),
+    ],
+)
+def test_an_order_cannot_read_the_data_folder(world: World, name: str) -> None:
+    path = world.folder / name
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("private")
+    job = world.order_file(Path(f"{world.folder}/{name}"))
+    assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
+
+
+def ordered_in_store(world: World, store: Path, user_id: UUID, document_id: UUID, *, by: UUID | None = None) -> Job:
+    """An order whose raw file an upload service has put where it belongs in the store that it shares with us."""
+    path = store / raw_path(user_id, document_id, "a.txt")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("A note.")
+    said = {"document_id": by or document_id, "user_id": user_id, "source": path.as_uri()}
+    return records.get_job(world.submit(Order.model_validate(said)).job_id)
+
+
+@pytest.mark.parametrize("place", ["store", "moved", "../elsewhere"])
+def test_an_order_may_name_its_own_file_in_the_store(world: World, place: str) -> None:
+    """Wherever that is; what others have there is not to be had."""
+    folder = (world.folder / place).resolve()
+    world.services = replace(world.services, store=Store(str(folder)))
+    assert ordered_in_store(world, folder, uuid4(), uuid4()).state == JobState.RECEIVED
+    refused = ordered_in_store(world, folder, uuid4(), uuid4(), by=uuid4())
+    assert (refused.state, refused.reason) == (JobState.FAILED, "source_refused")
+
+
+def test_an_order_may_name_what_lies_in_a_folder_of_the_store_that_is_one_of_sources(world: World) -> None:
+    user_id = uuid4()
+    named = world.folder / "store" / "files" / "user" / str(user_id)
+    named.mkdir(parents=True)
+    settings = world.services.settings.model_copy(update={"source_roots": (named,)})
+    world.services = replace(world.services, settings=settings)
+    ordered = ordered_in_store(world, world.folder / "store", user_id, uuid4(), by=uuid4())
+    assert (ordered.state, ordered.document.raw_bytes) == (JobState.RECEIVED, 7)
+    refused = ordered_in_store(world, world.folder / "store", uuid4(), uuid4(), by=uuid4())
+    assert (refused.state, refused.reason) == (JobState.FAILED, "source_refused")
+
+
+def test_what_sqlite_keeps_beside_a_linked_database_is_no_source(world: World) -> None:
+    (world.folder / "elsewhere").mkdir()
+    (world.folder / "elsewhere" / "real.db-wal").write_text("private")
+    (world.folder / "elsewhere" / "real.db").write_text("private")
+    (world.folder / "parsegate.db").symlink_to(world.folder / "elsewhere" / "real.db")
+    job = world.order_file(world.folder / "elsewhere" / "real.db-wal")
+    assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
+
+
+def test_a_path_that_is_too_long_is_refused(world: World) -> None:
+    (world.folder / "parsegate.db").write_text("private")
+    job = world.order_file(world.folder / ("a" * 300))
+    assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
+
+
+def test_a_folder_of_sources_opens_no_secrets(world: World) -> None:
+    """Not even where the store lies in the data folder itself, and that is one of sources."""
+    settings = world.services.settings.model_copy(update={"source_roots": (world.folder,)})
+    world.services = replace(world.services, settings=settings, store=Store(str(world.folder)))
+    (world.folder / "secret-key").write_text("secret")
+    job = world.order_file(world.folder / "secret-key")
+    assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
+    others = ordered_in_store(world, world.folder, uuid4(), uuid4(), by=uuid4())
+    assert (others.state, others.reason) == (JobState.FAILED, "source_refused")
+
+
+def test_a_secret_in_a_file_of_its_own_is_no_source(tmp_path: Path, simulator: RunningSimulator) -> None:
+    """Though it lies in the data folder, where others may lie that are."""
+    (tmp_path / "llama-key").write_text("llx-a-key")
+    file = str(tmp_path / "llama-key")
+    with (
+        state_of("sqlite", tmp_path),
+        world_of(simulator, tmp_path, LLAMA_CLOUD_API_KEY="", LLAMA_CLOUD_API_KEY_FILE=file) as world,
+    ):
+        job = world.order_file(tmp_path / "llama-key")
+        assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
+
+
+def test_who_fetches_second_changes_nothing(world: World) -> None:
+    job = world.order_sample()
+    before = records.get_job(job.job_id).document
+    (world.folder / "one.pdf").write_bytes(b"something else")
+    fetch_source(world.services, job.job_id)
+    assert records.get_job(job.job_id).document.raw_sha256 == before.raw_sha256
+    assert world.services.store.read(before.raw_path) == sample_path(ONE_PAGE).read_bytes()
+    assert not list((world.folder / "store" / "staging").iterdir())
+
+
+def test_nothing_goes_out_unsigned(world: World) -> None:
+    job = world.run_until(world.order_sample(callback_url="https://example.org/hook"))
+    without = read_settings({"PARSEGATE_DATA_DIR": str(world.folder)}, None)
+    delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target == "https://example.org/hook")
+    notify(replace(world.services, settings=without), delivery.delivery_id)
+    kept = Delivery.get_by_id(delivery.delivery_id)
+    assert kept.due_at is not None
+    assert "PARSEGATE_SECRET_KEY" in str(kept.last_error)
+
+
+def test_a_callback_arrives_signed_and_once(tmp_path: Path, simulator: RunningSimulator, receiver: Receiver) -> None:
+    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as world:
+        job = world.run_until(world.order_sample(callback_url=receiver.url, correlation_id=uuid4()))
+        world.drain()
+        (got,) = receiver.received
+    body = json.loads(got.body)
+    assert (body["type"], body["data"]["job_id"], body["data"]["settled"]) == ("document.parsed", str(job.job_id), True)
+    Webhook(callback_secret(bytes.fromhex(SECRET_KEY), "default")).verify(got.body, dict(got.headers))
+
+
+def test_the_reference_package_verifies_what_is_sent_over_retries_and_a_rotation(
+    tmp_path: Path, simulator: RunningSimulator, receiver: Receiver
+) -> None:
+    receiver.statuses[:] = [503, 503]
+    old, new = bytes.fromhex(SECRET_KEY), bytes.fromhex(NEW_KEY)
+    told_old, told_new = (Webhook(callback_secret(key, "default")) for key in (old, new))
+    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as world:
+        job = world.run_until(world.order_sample(callback_url=receiver.url))
+        delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target == receiver.url)
+        world.drain()
+        for keys in (f"{NEW_KEY},{SECRET_KEY}", NEW_KEY):
+            settings = world.services.settings.model_copy(
+                update={"secret_key": tuple(SecretStr(key) for key in keys.split(","))}
+            )
+            notify(replace(world.services, settings=settings), delivery.delivery_id)
+        first, second, third = receiver.received
+        assert Delivery.get_by_id(delivery.delivery_id).delivered_at is not None
+    assert {one.headers["webhook-id"] for one in receiver.received} == {json.loads(first.body)["id"]}
+    assert first.body == second.body == third.body
+    told_old.verify(first.body, dict(first.headers))
+    told_old.verify(second.body, dict(second.headers))
+    told_new.verify(second.body, dict(second.headers))
+    told_new.verify(third.body, dict(third.headers))
+    for told, got in ((told_new, first), (told_old, third)):
+        with pytest.raises(WebhookVerificationError):
+            told.verify(got.body, dict(got.headers))

@@ -1,0 +1,251 @@
+"""Two at the same job: while one waits for the provider's answer, another does its work, or a person ends it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import timedelta
+
+import httpx
+import pytest
+
+from actors.recovery.in_doubt import PAID_CALL_S, recover, search_in_doubt
+from actors.scheduler.loop import sweep
+from actors.steps.send import start_parse, upload_file
+from domain.job.states import AttemptState, JobState
+from domain.wire.events import EventType
+from domain.wire.messages import EventMessage
+from models.admin.runtime_settings import Cached, read_account
+from models.jobs import attempts, records
+from models.tables import Attempt, Delivery, Drift, History, Job
+from tests.support.database import an_order
+from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, nothing, once
+from tests.support.world import World
+
+
+def reserved(world: World) -> Job:
+    """A document that waits for nothing but its paid call."""
+    job = world.order_sample()
+    world.handle_until("start_parse")
+    return records.get_job(job.job_id)
+
+
+def go_on(world: World, minutes: int = 10) -> None:
+    """All that is asked for is done, and what was made is billed."""
+    for _ in range(minutes):
+        world.drain()
+        world.ahead += timedelta(minutes=1)
+        sweep(world.services)
+    world.drain()
+
+
+def states(job: Job) -> list[str]:
+    return [attempt.state for attempt in attempts.attempts_of(job.job_id)]
+
+
+# During the paid call
+
+
+def given_up(world: World, job: Job) -> Callable[[], None]:
+    """Others look for an attempt, prove that it was never made, and open the next one."""
+
+    def give_up() -> None:
+        world.ahead += timedelta(seconds=PAID_CALL_S)
+        search_in_doubt(world.services, job.job_id)
+        world.ahead += timedelta(seconds=PAID_CALL_S + world.services.settings.doubt_seconds)
+        search_in_doubt(world.services, job.job_id)
+        assert states(job) == [AttemptState.NEVER_MADE, AttemptState.OPEN]
+
+    return give_up
+
+
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_what_a_frozen_call_makes_after_all_is_stopped_and_its_cost_is_on_record(
+    world: World, hands: Hands, has_ended: bool
+) -> None:
+    world.faults(job_stuck=0 if has_ended else 1)
+    job = reserved(world)
+    hands.ask, stops = once("POST", PARSE, given_up(world, job)), list[str]()
+
+    def tell_the_end(each: Exchange) -> None:
+        if has_ended and (each.method, each.path) == ("POST", PARSE):
+            each.said["status"] = "COMPLETED"
+        if each.path.endswith("/cancel"):
+            stops.append(each.path)
+
+    hands.tell = tell_the_end
+    start_parse(world.services, job.job_id)
+    world.faults(job_stuck=0)
+    hands.tell = nothing
+    assert [drift.kind for drift in Drift.select()] == ["surplus"]
+    assert len(stops) == world.stats()["jobs"]["CANCELLED"] == (0 if has_ended else 1)
+    world.settle_simulator()
+    go_on(world)
+    world.run_until(job)
+    assert states(job) == [AttemptState.NEVER_MADE, AttemptState.COMPLETED, AttemptState.CANCELLED]
+    assert records.get_job(job.job_id).state == JobState.COMPLETED
+    assert records.get_job(job.job_id).cost == round(1000 * world.stats()["credits_billed"])
+
+
+def test_a_job_that_was_found_before_its_call_had_no_answer_is_not_in_doubt(world: World, hands: Hands) -> None:
+    job = reserved(world)
+
+    def found(each: Exchange) -> None:
+        if (each.method, each.path) == ("POST", PARSE):
+            world.ahead += timedelta(seconds=PAID_CALL_S)
+            search_in_doubt(world.services, job.job_id)
+            assert records.get_job(job.job_id).state == JobState.PARSING
+            each.status, each.said = 500, {"detail": "too late"}
+
+    hands.tell = found
+    start_parse(world.services, job.job_id)
+    assert records.get_job(job.job_id).state == JobState.PARSING
+    assert world.run_until(job).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 1
+
+
+def test_a_refusal_that_comes_after_the_doubt_has_begun_leaves_the_word_to_the_list(world: World, hands: Hands) -> None:
+    """Who searches may be about to find something: two would decide on one attempt."""
+    job = reserved(world)
+
+    def refuse(each: Exchange) -> None:
+        if (each.method, each.path) == ("POST", PARSE):
+            world.ahead += timedelta(seconds=PAID_CALL_S)
+            search_in_doubt(world.services, job.job_id)
+            each.status, each.said = 422, {"detail": "no such version"}
+
+    hands.ask = refuse
+    start_parse(world.services, job.job_id)
+    assert (records.get_job(job.job_id).state, states(job)) == (JobState.IN_DOUBT, [AttemptState.IN_DOUBT])
+    hands.ask = nothing
+    assert world.run_until(job).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 1
+
+
+def test_who_looks_for_a_call_that_is_under_way_leaves_it_alone(world: World, hands: Hands) -> None:
+    job = reserved(world)
+    hands.ask = once("POST", PARSE, lambda: search_in_doubt(world.services, job.job_id))
+    start_parse(world.services, job.job_id)
+    search_in_doubt(world.services, job.job_id)
+    assert History.select().where(History.after == JobState.IN_DOUBT).count() == 0
+    assert world.run_until(job).state == JobState.COMPLETED
+
+
+def test_the_only_process_looks_at_once_for_what_the_last_one_was_paying_for(world: World, hands: Hands) -> None:
+    """That one ended during the call, and the provider had made the job."""
+    job = reserved(world)
+
+    def start_anew() -> None:
+        recover(world.services)
+        sweep(world.services)
+        world.drain()
+        assert records.get_job(job.job_id).state == JobState.PARSING
+
+    hands.tell = once("POST", PARSE, start_anew)
+    start_parse(world.services, job.job_id)
+    assert History.select().where(History.after == JobState.IN_DOUBT).count() == 2, "the job and its attempt, once each"
+    assert world.run_until(job).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 1
+
+
+def test_a_document_that_is_cancelled_while_its_source_refuses_it_stays_cancelled(world: World) -> None:
+    def refuse(request: httpx.Request) -> httpx.Response:
+        world.cancel(Job.get())
+        return httpx.Response(404)
+
+    world.services = replace(world.services, http=httpx.Client(transport=httpx.MockTransport(refuse)))
+    job = records.get_job(world.submit(an_order(source="https://example.org/a.pdf")).job_id)
+    assert (job.state, job.reason) == (JobState.CANCELLED, "cancelled")
+    assert Delivery.select().where(Delivery.job == job.job_id).count() == 1
+
+
+@pytest.mark.parametrize("status", [422, 402], ids=["for good", "for want of credits"])
+def test_a_document_that_is_cancelled_while_its_upload_is_refused_stays_cancelled(
+    world: World, hands: Hands, status: int
+) -> None:
+    job = world.order_sample()
+
+    def refuse(each: Exchange) -> None:
+        if (each.method, each.path) == ("POST", FILES):
+            world.cancel(job)
+            each.status, each.said = status, {"detail": "no"}
+
+    hands.ask = refuse
+    world.drain()
+    ended = records.get_job(job.job_id)
+    assert (ended.state, ended.reason, states(job)) == (JobState.CANCELLED, "cancelled", [AttemptState.NEVER_MADE])
+    assert Delivery.select().where(Delivery.job == job.job_id).count() == 1, "one event tells of its end"
+
+
+def test_two_who_hear_at_once_that_the_account_is_empty_tell_it_once(world: World, hands: Hands) -> None:
+    """Each process remembers for a moment what it was told of the account."""
+    (world.folder / "letter.txt").write_text("another document")
+    first, second = world.order_sample(), world.order_file(world.folder / "letter.txt")
+    while [message.actor_name for message in world.queue] != ["upload_file"] * 2:
+        world.handle(world.queue.popleft())
+    world.queue.clear()
+    other = replace(world.services, account=Cached(read_account))
+
+    def refuse(each: Exchange) -> None:
+        if (each.method, each.path) == ("POST", FILES):
+            tell_other(each)
+            each.status, each.said = 402, {"detail": "no credits"}
+
+    tell_other, hands.ask = once("POST", FILES, lambda: upload_file(other, second.job_id)), refuse
+    upload_file(world.services, first.job_id)
+    assert {records.get_job(job.job_id).waits_for for job in (first, second)} == {"account"}
+    assert Delivery.select().where(Delivery.event_type == EventType.EXHAUSTED).count() == 1
+
+
+# During the question how it stands
+
+
+def at_once(world: World, hands: Hands, job: Job, event: EventMessage) -> None:
+    """An event comes, and while the provider is asked another one, which is handled to the end."""
+    hands.ask = once("GET", PARSE, lambda: world.handle_event(event))
+    world.handle_event(event)
+    hands.ask = nothing
+
+
+@pytest.mark.parametrize("is_in_doubt", [False, True])
+def test_a_result_that_two_ask_for_at_once_is_taken_in_once(world: World, hands: Hands, is_in_doubt: bool) -> None:
+    world.faults(create_answer_lost=1 if is_in_doubt else 0)
+    job = world.run_until(world.order_sample(), JobState.IN_DOUBT if is_in_doubt else JobState.PARSING)
+    world.settle_simulator()
+    assert world.services.provider is not None
+    (made,) = world.services.provider.iterate_jobs()
+    at_once(world, hands, job, EventMessage(job_id=job.job_id, provider_job_id=made.id))
+    assert records.get_job(job.job_id).state == JobState.COMPLETED
+    assert History.select().where(History.after == JobState.COMPLETED, History.attempt_id.is_null()).count() == 1
+    assert (states(job), Drift.select().count()) == ([AttemptState.COMPLETED], 0)
+
+
+def test_a_failure_that_two_hear_of_at_once_is_told_once(world: World, hands: Hands) -> None:
+    world.faults(job_fails=1)
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    world.settle_simulator()
+    at_once(world, hands, job, EventMessage(job_id=job.job_id))
+    assert (records.get_job(job.job_id).state, states(job)) == (JobState.FAILED, [AttemptState.FAILED])
+    assert Delivery.select().where(Delivery.job == job.job_id).count() == 1
+
+
+def test_what_is_to_be_sent_once_more_is_sent_once_more_by_one_of_two(world: World, hands: Hands) -> None:
+    world.faults(job_timeout=1)
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    world.settle_simulator()
+    world.faults(job_timeout=0)
+    at_once(world, hands, job, EventMessage(job_id=job.job_id))
+    assert states(job) == [AttemptState.FAILED, AttemptState.OPEN]
+    assert world.run_until(job).state == JobState.COMPLETED
+    assert world.stats()["jobs_created"] == 2
+
+
+def test_a_job_that_two_find_gone_fails_once(world: World, hands: Hands) -> None:
+    job = world.run_until(world.order_sample(), JobState.PARSING)
+    world.settle_simulator()
+    assert world.services.provider is not None
+    world.services.provider.delete_job(str(Attempt.get().provider_job_id))
+    world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
+    at_once(world, hands, job, EventMessage(job_id=job.job_id))
+    assert (records.get_job(job.job_id).reason, states(job)) == ("gone_at_provider", [AttemptState.CANCELLED])
+    assert Delivery.select().where(Delivery.job == job.job_id).count() == 1

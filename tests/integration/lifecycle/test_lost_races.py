@@ -1,0 +1,161 @@
+"""Who is overtaken by somebody else finds out and changes nothing. On PostgreSQL it begins before the other commits."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Final
+from uuid import uuid4
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from domain.errors import OrderConflict
+from domain.job.states import AttemptState, JobState
+from domain.money.amounts import Millicredits
+from domain.money.budgets import GLOBAL_DAY
+from models.db.database import transaction
+from models.jobs import attempts, batches, records
+from models.jobs.redo import open_retry
+from models.money import budgets, thresholds
+from models.storage import erasures
+from models.tables import Attempt, Budget, Job, LedgerEntry
+from tests.support.database import KINDS, an_order, state_of
+from tests.support.gateway_harness import end
+from tests.support.money import a_job, attempt_of, hold, limit
+from tests.support.races import overtaken
+from tests.support.refusals import raises_reason
+
+NOW: Final = datetime(2026, 11, 24, 12, tzinfo=UTC)
+ZONE: Final = ZoneInfo("UTC")
+
+
+@pytest.fixture(params=KINDS, autouse=True)
+def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
+    with state_of(request.param, tmp_path):
+        yield
+
+
+def erase(job: Job) -> None:
+    erasures.open_erasure(job.document_id, who="me", why="asked for", now=NOW, instance="t", exchange=False)
+
+
+def retry(job: Job) -> Job:
+    return open_retry(records.get_job(job.job_id), who="me", token=None, now=NOW, due_at=NOW)
+
+
+def test_a_job_that_ends_as_its_batch_is_cancelled_stays_as_it_ended() -> None:
+    order = batches.BatchOrder(uuid4(), "t", [an_order(tenant="t") for _ in range(3)], "same", uuid4())
+    batches.open_batch(order, who="me", now=NOW)
+    first, *others = batches.jobs_of(order.batch_id)
+    overtaken(
+        lambda: batches.cancel_batch(order.batch_id, who="me", now=NOW, instance="t", exchange=False),
+        lambda: end(first, JobState.RECEIVED, JobState.REJECTED),
+    )
+    assert records.get_job(first.job_id).state == JobState.REJECTED
+    assert {records.get_job(job.job_id).state for job in others} == {JobState.CANCELLED}
+
+
+def test_a_limit_that_a_person_sets_outlives_a_new_price() -> None:
+    def set_limit(credits_amount: int, usd: str) -> None:
+        amount = Millicredits(credits_amount * 1000)
+        budgets.set_budget(GLOBAL_DAY, amount, who="me", now=NOW, zone=ZONE, usd=Decimal(usd))
+
+    set_limit(800, "1")
+    overtaken(
+        lambda: budgets.reprice(Decimal("0.0025"), now=NOW, zone=ZONE),
+        lambda: set_limit(2000, "5"),
+    )
+    assert (Budget.get().amount, Budget.get().usd) == (2_000_000, "5")
+
+
+def test_a_threshold_is_told_by_one_of_two() -> None:
+    limit(GLOBAL_DAY, 10)
+    hold(6)
+    told: list[int] = []
+
+    def take() -> None:
+        with transaction():
+            found = thresholds.take_crossed((50, 80), [f"{datetime.now(UTC):%Y-%m-%d}"], datetime.now(UTC))
+            told.extend(percent for one in found for percent in one.percents)
+
+    overtaken(take, take)
+    assert told == [50]
+
+
+def test_a_hold_is_given_back_once() -> None:
+    limit(GLOBAL_DAY, 10)
+    attempt = hold(6)
+    Attempt.update(state=AttemptState.OPEN).execute()
+    closed: list[bool] = []
+
+    def close() -> None:
+        closed.append(attempts.never_made(attempt, AttemptState.OPEN, why="not sent", now=NOW))
+
+    overtaken(close, close)
+    assert closed == [True, False]
+    assert [entry.kind for entry in LedgerEntry.select()] == ["reserve", "release"]
+    assert [step.after for step in records.history(attempt.job_id)] == ["received", "never_made"]
+
+
+def test_a_deleted_document_is_not_ordered_again() -> None:
+    job = a_job(NOW)
+    end(job, JobState.RECEIVED, JobState.CANCELLED)
+    with raises_reason(OrderConflict, "document_deleted"):
+        overtaken(lambda: retry(job), lambda: erase(job))
+    assert Job.select().count() == 1
+
+
+def test_a_document_that_is_ordered_again_is_not_too_old() -> None:
+    job = a_job(NOW)
+    end(job, JobState.RECEIVED, JobState.CANCELLED)
+    until = datetime.now(UTC) + timedelta(days=1)
+    assert erasures.find_aged(until, 10) == [job.document_id]
+    assert not overtaken(
+        lambda: erasures.open_aged_erasure(job.document_id, until, why="30 days", now=NOW), lambda: retry(job)
+    )
+    assert records.get_job(job.job_id).document.deleted_at is None
+
+
+def come_after_all(job: Job) -> None:
+    attempt_of(job, 3000, NOW)
+    erasures.reopen_erasure(job.document_id, NOW)
+
+
+def test_an_erasure_goes_on_while_money_is_open() -> None:
+    """Such as that of an upload whose answer came after all: its cost is the provider's to tell."""
+    job = a_job(NOW)
+    erase(job)
+
+    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lambda: come_after_all(job))
+    found = erasures.get_erasure(job.document_id)
+    assert found is not None
+    assert (found.finished_at, found.due_at) == (None, NOW)
+
+
+def test_who_ends_an_erasure_and_who_reopens_it_do_not_wait_for_each_other() -> None:
+    """Who finds a late upload or a surplus job has locked its job first."""
+    job = a_job(NOW)
+    erase(job)
+
+    def lock_job() -> None:
+        Job.update(due_at=None).where(Job.job_id == job.job_id).execute()
+
+    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lock_job, lambda: come_after_all(job))
+
+
+def test_a_job_takes_two_steps_while_its_deletion_waits_for_it() -> None:
+    """At a row's second change PostgreSQL checks its foreign keys, and wants a lock on the document for that."""
+    job = records.accept_order(an_order(), who="me", now=NOW, due_at=NOW).job
+
+    def step(before: JobState, after: JobState) -> None:
+        assert records.step(job.job_id, before, after, who="me", why="on", now=NOW, due_at=NOW)
+
+    overtaken(
+        lambda: erase(job),
+        lambda: step(JobState.RECEIVED, JobState.DEFERRED),
+        then=lambda: step(JobState.DEFERRED, JobState.RESERVED),
+    )
+    assert records.get_job(job.job_id).state == JobState.CANCELLED

@@ -1,0 +1,84 @@
+"""Decisions depend on stored codes, not on message text, and rows from before the codes are still recognized."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from uuid import uuid4
+
+import pytest
+
+from actors.steps.send import MOST_UPLOADS, start_parse, upload_file
+from domain.job.states import AttemptState, JobState
+from domain.ratelimit.policy import Route, limits_of
+from gateway.dependencies import host_now
+from models.jobs import records
+from models.ratelimit.limiter import Pacer, Promised, Taken
+from models.tables import History, Job
+from tests.support.database import KINDS, state_of
+from tests.support.gateway_harness import settings_of
+from tests.support.money import a_job
+from tests.support.provider.proxy import PARSE, answering
+from tests.support.provider.scenarios import world_behind
+
+
+@pytest.mark.parametrize(
+    "stored",
+    [{"why": "any other wording"}, {"why": "the uploaded file is gone: 404", "code": None}],
+    ids=["reworded", "before migration"],
+)
+def test_reuploads_are_limited_whatever_the_history_text(hands, simulator, tmp_path, stored):
+    with world_behind(hands, simulator, tmp_path, "sqlite") as world:
+        hands.ask = answering("POST", PARSE, 404)
+        job = world.order_sample()
+        world.drain()
+        for _ in range(MOST_UPLOADS):
+            History.update(**stored).where(History.after == AttemptState.OPEN, History.before.is_null(False)).execute()
+            assert records.get_job(job.job_id).state == JobState.RESERVED
+            upload_file(world.services, job.job_id)
+            start_parse(world.services, job.job_id)
+        job = records.get_job(job.job_id)
+        assert (job.state, job.reason) == (JobState.FAILED, "http_404")
+
+
+@pytest.fixture(params=KINDS)
+def rate_limited(request, tmp_path):
+    """A job that waits for a permit, and a function that grants the permit and returns the job's message."""
+    with state_of(request.param, tmp_path):
+        now, holder = host_now(), uuid4()
+        pacer = Pacer(limits_of(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), lambda: now)
+        job_id = a_job(now).job_id
+        Job.update(state=JobState.RESERVED).execute()
+        pacer.finish(pacer.take(Route.CREATE, uuid4()).slot_id)
+        assert isinstance(pacer.take(Route.CREATE, holder, job_id), Promised)
+
+        def grant():
+            nonlocal now
+            now += timedelta(seconds=70)
+            assert isinstance(pacer.take(Route.CREATE, holder, job_id), Taken)
+            return records.get_job(job_id).message
+
+        yield records.get_job(job_id), grant
+
+
+@pytest.mark.parametrize(
+    "stored",
+    [{"message": "any other wording"}, {"message": "waits for its create slot at 12:00:00 UTC", "message_code": None}],
+    ids=["reworded", "before migration"],
+)
+def test_a_permit_clears_the_rate_limit_message(rate_limited, stored):
+    _, grant = rate_limited
+    Job.update(**stored).execute()
+    assert grant() is None
+
+
+def test_a_permit_keeps_a_later_message(rate_limited):
+    job, grant = rate_limited
+    records.postpone(job, job.due_at, message="a later error")
+    assert grant() == "a later error"
+
+
+def test_a_permit_keeps_the_message_of_a_later_transition(rate_limited):
+    job, grant = rate_limited
+    due = {"now": job.due_at, "due_at": job.due_at}
+    assert records.step(job.job_id, JobState.RESERVED, JobState.DEFERRED, who="t", why="t", message="no budget", **due)
+    assert grant() == "no budget"

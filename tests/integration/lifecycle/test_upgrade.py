@@ -1,0 +1,76 @@
+"""Data that release 0.1 wrote still opens after the migrations.
+
+`release_0_1.json` has the documents, jobs, attempts, results, history and files of four jobs as that release stored
+them: one completed, one failed, one failed and deleted, and one deferred. The failures' history quotes a file name.
+"""
+
+import json
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from domain.job.states import JobState
+from models.admin.tokens import Scope
+from models.db.database import close_connection, database, open_database, transaction
+from models.jobs import records
+from models.migrations import migrate, steps
+from models.storage.store import Store
+from models.tables import Document, Job
+from tests.support.database import KINDS, database_of
+from tests.support.gateway_harness import running_gateway
+from tests.support.world import world_of
+
+RELEASED = json.loads(Path(__file__).with_name("release_0_1.json").read_text())
+RELEASED_SCHEMA = 28
+
+
+@pytest.fixture(params=KINDS)
+def upgraded(request, tmp_path):
+    with database_of(request.param, tmp_path) as url:
+        open_database(url)
+        migrate(steps()[:RELEASED_SCHEMA])
+        with transaction():
+            for table, rows in RELEASED["rows"].items():
+                for row in rows:
+                    places = ", ".join([database.param] * len(row))
+                    # As text, which PostgreSQL converts to each column's type.
+                    values = [str(value) for value in row.values()]
+                    database.execute_sql(f"INSERT INTO {table} ({', '.join(row)}) VALUES ({places})", values)
+        for path, text in RELEASED["files"].items():
+            Store(str(tmp_path / "store")).write_bytes(path, text.encode())
+        migrate()
+        yield
+        close_connection()
+
+
+def job_of(filename):
+    return Job.select(Job, Document).join(Document).where(Document.filename == filename).get()
+
+
+def test_a_migrated_result_is_served_in_every_format(upgraded, tmp_path):
+    job_id = job_of("letter.txt").job_id
+    with running_gateway(tmp_path / "store") as gateway:
+        http = gateway.client(Scope.READ)
+        job = http.get(f"/v1/documents/{job_id}").json()
+        assert (job["state"], job["failed_pages"], job["warnings"]) == ("completed", [], [])
+        for name in ("markdown", "text", "json", "items"):
+            assert "A finished letter." in http.get(f"/v1/documents/{job_id}/result?format={name}").text
+        assert http.get(f"/v1/documents/{job_id}/artifacts").json()["artifacts"] == []
+        assert http.get(f"/api/v2/parse/{job_id}?expand=markdown_full").json()["markdown_full"] == "A finished letter."
+
+
+def test_the_migration_erases_error_texts_of_deleted_documents_only(upgraded):
+    def quotes_name(filename):
+        return any("private.txt" in step.why for step in records.history(job_of(filename).job_id))
+
+    assert (quotes_name("kept.txt"), quotes_name("deleted")) == (True, False)
+
+
+def test_a_migrated_deferred_job_is_estimated_again_and_completes(upgraded, simulator, tmp_path):
+    with world_of(simulator, tmp_path) as world:
+        deferred = job_of("waiting.txt")
+        assert deferred.state == JobState.DEFERRED
+        world.ahead = max(timedelta(), deferred.updated_at - world.now())
+        job = world.run_until(deferred)
+        assert (job.state, job.page_count["pages"], world.stats()["jobs_created"]) == (JobState.COMPLETED, 1, 1)

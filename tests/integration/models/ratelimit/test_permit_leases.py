@@ -1,0 +1,122 @@
+"""The slots of a process that was killed are free again soon; those of one that lives count as long as its calls."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from uuid import UUID, uuid4
+
+import dramatiq
+import pytest
+
+from actors.broker import EmbeddedBroker
+from actors.middleware.chain import around_actors
+from actors.recovery.in_doubt import recover
+from domain.errors import StoreUnavailable
+from domain.ratelimit.policy import RENEW_EVERY_S, Limits, Route
+from domain.settings import Rate
+from llamaparse.simulator import RunningSimulator
+from models.db.database import writing
+from models.ratelimit import limiter, permit_leases
+from models.ratelimit.limiter import Pacer, Taken
+from models.service_tables import Slot
+from tests.support.database import KINDS, state_of
+from tests.support.waiting import until
+from tests.support.world import world_of
+
+
+@dataclass
+class Processes:
+    """They share a database, a clock, and one call a second."""
+
+    now: datetime = datetime(2026, 11, 24, 12, tzinfo=UTC)
+
+    def start(self) -> Pacer:
+        return Pacer(Limits(dict.fromkeys(Route, (Rate(1, 1),))), lambda: self.now)
+
+    def may_call_after(self, seconds: float, route: Route = Route.UPLOAD) -> bool:
+        """Whether another process may."""
+        self.now += timedelta(seconds=seconds)
+        return isinstance(self.start().take(route, UUID(int=1)), Taken)
+
+
+@pytest.fixture(params=KINDS)
+def processes(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Processes]:
+    with state_of(request.param, tmp_path):
+        yield Processes()
+
+
+def begin_call(pacer: Pacer, route: Route = Route.UPLOAD) -> int:
+    taken = pacer.take(route, uuid4())
+    assert isinstance(taken, Taken)
+    return taken.slot_id
+
+
+@pytest.mark.parametrize("route", Route)
+def test_the_slot_of_a_killed_process_runs_out(processes: Processes, route: Route) -> None:
+    begin_call(processes.start(), route)
+    assert not processes.may_call_after(15.5, route), "it may have arrived in its lease's last moment"
+    assert processes.may_call_after(0.5, route)
+
+
+def test_a_slow_call_counts_as_long_as_its_process_lives(processes: Processes) -> None:
+    slow = processes.start()
+    begin_call(slow)
+    for _ in range(30):
+        assert not processes.may_call_after(RENEW_EVERY_S)
+        slow.leases.renew()
+    assert processes.may_call_after(16)
+
+
+def test_a_clock_that_is_set_back_makes_no_lease_longer(processes: Processes) -> None:
+    begin_call(processes.start())
+    assert not processes.may_call_after(-3600)
+    assert processes.may_call_after(16)
+
+
+@pytest.mark.parametrize("end", ["finish", "give_back"])
+def test_a_slot_whose_end_could_not_be_recorded_runs_out(processes: Processes, end: str) -> None:
+    def away() -> None:
+        raise StoreUnavailable("the database is away")
+
+    pacer = processes.start()
+    slot_id = begin_call(pacer)
+    pacer.leases.renew()
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(limiter, "writing", away)
+        patched.setattr(limiter, "transaction", away)
+        with pytest.raises(StoreUnavailable):
+            getattr(pacer, end)(slot_id)
+    assert not processes.may_call_after(10)
+    pacer.leases.renew()
+    assert processes.may_call_after(6)
+
+
+def test_a_running_worker_renews_its_slots_also_after_an_outage(
+    simulator: RunningSimulator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def away_once() -> None:
+        monkeypatch.setattr(permit_leases, "writing", writing)
+        raise StoreUnavailable("the database is away")
+
+    monkeypatch.setattr(permit_leases, "writing", away_once)
+    with state_of("postgresql", tmp_path), world_of(simulator, tmp_path) as world:
+        worker = dramatiq.Worker(EmbeddedBroker(middleware=around_actors(lambda: world.services)), worker_threads=1)
+        begin_call(world.services.pacer)
+        world.ahead += timedelta(seconds=1)
+        worker.start()
+        try:
+            until(lambda: Slot.select().where(Slot.at > Slot.used_at).exists(), 30)
+        finally:
+            worker.stop()
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_only_process_waits_for_no_call_of_the_last(kind: str, simulator: RunningSimulator, tmp_path: Path) -> None:
+    with state_of(kind, tmp_path), world_of(simulator, tmp_path) as world:
+        pacer, holder = world.services.pacer, uuid4()
+        assert isinstance(Pacer(pacer.limits, world.now).take(Route.UPLOAD, holder), Taken)
+        recover(world.services)
+        assert isinstance(pacer.take(Route.UPLOAD, holder), Taken)

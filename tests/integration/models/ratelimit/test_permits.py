@@ -1,0 +1,123 @@
+"""The calls that a window counts, as they are read from the database."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from domain.job.states import JobState
+from domain.ratelimit.policy import Limits, Outcome, Route
+from domain.settings import Rate
+from models.db.database import transaction
+from models.ratelimit.call_log import calls_for
+from models.ratelimit.limiter import TWICE, UNDER_WAY, Pacer, Promised, Taken
+from models.ratelimit.permits import StoredCalls, most_went_through
+from models.service_tables import Slot
+from models.tables import Attempt
+from tests.support.database import KINDS, state_of
+from tests.support.gateway_harness import end
+from tests.support.money import a_job, attempt_of
+
+NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
+WINDOW = timedelta(seconds=10)
+
+
+def after(seconds: float) -> datetime:
+    return NOW + timedelta(seconds=seconds)
+
+
+def ended(start: float, end: float, outcome: str = "ok") -> None:
+    Slot.create(
+        route=Route.CREATE,
+        holder=uuid4(),
+        at=after(start),
+        used_at=after(start),
+        done_at=after(end),
+        outcome=outcome,
+    )
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_each_rank_of_those_ahead_and_of_those_that_ended_is_told(kind: str, tmp_path: Path) -> None:
+    with state_of(kind, tmp_path), transaction():
+        for second in range(5):
+            Slot.create(route=Route.CREATE, holder=uuid4(), at=after(second))
+            ended(second - 20, second - 19)
+        calls = StoredCalls(Route.CREATE, NOW)
+        assert calls.ahead == 5
+        assert [calls.promised(rank) for rank in range(1, 6)] == [after(second) for second in (4, 3, 2, 1, 0)]
+        assert [calls.ended(rank) for rank in range(1, 7)] == [*(after(second) for second in range(-15, -20, -1)), None]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_most_that_went_through_is_a_whole_window_that_ended_not_long_ago(kind: str, tmp_path: Path) -> None:
+    with state_of(kind, tmp_path), transaction():
+        assert most_went_through(Route.CREATE, WINDOW, NOW) == 0
+        for number in range(20):
+            ended(-40 - number / 10, -39)
+        assert most_went_through(Route.CREATE, WINDOW, NOW) == 0, "long ago"
+        for start in (-11.0, -9.5, -9.0, -5.0):
+            ended(start, start + 0.2)
+        ended(-4.0, -0.1, "busy")
+        assert most_went_through(Route.CREATE, WINDOW, NOW) == 0, "nothing ended just now"
+        ended(-1.5, -1.4)
+        ended(-1.2, -0.9)
+        assert most_went_through(Route.CREATE, WINDOW, NOW) == 5, "all that lie inside of ten seconds"
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_three_calls_that_hang_hold_the_others_up_for_seconds(kind: str, tmp_path: Path) -> None:
+    """A 429 was learned from, so that few calls go at once: those whose answer may never come are not among them."""
+    now = NOW
+    limits = Limits({route: (Rate(50, 10),) for route in Route})
+    with state_of(kind, tmp_path):
+        pacer = Pacer(limits, lambda: now)
+        refused = pacer.take(Route.UPLOAD, uuid4())
+        assert isinstance(refused, Taken)
+        now += timedelta(seconds=1)
+        pacer.finish(refused.slot_id, Outcome.BUSY)
+        now += timedelta(minutes=10)
+        taken = [pacer.take(Route.UPLOAD, uuid4()) for _ in range(3)]
+        assert all(isinstance(one, Taken) for one in taken)
+        holder = uuid4()
+        waits = pacer.take(Route.UPLOAD, holder)
+        assert isinstance(waits, Promised)
+        assert "1 per 10 s" in waits.why, "the rate learned from the 429"
+        now += timedelta(seconds=25)
+        assert isinstance(pacer.take(Route.UPLOAD, holder), Taken)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_job_s_calls_stay_on_record_when_no_window_counts_them(kind: str, tmp_path: Path) -> None:
+    """For its story; the limiter's own table stays small."""
+    now, job_id = NOW, uuid4()
+    with state_of(kind, tmp_path):
+        pacer = Pacer(Limits({route: (Rate(50, 10),) for route in Route}), lambda: now)
+        for holder in (job_id, None):
+            taken = pacer.take(Route.READ, uuid4(), holder)
+            assert isinstance(taken, Taken)
+            now += timedelta(seconds=1)
+            pacer.finish(taken.slot_id)
+        for minutes, slots in ((50, 3), (20, 2)):
+            now += timedelta(minutes=minutes)
+            assert isinstance(pacer.take(Route.READ, uuid4()), Taken)
+            assert Slot.select().count() == slots
+            [call] = calls_for(job_id)
+            assert (call.route, call.used_at, call.done_at, call.outcome) == (Route.READ, NOW, after(1), "ok")
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_what_an_ended_job_cost_is_not_asked_twice_at_once(kind: str, tmp_path: Path) -> None:
+    with state_of(kind, tmp_path):
+        job, holder = a_job(NOW), uuid4()
+        end(job, JobState.RECEIVED, JobState.CANCELLED)
+        attempt = attempt_of(job, 3000, NOW)
+        Attempt.update(due_at=NOW).execute()
+        pacer = Pacer(Limits({route: (Rate(50, 10),) for route in Route}), lambda: NOW)
+        first = pacer.take(Route.READ, holder, job.job_id)
+        assert isinstance(first, Taken)
+        assert pacer.take(Route.READ, holder, job.job_id) == Promised(NOW + TWICE, UNDER_WAY)
+        assert Attempt.get_by_id(attempt.attempt_id).due_at == NOW + TWICE

@@ -1,0 +1,95 @@
+"""Where questions to the provider are few, or far between, each job still gets the ones that it needs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from actors.middleware.limited_client import PacedClient
+from actors.scheduler.loop import sweep
+from domain.job.states import AttemptState
+from domain.wire.messages import EventMessage
+from llamaparse.simulator import RunningSimulator
+from models.jobs import attempts, records
+from models.recovery.webhook_hints import remember
+from tests.support.database import state_of
+from tests.support.orphan_jobs import letters
+from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing
+from tests.support.worker import working
+from tests.support.world import World, world_of
+
+
+def test_a_question_after_listings_waits_for_its_slot_as_their_pages_do(
+    simulator: RunningSimulator, tmp_path: Path
+) -> None:
+    """Otherwise they would be made anew, and use up the pace again, for ever."""
+    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, PARSEGATE_READ_LIMIT="1/10") as world:
+
+        def sleep(seconds: float) -> None:
+            world.ahead += timedelta(seconds=seconds)
+
+        world.faults(create_500_before=1)
+        (job,) = letters(world, 1)
+        remember(attempts.attempts_of(job.job_id), "pjb-nobodys")
+        world.ahead += timedelta(minutes=20)
+        with working(world) as worker:
+            assert isinstance(worker.services.provider, PacedClient)
+            worker.services.provider.sleep = sleep
+            worker.handle("search_in_doubt", job.job_id)
+        assert attempts.attempts_of(job.job_id)[0].state == AttemptState.NEVER_MADE
+
+
+def test_a_result_is_asked_for_before_what_an_earlier_attempt_cost(world: World, hands: Hands) -> None:
+    """Only a message's first call is sure of a slot."""
+    world.faults(job_timeout=1, usage_never=1)
+    (job,) = letters(world, 1)
+    world.settle_simulator()
+    world.faults(job_timeout=0, usage_never=0)
+    hands.tell = _without_cost
+    world.handle_event(EventMessage(job_id=job.job_id))
+    world.drain()
+    world.settle_simulator()
+    first, second = attempts.attempts_of(job.job_id)
+    asked = list[str]()
+    hands.ask = lambda each: asked.append(each.path)
+    world.handle_event(EventMessage(job_id=job.job_id))
+    assert asked == [f"{PARSE}/{second.provider_job_id}", f"{PARSE}/{first.provider_job_id}"]
+
+
+def _without_cost(each: Exchange) -> None:
+    if each.method == "GET":
+        each.said["job"]["usage"] = {"credits": None}
+
+
+def test_a_cost_is_not_assumed_for_want_of_a_slot(world: World, hands: Hands) -> None:
+    hands.tell = _without_cost
+    job = world.run_until(world.order_sample())
+    hands.ask, hands.tell = answering("GET", PARSE, 429), nothing
+    world.ahead += timedelta(seconds=world.services.settings.usage_wait_seconds)
+    sweep(world.services)
+    world.drain()
+    assert not attempts.is_settled(job.job_id)
+    hands.ask = nothing
+    world.ahead += timedelta(minutes=10)
+    sweep(world.services)
+    world.drain()
+    assert [(attempt.billed, attempt.assumed) for attempt in attempts.attempts_of(job.job_id)] == [(3000, False)]
+
+
+@pytest.mark.parametrize("poll_s", [5000, 8000], ids=["the second", "the first"])
+def test_rare_polls_do_not_miss_the_time_in_which_a_stuck_job_is_sent_again(world: World, poll_s: int) -> None:
+    said = {"public_url": "https://parsegate.example", "poll_after_seconds": poll_s, "stuck_after_seconds": 7200}
+    world.services = replace(world.services, settings=world.services.settings.model_copy(update=said))
+    world.faults(job_stuck=1)
+    (job,) = letters(world, 1)
+    world.faults(job_stuck=0)
+    while (due_at := records.get_job(job.job_id).due_at) is not None:
+        world.ahead += due_at - world.now()
+        sweep(world.services)
+        world.drain()
+        if len(attempts.attempts_of(job.job_id)) > 1:
+            break
+    assert [attempt.state for attempt in attempts.attempts_of(job.job_id)] == ["cancelled", "sent"]

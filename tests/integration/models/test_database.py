@@ -1,0 +1,315 @@
+"""What counts as a database that is away, on both kinds: everybody waits for that, and nothing is lost or buried."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from datetime import UTC, datetime
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import psycopg
+import pytest
+from fsspec.implementations.memory import MemoryFileSystem
+from peewee import DataError, IntegrityError, ProgrammingError
+
+from domain.errors import StoreRefused, StoreUnavailable
+from domain.settings import Mode
+from models.admin import runtime_settings
+from models.admin.runtime_settings import ModeNow
+from models.db.database import _SESSION, close_connection, database, open_database, reading, transaction
+from models.migrations import _LOCK, migrate
+from models.storage.store import Store
+from parsegate.runtime.data_folder import sole_use, write_private
+from tests.support.database import state_of
+
+
+@pytest.fixture
+def postgres(tmp_path: Path) -> Iterator[str]:
+    with state_of("postgresql", tmp_path) as url:
+        yield url
+
+
+@pytest.fixture
+def sqlite(tmp_path: Path) -> Iterator[Path]:
+    with state_of("sqlite", tmp_path):
+        yield tmp_path / "state.db"
+
+
+def write() -> None:
+    with transaction():
+        database.execute_sql("DELETE FROM setting")
+
+
+def make_read_only(url: str, read_only: bool) -> None:
+    """As a demotion or a failover does it: the old connections are cut, the new ones may only read."""
+    name = urlsplit(url).path[1:]
+    with psycopg.connect(url, autocommit=True) as connection:
+        connection.execute("SET default_transaction_read_only = off")
+        connection.execute(f"ALTER DATABASE {name} SET default_transaction_read_only = {read_only}")
+        connection.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid()"
+                           " AND datname = current_database()")  # fmt: skip
+
+
+def test_a_postgresql_that_may_only_be_read_is_away_until_it_is_not(postgres: str) -> None:
+    write()
+    make_read_only(postgres, True)
+    for _ in range(2):
+        with pytest.raises(StoreUnavailable, match="read-only"):
+            write()
+        with pytest.raises(StoreUnavailable, match="read-only"):
+            runtime_settings.check_writable(datetime.now(UTC))
+    make_read_only(postgres, False)
+    write()
+
+
+@pytest.mark.parametrize("goes_on", [write, lambda: None], ids=["with a statement", "with the commit"])
+def test_who_stands_still_in_a_transaction_holds_up_others_for_seconds_only(
+    postgres: str, goes_on: Callable[[], None]
+) -> None:
+    """A frozen process, or a host that is gone without a word, keeps no lock; when it goes on, nothing was done."""
+    (told,) = database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone()
+    assert told == "11s"
+    with pytest.raises(StoreUnavailable), transaction():
+        runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
+        (session,) = database.execute_sql("SELECT pg_backend_pid()").fetchone()
+        database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '50ms'")
+        with psycopg.connect(postgres, autocommit=True) as others:
+            while others.execute("SELECT 1 FROM pg_stat_activity WHERE pid = %s", (session,)).fetchone():
+                pass
+        goes_on()
+    assert runtime_settings.read_mode(Mode.REAL).mode is Mode.REAL
+    write()
+
+
+@pytest.mark.usefixtures("postgres")
+def test_a_store_elsewhere_may_take_long_to_put_a_file_in_its_place(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It copies it, in the transaction that says so."""
+    move, store = MemoryFileSystem.mv, Store("memory://elsewhere")
+
+    def copy_slowly(files: MemoryFileSystem, *paths: str) -> None:
+        assert database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone() == ("1h",)
+        move(files, *paths)
+
+    monkeypatch.setattr(MemoryFileSystem, "mv", copy_slowly)
+    store.write_bytes("staging/one", b"a document")
+    with transaction():
+        store.move("staging/one", "files/one")
+        assert database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone() == ("11s",)
+        runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
+    assert (store.read("files/one"), runtime_settings.read_mode(Mode.REAL).mode) == (b"a document", Mode.MOCK)
+
+
+def test_who_waits_long_for_a_lock_gives_up_before_its_holder_is_ended(postgres: str) -> None:
+    """Else the threads of a frozen process would be handed the lock one after the other, each for as long again."""
+    told = dict(database.execute_sql("SELECT name, setting::int FROM pg_settings WHERE name LIKE '%%_timeout'"))
+    assert 0 < 2 * told["lock_timeout"] < told["idle_in_transaction_session_timeout"]
+    with psycopg.connect(postgres) as holder:
+        holder.execute("LOCK TABLE setting")
+        with pytest.raises(StoreUnavailable, match="lock timeout"), transaction():
+            database.execute_sql("SET LOCAL lock_timeout = '50ms'")
+            database.execute_sql("DELETE FROM setting")
+    write()
+
+
+def test_the_threads_of_a_frozen_process_hold_up_others_for_one_standstill_only(postgres: str) -> None:
+    """One has a budget's row, and two wait for it. The last one admits: in a savepoint it gives up, but keeps its lock.
+
+    Only then does it begin to stand still for PostgreSQL, so the limits add up. Of 30 seconds five must be left.
+    """
+    options = " ".join(f"-c {name}={value}" for name, value in _SESSION.items())
+    row, waiters = b"SELECT FROM shared FOR UPDATE", "SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = %s"
+    database.execute_sql("CREATE TABLE shared AS SELECT 1")
+    with ExitStack() as stack, psycopg.connect(postgres, options="-c lock_timeout=25s") as other:
+        first, *waiting = (stack.enter_context(closing(psycopg.connect(postgres, options=options))) for _ in range(3))
+        first.execute(row)
+        for number, session in enumerate(waiting):
+            session.execute(f"SELECT pg_advisory_xact_lock({number}); SAVEPOINT reserving")
+            session.pgconn.send_query(row)
+            while other.execute(waiters, (session.info.backend_pid,)).fetchone() == (0,):
+                pass
+        other.execute("SELECT pg_advisory_xact_lock(1)")
+        for session in waiting:
+            answer = session.pgconn.get_result()
+            assert answer is not None
+            assert b"lock timeout" in answer.error_message, "the row went to one that stands still"
+
+
+def test_who_migrates_waits_for_as_long_as_another_does(postgres: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(_SESSION, "lock_timeout", "50ms")
+    close_connection()
+    open_database(postgres)
+
+    def migrate_and_leave() -> list[str]:
+        try:
+            return migrate()
+        finally:
+            close_connection()
+
+    waits = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'advisory' AND now() - query_start > '200ms'"
+    with psycopg.connect(postgres) as first, psycopg.connect(postgres, autocommit=True) as watching:
+        first.execute("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
+        with ThreadPoolExecutor(1) as pool:
+            second = pool.submit(migrate_and_leave)
+            while not second.done() and not watching.execute(waits).fetchone():
+                pass
+            first.rollback()
+            assert second.result() == []
+
+
+def test_what_is_wrong_with_a_statement_is_not_taken_for_an_absence(postgres: str) -> None:
+    wrong = {
+        "SELECT * FROM nowhere": ProgrammingError,
+        "SELECT 1/0": DataError,
+        "INSERT INTO setting SELECT NULL, NULL, NULL, NULL": IntegrityError,
+    }
+    for statement, kind in wrong.items():
+        with pytest.raises(kind), transaction():
+            database.execute_sql(statement)
+
+
+@pytest.mark.parametrize(("user", "password", "name"), [("", "wrong", ""), ("nobody", "", ""), ("", "", "nowhere")])
+def test_a_postgresql_that_refuses_us_says_so(postgres: str, user: str, password: str, name: str) -> None:
+    parts = urlsplit(postgres)
+    netloc = f"{user or parts.username}:{password or parts.password}@{parts.hostname}:{parts.port}"
+    close_connection()
+    open_database(parts._replace(netloc=netloc, path=f"/{name}" if name else parts.path).geturl())
+    with pytest.raises(StoreRefused, match="PARSEGATE_DATABASE_URL") as caught:
+        write()
+    assert (password or parts.password or "") not in str(caught.value)
+    open_database(postgres)
+
+
+def test_an_sqlite_that_may_only_be_read_is_away(sqlite: Path) -> None:
+    database.execute_sql("PRAGMA query_only = 1")
+    with pytest.raises(StoreUnavailable, match="readonly"):
+        write()
+
+
+def test_a_full_disk_under_sqlite_is_away(sqlite: Path) -> None:
+    pages = database.execute_sql("PRAGMA page_count").fetchone()[0]
+    database.execute_sql(f"PRAGMA max_page_count = {pages}")
+    with pytest.raises(StoreUnavailable, match="full"), transaction():
+        database.execute_sql("CREATE TABLE more (x TEXT)")
+        database.execute_sql("INSERT INTO more VALUES (?)", ("x" * 1_000_000,))
+
+
+def test_a_file_that_is_no_database_is_said_in_one_sentence(tmp_path: Path) -> None:
+    path = tmp_path / "state.db"
+    path.write_text("Dear Sir or Madam," * 1000)
+    open_database(f"sqlite:///{path}")
+    for use in (migrate, reading_once):
+        with pytest.raises(StoreRefused, match=r"state\.db"):
+            use()
+
+
+def reading_once() -> None:
+    with reading():
+        database.execute_sql("SELECT 1 FROM setting")
+
+
+def test_who_reads_the_mode_holds_up_nobody_else() -> None:
+    """A read may wait for a slow database; whoever comes meanwhile may go on to its own."""
+    both = threading.Barrier(2, timeout=10)
+
+    def read(configured: Mode) -> ModeNow:
+        both.wait()
+        return ModeNow(configured, "test")
+
+    mode = runtime_settings.CachedMode(Mode.MOCK, lambda: 0.0, read)
+    found: list[Mode] = []
+    threads = [threading.Thread(target=lambda: found.append(mode())) for _ in range(2)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert found == [Mode.MOCK] * 2
+    assert mode() is Mode.MOCK
+
+
+def test_who_took_long_to_read_the_mode_does_not_undo_what_is_newer() -> None:
+    seconds = [0.0]
+
+    def read(configured: Mode) -> ModeNow:
+        if seconds[0]:
+            return ModeNow(Mode.MOCK, "newer")
+        seconds[0] = runtime_settings.CACHE_S / 2
+        assert mode() is Mode.MOCK, "somebody else asks meanwhile"
+        return ModeNow(Mode.REAL, "older")
+
+    mode = runtime_settings.CachedMode(Mode.MOCK, lambda: seconds[0], read)
+    assert mode() is Mode.REAL
+    assert mode() is Mode.MOCK
+
+
+def mode_of(path: Path) -> int:
+    return path.stat().st_mode & 0o777
+
+
+@pytest.fixture
+def usual_umask() -> Iterator[None]:
+    before = os.umask(0o022)
+    yield
+    os.umask(before)
+
+
+@pytest.mark.usefixtures("usual_umask")
+def test_nobody_else_may_read_a_database_file(tmp_path: Path) -> None:
+    path = tmp_path / "new" / "state.db"
+    open_database(f"sqlite:///{path}")
+    migrate()
+    files = {file.name: mode_of(file) for file in path.parent.iterdir()}
+    close_connection()
+    assert files == {"state.db": 0o600, "state.db-wal": 0o600, "state.db-shm": 0o600}
+    assert mode_of(path.parent) == 0o700
+
+
+@pytest.mark.usefixtures("usual_umask")
+def test_nobody_else_may_look_into_a_data_folder_of_ours(tmp_path: Path) -> None:
+    with sole_use(tmp_path / "one"):
+        assert mode_of(tmp_path / "one") == 0o700
+    write_private(tmp_path / "two" / "secret-key", "hush")
+    assert mode_of(tmp_path / "two") == 0o700
+    assert mode_of(tmp_path / "two" / "secret-key") == 0o600
+
+
+@pytest.mark.usefixtures("usual_umask")
+def test_the_rights_of_a_folder_that_was_there_are_its_owner_s_choice(tmp_path: Path) -> None:
+    (tmp_path / "shared").mkdir(mode=0o755)
+    with sole_use(tmp_path / "shared"):
+        assert mode_of(tmp_path / "shared") == 0o755
+
+
+def test_another_process_that_comes_and_goes_takes_nothing_away(tmp_path: Path) -> None:
+    """POSIX drops a process's locks on a file when it closes any descriptor of it (sqlite.org/howtocorrupt, 2.2).
+
+    Without them the other process thinks that it is the last one, and removes the log that we write to.
+    """
+    with state_of("sqlite", tmp_path):
+        later = threading.Thread(target=_connect_and_leave)
+        runtime_settings.set_mode(Mode.HYBRID, Mode.MOCK, who="first", now=datetime.now(UTC))
+        later.start()
+        later.join()
+        file = Path(str(database.obj.database))
+        assert _read_elsewhere(file) == "first"
+        assert file.with_name(f"{file.name}-wal").exists()
+        runtime_settings.set_mode(Mode.HYBRID, Mode.MOCK, who="second", now=datetime.now(UTC))
+        assert _read_elsewhere(file) == "second"
+
+
+def _connect_and_leave() -> None:
+    runtime_settings.read_mode(Mode.MOCK)
+    close_connection()
+
+
+def _read_elsewhere(file: Path) -> str:
+    """Who switched the mode, as another process reads it."""
+    program = f"import sqlite3; c = sqlite3.connect({str(file)!r}); "
+    program += "print(c.execute(\"SELECT changed_by FROM setting WHERE name = 'mode'\").fetchone()[0]); c.close()"
+    answer = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    return answer.stdout.strip()

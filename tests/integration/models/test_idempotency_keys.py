@@ -1,0 +1,69 @@
+"""What a key is held to: by whoever was first, and for a day."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from domain.errors import OrderConflict
+from models.db.database import close_connection, transaction
+from models.jobs.idempotency import LEASE, REMEMBERED, begin_key, end_key, forget_keys, hold_key
+from models.service_tables import IdempotencyKey
+from tests.support.database import KINDS, state_of
+
+NOW = datetime(2026, 11, 28, 12, tzinfo=UTC)
+
+
+@pytest.fixture(params=KINDS, autouse=True)
+def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
+    with state_of(request.param, tmp_path):
+        yield
+
+
+def test_of_many_at_the_same_moment_one_says_what_the_key_stands_for() -> None:
+    key_id, barrier = uuid4(), threading.Barrier(6)
+
+    def hold(number: int) -> bool:
+        barrier.wait()
+        try:
+            with transaction():
+                hold_key(key_id, f"document {number}", NOW)
+        except OrderConflict:
+            return False
+        finally:
+            close_connection()
+        return True
+
+    with ThreadPoolExecutor(6) as pool:
+        assert sum(pool.map(hold, range(6))) == 1
+
+
+def test_one_process_at_a_time_works_on_a_key() -> None:
+    key_id = uuid4()
+    assert begin_key(key_id, NOW)
+    assert not begin_key(key_id, NOW + LEASE)
+    end_key(key_id)
+    assert begin_key(key_id, NOW), "it made nothing"
+    assert begin_key(key_id, NOW + LEASE + timedelta(seconds=1)), "whoever began has probably ended"
+    hold_key(key_id, "document 1", NOW)
+    end_key(key_id)
+    assert begin_key(key_id, NOW), "what it stands for is known"
+    with pytest.raises(OrderConflict, match="document 1"):
+        hold_key(key_id, "document 2", NOW)
+
+
+def test_a_key_is_forgotten_after_a_day() -> None:
+    key_id = uuid4()
+    hold_key(key_id, "document 1", NOW)
+    assert forget_keys(NOW + REMEMBERED) == 0
+    with pytest.raises(OrderConflict, match="document 1"):
+        hold_key(key_id, "document 2", NOW)
+    assert forget_keys(NOW + REMEMBERED + timedelta(seconds=1)) == 1
+    assert not IdempotencyKey.select().exists()
+    hold_key(key_id, "document 2", NOW)

@@ -1,0 +1,134 @@
+"""Nothing that is done for each document, or all the time, reads a table from end to end that grows with them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from threading import Event
+from typing import Any, Final
+from zoneinfo import ZoneInfo
+
+import psycopg
+import pytest
+
+from actors.scheduler.loop import run_clock, sweep
+from bench.copies import EXHAUSTED, copy_rows, grow
+from bench.growth import dashboard, parse_one
+from domain.money.amounts import ZERO
+from domain.money.budgets import GLOBAL_DAY
+from llamaparse.simulator import RunningSimulator
+from models.db.database import database, transaction
+from models.jobs.listing import Wanted, list_jobs
+from models.money.budgets import balances_of, set_budget
+from models.tables import Attempt
+from tests.support.database import state_of
+from tests.support.time_zone import noon_zone
+from tests.support.world import world_of
+
+GROWS: Final = {
+    "document",
+    "job",
+    "attempt",
+    "result",
+    "history",
+    "delivery",
+    "ledger_entry",
+    "past_call",
+    "past_message",
+}
+FINISHED, WAITING = 20_000, 20_000
+MOST_ROWS = 5_000
+STORIES: Final = """
+INSERT INTO past_call SELECT job_id, 1, 'create', created_at, created_at, 'ok' FROM job;
+INSERT INTO past_message SELECT job_id, 'start_parse', 'done', 1, created_at, created_at FROM job;
+ANALYZE past_call, past_message"""
+"""What a worker's middleware leaves of each job."""
+
+
+class Once(Event):
+    """Stops a clock when it has done everything once."""
+
+    def wait(self, timeout: float | None = None) -> bool:
+        self.set()
+        return True
+
+
+def scanned(plan: Any) -> Iterator[str]:
+    """The tables that a plan reads from end to end, or far along an index."""
+    rows = (plan.get("Actual Rows", 0) + plan.get("Rows Removed by Filter", 0)) * plan.get("Actual Loops", 0)
+    if plan["Node Type"] == "Seq Scan" or ("Relation Name" in plan and rows > MOST_ROWS):
+        yield plan["Relation Name"]
+    for part in plan.get("Plans", ()):
+        yield from scanned(part)
+
+
+@pytest.mark.timeout(180)
+def test_no_plan_reads_a_growing_table_from_end_to_end(simulator: RunningSimulator, tmp_path: Path) -> None:
+    asked: dict[str, Any] = {}
+    zone = noon_zone()
+    with (
+        state_of("postgresql", tmp_path) as url,
+        world_of(simulator, tmp_path, PARSEGATE_BUDGET_TIMEZONE=zone) as world,
+    ):
+        now, zone_info = world.now(), ZoneInfo(zone)
+        set_budget(EXHAUSTED, ZERO, who="test", now=now, zone=zone_info)
+        parse_one(world)
+        grow(url, FINISHED, WAITING)
+        database.execute_sql(STORIES)
+        database.obj.query_hooks.append(lambda event: asked.setdefault(event.sql, event.params))
+        parse_one(world)
+        Attempt.update(due_at=now, settled_at=None, billed=None).where(Attempt.provider_job_id == "pjb-1").execute()
+        assert sweep(world.services) == 1, "a settlement is due"
+        run_clock(world.services, Once())
+        list_jobs(Wanted(tenant="default"), 50)
+        list_jobs(Wanted(tenant="default", text="a name that no document has"), 50)
+        balances_of([GLOBAL_DAY], now, zone_info)
+        for look in dashboard(world).values():
+            look()
+        database.obj.query_hooks.clear()
+        found = {}
+        with psycopg.connect(url) as connection, psycopg.ClientCursor(connection) as cursor:
+            for sql, params in asked.items():
+                if sql.lstrip().startswith(("SELECT", "UPDATE", "DELETE", "WITH")):
+                    cursor.execute(f"EXPLAIN (ANALYZE {sql.startswith('SELECT')}, FORMAT JSON) {sql}", params)
+                    [(plans,)] = cursor.fetchall()
+                    if tables := GROWS & set(scanned(plans[0]["Plan"])):
+                        found[sql] = tables
+    assert len(asked) > 50
+    assert found == {}, json.dumps({sql: sorted(tables) for sql, tables in found.items()}, indent=1)
+
+
+def test_a_search_that_is_repeated_reads_no_more_than_at_first(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """After ten times PostgreSQL would keep a plan for any name, which among some thousands reads every job."""
+    with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
+        parse_one(world)
+        grow(url, MOST_ROWS, 0)
+        wanted = Wanted(tenant="default", text=parse_one(world))
+        counted = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'job'"
+        with transaction():
+            [(before,)] = database.execute_sql(counted)
+            assert {len(list_jobs(wanted, 50)) for _ in range(20)} == {1}
+            [(after,)] = database.execute_sql(counted)
+    assert after - before < MOST_ROWS
+
+
+def test_new_names_do_not_pile_up_beside_their_index(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """Each search reads all of those."""
+    with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
+        parse_one(world)
+        with psycopg.connect(url) as connection:
+            connection.execute("CREATE TEMP TABLE one_document AS SELECT * FROM document")
+            copy_rows(connection, "document", 1, 1000, {})
+            [(pages,)] = connection.execute("SELECT gin_clean_pending_list('document_filename')")
+    assert pages <= 10
+
+
+def test_a_settlement_has_no_commit_of_its_own(simulator: RunningSimulator, tmp_path: Path) -> None:
+    with state_of("postgresql", tmp_path), world_of(simulator, tmp_path) as world:
+        parse_one(world)
+        writers = [
+            {xmin for (xmin,) in database.execute_sql(f"SELECT xmin::text FROM {rows}")}
+            for rows in ("result", "ledger_entry WHERE kind = 'settle'", "ledger_entry WHERE kind = 'reserve'")
+        ]
+    assert writers[0] == writers[1] != writers[2]

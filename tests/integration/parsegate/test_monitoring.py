@@ -1,0 +1,179 @@
+"""The alert rules and the Grafana dashboard: they ask for metrics that there are, and Prometheus accepts them."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Final
+from uuid import uuid4
+
+import httpx
+import pika
+import pytest
+import yaml
+from prometheus_client.parser import text_string_to_metric_families
+
+from domain.wire.messages import Message
+from gateway.dependencies import host_now
+from tests.support.database import state_of
+from tests.support.dead_letters import graves_of
+from tests.support.gateway_harness import running_gateway
+from tests.support.system.processes import Program
+from tests.support.system.servers import RabbitMQ, free_port
+from tests.support.waiting import until
+
+DEPLOY: Final = Path(__file__).parents[3] / "deploy"
+OTHERS: Final = {"up", "rabbitmq_detailed_queue_messages"}
+"""Prometheus' own, and one of RabbitMQ's plugin (`rabbitmq_prometheus`, "detailed")."""
+MESSAGES: Final = 40
+WORDS: Final = {"sum", "by", "max", "min", "rate", "increase", "histogram_quantile", "le", "unless"}
+
+
+def expressions() -> list[str]:
+    """All that rules and panels ask for."""
+    rules = re.findall(r"^ +expr: (.+)$", (DEPLOY / "prometheus" / "alerts.yml").read_text(), re.MULTILINE)
+    panels = json.loads((DEPLOY / "grafana" / "parsegate.json").read_text())["panels"]
+    return rules + [target["expr"] for panel in panels for target in panel["targets"]]
+
+
+def asked() -> set[str]:
+    """The metrics' names."""
+    found = set[str]()
+    for text in expressions():
+        plain = re.sub(r"\{[^}]*\}|\[[^]]*\]|by \([^)]*\)|\"[^\"]*\"", " ", text)
+        found |= set(re.findall(r"[a-z_]{2,}", plain)) - WORDS
+    return found
+
+
+def told(text: str) -> set[str]:
+    """The names of all metrics, those that have no value yet too."""
+    families = list(text_string_to_metric_families(text))
+    return {sample.name for family in families for sample in family.samples} | {
+        f"{family.name}_total" if family.type == "counter" else family.name for family in families
+    }
+
+
+def test_every_metric_that_is_asked_for_exists(tmp_path: Path, fresh_amqp_url: str) -> None:
+    port = free_port()
+    settings = {
+        "PARSEGATE_AMQP_URL": fresh_amqp_url,
+        "PARSEGATE_SECRET_KEY": "0f" * 32,
+        "PARSEGATE_MODE": "mock",
+    }
+    with state_of("postgresql", tmp_path) as url, running_gateway(tmp_path / "store") as gateway:
+        httpx.get(f"{gateway.url}/healthz")
+        known = told(httpx.get(f"{gateway.url}/metrics").text)
+        settings["PARSEGATE_DATABASE_URL"] = url
+        arguments = ("worker", "--processes", "2", "--metrics-port", str(port))
+        with Program(*arguments, folder=tmp_path, environment=settings) as worker:
+            worker.wait_for("worker ready")
+            with pika.BlockingConnection(pika.URLParameters(fresh_amqp_url)) as connection:
+                for _ in range(MESSAGES):
+                    message = Message.nudge("check_waiting", host_now())
+                    connection.channel().basic_publish("", message.queue_name, message.encode())
+            until(lambda: handled(port) == MESSAGES, 30)
+            assert [handled(port) for _ in range(10)] == [MESSAGES] * 10, "whichever of its processes answers"
+            known |= told(scrape(port))
+        with Program("clock", "--metrics-port", str(port), folder=tmp_path, environment=settings) as clock:
+            clock.wait_for("ready")
+            assert "python_info" in told(scrape(port))
+    assert asked() - known - OTHERS == set()
+
+
+def test_every_metric_that_is_asked_for_is_in_the_reference() -> None:
+    reference = (DEPLOY.parent / "docs" / "reference" / "metrics.md").read_text()
+    said = set(re.findall(r"^\| `(\w+)`", reference, re.MULTILINE))
+    assert {name.removesuffix("_bucket") for name in asked()} - said - OTHERS == set()
+
+
+class ScrapedRabbitMQ(RabbitMQ):
+    """With the plugin that RabbitMQ's image has switched on."""
+
+    def _prepare(self) -> None:
+        super()._prepare()
+        self.metrics_port = free_port()
+        (self.folder / "enabled_plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
+        where = f"prometheus.tcp.ip = 127.0.0.1\nprometheus.tcp.port = {self.metrics_port}\n"
+        (self.folder / "conf.d" / "95-metrics.conf").write_text(where)
+
+
+@pytest.mark.timeout(180)
+def test_rabbitmq_tells_of_a_dead_letter_where_prometheus_asks(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    jobs = yaml.safe_load((DEPLOY / "prometheus" / "prometheus.yml").read_text())["scrape_configs"]
+    [job], [name] = [job for job in jobs if job["job_name"] == "rabbitmq"], OTHERS - {"up"}
+    node = ScrapedRabbitMQ(tmp_path)
+    request.addfinalizer(node.stop)
+    node.start()
+    with graves_of(node.url) as graves:
+        graves.bury("notify", b"{", "it is not JSON")
+    url, line = (
+        f"http://127.0.0.1:{node.metrics_port}{job['metrics_path']}",
+        f'{name}{{vhost="parsegate",queue="notify.XQ"}} 1',
+    )
+    until(lambda: line in httpx.get(url, params=job["params"]).text.splitlines(), 60)
+
+
+def scrape(port: int) -> str:
+    """What a program tells; nothing while it does not listen yet."""
+    try:
+        return httpx.get(f"http://127.0.0.1:{port}/metrics").raise_for_status().text
+    except httpx.ConnectError:
+        return ""
+
+
+def handled(port: int) -> float:
+    """How many messages all processes of a worker have handled."""
+    families = text_string_to_metric_families(scrape(port))
+    samples = [sample for family in families for sample in family.samples]
+    return sum(sample.value for sample in samples if sample.name == "dramatiq_messages_total")
+
+
+def test_the_values_that_rules_choose_exist(tmp_path: Path) -> None:
+    """An alert on a reason that nobody gives would never be heard."""
+    with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
+        httpx.post(f"{gateway.url}/webhooks/llamaparse/{uuid4()}", content=b"{}")
+        until(lambda: "parsegate_rejected_webhooks_total{" in httpx.get(f"{gateway.url}/metrics").text, 30)
+        families = list(text_string_to_metric_families(httpx.get(f"{gateway.url}/metrics").text))
+    given = {(one.name, *label) for family in families for one in family.samples for label in one.labels.items()}
+    wanted = re.findall(r'(parsegate_rejected\w+)\{(\w+)=~"([^"]+)"', " ".join(expressions()))
+    assert len(wanted) == 1
+    for name, label, form in wanted:
+        assert any((name, label) == (one, key) and re.fullmatch(form, value) for one, key, value in given), given
+
+
+def test_the_runbook_has_every_alert() -> None:
+    """By its first look."""
+    rules = yaml.safe_load((DEPLOY / "prometheus" / "alerts.yml").read_text())["groups"][0]["rules"]
+    said = (DEPLOY.parent / "docs" / "runbook.md").read_text()
+    assert [rule["alert"] for rule in rules if f"`{rule['alert']}`" not in said] == []
+
+
+def test_the_rules_are_whole(tmp_path: Path) -> None:
+    """Each says what is wrong and what to do; and Prometheus' own tool, if it is there, accepts all."""
+    path = DEPLOY / "prometheus" / "alerts.yml"
+    [group] = yaml.safe_load(path.read_text())["groups"]
+    for rule in group["rules"]:
+        assert set(rule) - {"for"} == {"alert", "expr", "labels", "annotations"}, rule
+        assert rule["labels"]["severity"] in {"page", "ticket"}
+        assert set(rule["annotations"]) == {"summary", "description"}
+    promtool = shutil.which("promtool")
+    if promtool is not None:
+        shutil.copytree(path.parent, tmp_path / "prometheus")
+        settings = tmp_path / "prometheus" / "prometheus.yml"
+        settings.write_text(settings.read_text().replace("/etc/prometheus/", ""))
+        done = subprocess.run([promtool, "check", "config", str(settings)], capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        assert f"{len(group['rules'])} rules found" in done.stdout
+
+
+def test_the_example_for_alertmanager_is_whole() -> None:
+    """It knows the rules' severities, and each receiver that it names."""
+    text = (DEPLOY.parent / "docs" / "monitoring.md").read_text()
+    prometheus, alertmanager = map(yaml.safe_load, re.findall("```yaml\n(.*?)```", text, re.DOTALL))
+    assert set(prometheus) == {"alerting"}
+    route = alertmanager["route"]
+    assert route["routes"][0]["matchers"] == ['severity="page"']
+    assert {route["receiver"], route["routes"][0]["receiver"]} == {one["name"] for one in alertmanager["receivers"]}

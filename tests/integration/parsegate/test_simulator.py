@@ -1,0 +1,31 @@
+"""The stand-in that `up --simulator` and the demo start beside themselves."""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import httpx
+
+from domain.settings import read_settings
+from gateway.server.threaded import bind
+from parsegate.runtime.simulator import simulated
+
+AT_ONCE = 6
+
+
+def test_those_that_start_at_the_same_moment_each_get_a_port(tmp_path: Path) -> None:
+    """The usual one is free for all of them when they look, and only one can have it."""
+    settings, together = read_settings({"PARSEGATE_DATA_DIR": str(tmp_path)}, None), threading.Barrier(AT_ONCE)
+
+    def start(_number: int) -> str:
+        with bind("127.0.0.1", 0) as listening:
+            together.wait(30)
+            with simulated(settings, listening) as using:
+                httpx.get(f"{using.base_url}/_sim/stats", timeout=30).raise_for_status()
+                together.wait(30)
+                return using.base_url
+
+    with ThreadPoolExecutor(AT_ONCE) as threads:
+        assert len(set(threads.map(start, range(AT_ONCE)))) == AT_ONCE

@@ -1,0 +1,69 @@
+"""The state's own fixtures: both databases, migrated, and orders to put into them."""
+
+from __future__ import annotations
+
+import atexit
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from functools import cache
+from pathlib import Path
+from shutil import copyfile
+from tempfile import TemporaryDirectory
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+from domain.job.submission import Order
+from models.db.database import close_connection, open_database
+from models.migrations import migrate
+from tests.conftest import fresh_database
+
+KINDS = ("sqlite", "postgresql")
+_KEPT = ExitStack()
+atexit.register(_KEPT.close)
+
+
+@contextmanager
+def database_of(kind: str, folder: Path) -> Iterator[str]:
+    """The URL of an empty database of a kind."""
+    if kind == "sqlite":
+        yield f"sqlite:///{folder / 'state.db'}"
+    else:
+        with fresh_database() as url:
+            yield url
+
+
+@contextmanager
+def state_of(kind: str, folder: Path) -> Iterator[str]:
+    """A migrated database of a kind, which the models are bound to."""
+    with _copy_of(_migrated(kind), kind, folder) as url:
+        open_database(url)
+        try:
+            yield url
+        finally:
+            close_connection()
+
+
+@cache
+def _migrated(kind: str) -> str:
+    """A database that this process keeps to copy it: its name, or its file. To migrate takes longer than most tests."""
+    folder = Path(_KEPT.enter_context(TemporaryDirectory()))
+    url = _KEPT.enter_context(database_of(kind, folder))
+    open_database(url)
+    migrate()
+    close_connection()
+    return urlsplit(url).path.removeprefix("/")
+
+
+@contextmanager
+def _copy_of(migrated: str, kind: str, folder: Path) -> Iterator[str]:
+    if kind == "sqlite":
+        copyfile(migrated, folder / "state.db")
+        yield f"sqlite:///{folder / 'state.db'}"
+    else:
+        with fresh_database(template=migrated) as url:
+            yield url
+
+
+def an_order(**said: object) -> Order:
+    """An order of a new document."""
+    return Order.model_validate({"document_id": uuid4(), "source": "file:///srv/a.pdf", **said})

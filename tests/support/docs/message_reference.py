@@ -1,0 +1,182 @@
+"""What goes over RabbitMQ to and from others, as the reference says it: for people, and by AsyncAPI for programs."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from pydantic import TypeAdapter
+
+from domain.job.submission import Order
+from domain.wire.events import DATA, EventType
+from domain.wire.messages import EVENTS_EXCHANGE, SUBMIT_EXCHANGE
+from tests.support.docs.reference_tables import NOTE, table
+
+EVENTS: Final[Mapping[EventType, str]] = {
+    EventType.PARSED: "A result was stored. `parsed_path` is its location and `parsed_sha256` its checksum.",
+    EventType.FAILED: "A job ended without a result or was cancelled. See `state`, `reason` and `message`.",
+    EventType.DEFERRED: "A job is waiting for budget. `message` says until when.",
+    EventType.THRESHOLD: "A budget reached one of `PARSEGATE_BUDGET_THRESHOLDS`, given in `percent`.",
+    EventType.EXHAUSTED: "A document did not fit a budget, for the first time in the budget's window. Also sent, "
+    "with `budget` set to `account`, when the provider account runs out of credits.",
+    EventType.DRIFT: "A billing discrepancy was found.",
+    EventType.DEGRADED: "The circuit breaker of a provider endpoint opened. `why` gives the cause.",
+    EventType.RECOVERED: "Calls to the provider endpoint resumed.",
+    EventType.BATCH_COMPLETED: "The last job of a batch finished.",
+    EventType.ENDPOINT_DISABLED: "A callback receiver was disabled after failing for three days.",
+}
+
+
+def events_page() -> str:
+    """Each event, and what it says."""
+    rows = table(("Routing key", "What happened"), *((f"`{one}`", EVENTS[one]) for one in EventType))
+    forms = dict.fromkeys(DATA.values())
+    return (
+        f"{NOTE}# Events\n\nEvents are published as CloudEvents 1.0 JSON on the topic exchange `{EVENTS_EXCHANGE}`. "
+        "Document events are also signed and sent to the request's `callback_url`. An event's `data` has the fields "
+        "below and a `correlation_id`. The message headers also carry the job, tenant and correlation id. "
+        f"[asyncapi.json](asyncapi.json) is the machine-readable version.\n\n"
+        f"{rows}{''.join(map(_fields_of, forms))}"
+    )
+
+
+def _fields_of(form: Any) -> str:
+    names = ", ".join(f"`{one}`" for one in EventType if DATA[one] is form)
+    schema = TypeAdapter(form).json_schema()
+    rows = [(f"`{name}`", _kind(said)) for name, said in schema["properties"].items()]
+    words = " ".join(inspect.cleandoc(form.__doc__ or "").split()).replace("``", "`")
+    return f"\n## {names}\n\n{words}\n\n{table(('Field', 'Type'), *rows)}"
+
+
+def orders_page() -> str:
+    """The fields of an order."""
+    about = dict(re.findall(r"^ {4}(\w+): (.+(?:\n {8}.+)*)", inspect.cleandoc(Order.__doc__ or ""), re.MULTILINE))
+    schema = Order.model_json_schema()
+    rows = []
+    for name, said in schema["properties"].items():
+        default = "required" if name in schema["required"] else f"`{said['default']}`" if said.get("default") else ""
+        rows.append(
+            (f"`{name}`", _kind(said, schema["$defs"]), default, " ".join(about[name].split()).replace("``", "`"))
+        )
+    return (
+        f"{NOTE}# Request fields\n\nThese fields go in the `kwargs` of a message to the `{SUBMIT_EXCHANGE}` exchange, "
+        "or in the JSON body or form of `POST /v1/documents`. Over HTTP, `document_id` is optional, and `source` is "
+        "replaced by `source_url` or a `file` part. [RabbitMQ](../rabbitmq.md#submit-a-document-by-hand) shows a "
+        "complete message, and [asyncapi.json](asyncapi.json) is the machine-readable version.\n\n"
+        f"{table(('Field', 'Type', 'Default', 'Description'), *rows)}"
+    )
+
+
+def _kind(said: Mapping[str, Any], known: Mapping[str, Any] | None = None) -> str:
+    """A field's JSON type, for people.
+
+    Args:
+        known: what `$ref` may name.
+    """
+    if "anyOf" in said:
+        return " or ".join(_kind(one, known) for one in said["anyOf"])
+    if known and "$ref" in said:
+        return _kind(known[said["$ref"].rpartition("/")[2]])
+    if "enum" in said:
+        return ", ".join(f"`{one}`" for one in said["enum"])
+    return str(said.get("format") or said.get("type") or "text")
+
+
+def asyncapi() -> dict[str, Any]:
+    """What goes over RabbitMQ to and from others, as AsyncAPI 3.0 says it."""
+    kwargs = Order.model_json_schema(ref_template="#/components/schemas/{model}")
+    schemas = kwargs.pop("$defs", {})
+    text = {"type": "string"}
+    message = {
+        "type": "object",
+        "required": ["queue_name", "actor_name", "kwargs"],
+        "properties": {
+            "queue_name": {"const": "submit"},
+            "actor_name": {"const": "submit_document"},
+            "args": {"type": "array", "maxItems": 0},
+            "options": {"type": "object"},
+            "message_id": {**text, "maxLength": 200},
+            "message_timestamp": {"type": "integer", "description": "Milliseconds since 1970, UTC."},
+            "kwargs": kwargs,
+        },
+    }
+    envelope: dict[str, Any] = {
+        "type": "object",
+        "required": ["specversion", "id", "source", "type", "subject", "time", "data"],
+        "properties": {
+            "specversion": {"const": "1.0"},
+            "id": {**text, "description": "Stays the same when the event is redelivered."},
+            "source": text,
+            "type": text,
+            "subject": {**text, "description": "The job, batch, budget or endpoint that the event concerns."},
+            "time": {**text, "format": "date-time"},
+            "datacontenttype": {"const": "application/json"},
+        },
+    }
+    events = {_name(one): _message(one, envelope) for one in EventType}
+    return {
+        "asyncapi": "3.0.0",
+        "info": {"title": "Parsegate", "version": "1", "description": "Submit documents and receive events."},
+        "defaultContentType": "application/json",
+        "channels": _channels(events),
+        "operations": {
+            "takeOrder": {"action": "receive", "channel": {"$ref": "#/channels/orders"}},
+            "takeOrderFromQueue": {"action": "receive", "channel": {"$ref": "#/channels/ordersToQueue"}},
+            "tell": {"action": "send", "channel": {"$ref": "#/channels/events"}},
+        },
+        "components": {
+            "schemas": schemas,
+            "messages": {
+                "order": {"summary": "A request to parse a document.", "payload": message},
+                **events,
+            },
+        },
+    }
+
+
+def _channels(events: Iterable[str]) -> dict[str, Any]:
+    """Where messages come from and go to.
+
+    Args:
+        events: their names among the messages.
+    """
+    order = {"order": {"$ref": "#/components/messages/order"}}
+    return {
+        "orders": {
+            "address": SUBMIT_EXCHANGE,
+            "messages": order,
+            "bindings": {"amqp": {"is": "routingKey", "exchange": {"name": SUBMIT_EXCHANGE, "type": "fanout"}}},
+        },
+        "ordersToQueue": {
+            "address": "submit",
+            "description": "Publish to the default exchange with the queue name as the routing key.",
+            "messages": order,
+            "bindings": {"amqp": {"is": "queue", "queue": {"name": "submit", "durable": True}}},
+        },
+        "events": {
+            "address": "{type}",
+            "parameters": {"type": {"enum": [one.value for one in EventType]}},
+            "messages": {name: {"$ref": f"#/components/messages/{name}"} for name in events},
+            "bindings": {"amqp": {"is": "routingKey", "exchange": {"name": EVENTS_EXCHANGE, "type": "topic"}}},
+        },
+    }
+
+
+def _name(event_type: EventType) -> str:
+    """Its name among the messages, such as `documentParsed`."""
+    first, *others = event_type.value.split(".")
+    return first + "".join(map(str.capitalize, others))
+
+
+def _message(event_type: EventType, envelope: Mapping[str, Any]) -> dict[str, Any]:
+    """An event as AsyncAPI says it."""
+    data = TypeAdapter(DATA[event_type]).json_schema()
+    data["properties"].setdefault("correlation_id", {"type": "string", "format": "uuid"})
+    properties = {**envelope["properties"], "type": {"const": event_type.value}, "data": data}
+    return {
+        "summary": EVENTS[event_type],
+        "contentType": "application/cloudevents+json",
+        "payload": {**envelope, "properties": properties},
+    }

@@ -1,0 +1,98 @@
+"""The reasons that errors give, read from the code: who writes a new one need not list it."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from tests.support.docs.reference_tables import first
+from tests.support.system.servers import ROOT
+
+FOLDERS: Final = ("domain", "models", "actors", "gateway", "parsegate")
+MOST_LINES: Final = 15
+"""Between a text and its use."""
+PROBLEM: Final = "Problem"
+"""It has its HTTP status and its reason in front of the words."""
+
+
+@dataclass(frozen=True)
+class Reason:
+    """How a reason is given.
+
+    Args:
+        words: the first that go with it; empty if they are made elsewhere.
+        by: the error that has it, or the HTTP status that it comes with.
+    """
+
+    words: str
+    by: str
+
+
+def reasons() -> dict[str, Reason]:
+    """Each reason that is given somewhere."""
+    found: dict[str, Reason] = {}
+    for folder in FOLDERS:
+        for path in sorted((ROOT / folder).rglob("*.py")):
+            tree = ast.parse(path.read_text())
+            for reason, said in (*_said_in(tree), *_classes_in(tree)):
+                if reason not in found or not found[reason].words:
+                    found[reason] = said
+    return dict(sorted(found.items(), key=lambda one: one[0].lower()))
+
+
+def _classes_in(tree: ast.Module) -> Iterator[tuple[str, Reason]]:
+    """Errors with a reason of their own."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.ClassDef):
+            for line in node.body:
+                match line:
+                    case ast.Assign(targets=[ast.Name(id="reason")], value=ast.Constant(value=str() as reason)):
+                        yield reason, Reason(first(ast.get_docstring(node)), node.name)
+
+
+def _said_in(tree: ast.Module) -> Iterator[tuple[str, Reason]]:
+    names = {
+        target.id: node.value
+        for node in tree.body
+        if isinstance(node, ast.AnnAssign) and isinstance(target := node.target, ast.Name)
+    }
+    for node in ast.walk(tree):
+        if not isinstance(node, ast.Call):
+            continue
+        if isinstance(node.func, ast.Name) and node.func.id == PROBLEM and len(node.args) > 2:
+            said, words, by = node.args[1], node.args[2], ast.unparse(node.args[0])
+        else:
+            given = {keyword.arg: keyword.value for keyword in node.keywords}
+            if "reason" not in given or not node.args:
+                continue
+            said, words, by = given["reason"], node.args[0], ast.unparse(node.func)
+        if isinstance(said, ast.Name):
+            said = names.get(said.id) or said
+        if isinstance(words, ast.Name):
+            words = _assigned(tree, words)
+        if isinstance(said, ast.Constant) and isinstance(said.value, str):
+            yield said.value, Reason(_text(words), by)
+
+
+def _assigned(tree: ast.Module, name: ast.Name) -> ast.expr:
+    """What a name was given last before it is used."""
+    found: ast.expr = name
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Assign) and name.lineno - MOST_LINES < node.lineno < name.lineno:
+            for target in node.targets:
+                if isinstance(target, ast.Name) and target.id == name.id:
+                    found = node.value
+    return found
+
+
+def _text(node: ast.expr) -> str:
+    """A text with ``…`` for what is put into it; empty if it is made elsewhere."""
+    match node:
+        case ast.Constant(value=str() as text):
+            return text
+        case ast.JoinedStr(values=parts):
+            return "".join(str(part.value) if isinstance(part, ast.Constant) else "…" for part in parts)
+        case _:
+            return ""

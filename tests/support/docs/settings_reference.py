@@ -1,0 +1,62 @@
+"""Writes `docs/settings.md`: each setting's names, its default, and the words that follow it in the code."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+from collections.abc import Iterator
+from typing import Final
+
+from domain.settings import Rate, Settings, setting_names
+from tests.support.docs.reference_tables import NOTE, table
+
+BEFORE: Final = """\
+# Settings
+
+Parsegate reads settings from the environment, then from a `.env` file in the working directory. An empty value counts
+as unset. To read a value from a file, add `_FILE` to the setting's name.
+
+`parsegate doctor` prints the effective settings, with secrets masked, and reports misspelled names. An invalid setting
+or an unreadable `.env` stops every command with an error.
+
+"""
+AFTER: Final = """
+## Price changes
+
+`PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` accept a start date for each price, in the budget's time zone:
+`agentic=10; 2026-12-01: agentic=12` and `0.00125; 2026-12-01: 0.0015`. Earlier jobs keep their prices, and
+`parsegate usage` converts each day at that day's rate. Always give a new price a date: one without a date applies to
+the past too, and changes the dollar amounts in old reports.
+"""
+UNSET: Final = " Unset: "
+"""What begins the last sentence about a setting whose default is no value."""
+
+
+def settings_page() -> str:
+    """The page."""
+    rows = [("Setting", "Default", "Description")]
+    for field, words in _documented():
+        said, _, unset = words.removesuffix(".").partition(UNSET)
+        names = ", ".join(f"`{name}`" for name in setting_names(field))
+        rows.append((names, unset or f"`{_written(Settings.model_fields[field].default)}`", said.removesuffix(".")))
+    return NOTE + BEFORE + table(*rows) + AFTER
+
+
+def _documented() -> Iterator[tuple[str, str]]:
+    """Each field with the text that follows it."""
+    [found] = ast.parse(inspect.getsource(Settings)).body
+    assert isinstance(found, ast.ClassDef)
+    for one, following in zip(found.body, found.body[1:], strict=False):
+        match one, following:
+            case (
+                ast.AnnAssign(target=ast.Name(id=name)),
+                ast.Expr(value=ast.Constant(value=str() as words)),
+            ) if name in Settings.model_fields:
+                yield name, " ".join(words.split())
+
+
+def _written(value: object) -> str:
+    """A default as it would be set."""
+    if isinstance(value, tuple):
+        return ",".join(map(_written, value))
+    return str(value).lower() if isinstance(value, bool | Rate) else str(value)

@@ -1,0 +1,92 @@
+"""What the provider has made and nobody here has taken note of, as after an older copy was put back."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import timedelta
+from uuid import uuid4
+
+from actors.recovery.orphans import mark_of
+from actors.scheduler.loop import TOGETHER, look_round
+from domain.wire.messages import EventMessage
+from llamaparse.schemas import Job as ProviderJob
+from llamaparse.schemas import ParseRequest
+from models.jobs import attempts, records
+from models.recovery.checkpoint import EVERY, mark_restored, read_restored
+from models.tables import Job
+from tests.support.provider.proxy import PARSE, Exchange, Hands
+from tests.support.world import World
+
+
+def letters(world: World, count: int = TOGETHER) -> list[Job]:
+    """Documents, no two alike, as far as they come at once."""
+    found = []
+    for number in range(count):
+        path = world.folder / f"{number}.txt"
+        path.write_text(f"Letter {number} of {uuid4()}\n")
+        found.append(world.order_file(path))
+    world.drain()
+    return [records.get_job(job.job_id) for job in found]
+
+
+def states(orders: Sequence[Job]) -> set[str]:
+    """Those that they are in now."""
+    return {records.get_job(job.job_id).state for job in orders}
+
+
+def made_there(world: World, job: Job, **said: str) -> ProviderJob:
+    """The provider makes a job with our mark, of which nobody here takes note."""
+    provider = world.services.provider
+    assert provider is not None
+    attempt = attempts.attempt_under_way(job.job_id)
+    with world.services.store.open(job.document.raw_path) as content:
+        file = provider.upload_file(content, "stray.txt", content_type="text/plain", external_file_id=str(uuid4()))
+    metadata = {
+        "parsegate_instance": world.services.instance,
+        "parsegate_job": str(job.job_id),
+        "parsegate_attempt": str(attempt.attempt_id if attempt is not None else uuid4()),
+        "parsegate_document": str(job.document_id),
+        "parsegate_order": mark_of(job) or "",
+    }
+    request = ParseRequest(tier=job.tier, version="latest", file_id=file.id, user_metadata=metadata | said)
+    return provider.create_job(request).job
+
+
+def look(world: World) -> None:
+    """The hour is over, and the clock has the list compared."""
+    world.ahead += EVERY + timedelta(seconds=1)
+    look_round(world.services)
+    assert [message.actor_name for message in world.queue] == ["reconcile"]
+    world.drain()
+
+
+def restore(world: World) -> None:
+    """This is an older copy, and a process starts on it."""
+    mark_restored(world.now())
+    world.services.restored.forget()
+
+
+def search(world: World) -> None:
+    """The doubt time is over, and the clock has the list compared."""
+    world.ahead += timedelta(seconds=world.services.settings.doubt_seconds + 1)
+    look_round(world.services)
+    world.drain()
+    assert read_restored() is None
+    world.services.restored.forget()
+
+
+def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage]:
+    """A job whose paid call had its effect, of which only the provider's event tells."""
+
+    def hide(each: Exchange) -> None:
+        if (each.method, each.path) == ("GET", PARSE):
+            each.said["items"] = []
+
+    world.faults(create_500_after=1)
+    (job,) = letters(world, 1)
+    world.faults(create_500_after=0)
+    world.settle_simulator()
+    assert world.services.provider is not None
+    (made,) = world.services.provider.list_jobs().items
+    hands.tell = hide
+    return job, EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made.id)

@@ -1,0 +1,103 @@
+"""Tests that measure time run in peace: those marked ``alone`` by themselves, ``quiet`` ones beside one more like them.
+
+File locks, since workers are processes of their own (pytest-xdist): one for each kind of test, which its tests share
+while they run; one for each place of the quiet ones; and one for whoever waits, without which who is to be alone would
+wait while others go on and on.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+import pytest
+
+ALONE: Final = "alone"
+QUIET: Final = "quiet"
+ANY: Final = "any"
+KINDS: Final = (QUIET, ALONE, ANY)
+"""In the order in which they run: what others wait for first, so that they do not stop for it again and again."""
+MARKS: Final = {
+    ALONE: "measures time: nothing else runs beside it",
+    QUIET: "measures time, and mostly waits: only one with another kind of number, odd or even, runs beside it",
+}
+QUIET_AT_ONCE: Final = 2
+"""Of three that start at once each would have to wait for a core."""
+SHORT_TESTS_FOLDER: Final = "unit"
+FOLDER: Final = "PARSEGATE_TEST_TURNS"
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Tell pytest of the mark, and the workers where the locks are."""
+    for mark, words in MARKS.items():
+        config.addinivalue_line("markers", f"{mark}: {words}")
+    if not hasattr(config, "workerinput"):
+        folder = TemporaryDirectory(prefix="parsegate-turns-")
+        os.environ[FOLDER] = folder.name
+        config.add_cleanup(folder.cleanup)
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """By `KINDS`, and the quiet ones by their places: most need a core when they start."""
+    moments = _moments({item.path for item in items})
+    items.sort(key=lambda item: (KINDS.index(kind_of(item)), _place(item), moments[item.path], item.path))
+
+
+def _moments(files: set[Path]) -> dict[Path, float]:
+    """When each file runs, from 0 to 1: each folder's are spread over the whole run, and the short ones fill its end.
+
+    Three acceptance tests at once want far more than two cores, and three integration tests less.
+    """
+    moments: dict[Path, float] = {}
+    for folder in {_top_folder(file) for file in files}:
+        own = sorted(file for file in files if _top_folder(file) == folder)
+        is_last = folder == SHORT_TESTS_FOLDER
+        moments |= {file: 1.0 if is_last else number / len(own) for number, file in enumerate(own)}
+    return moments
+
+
+def _top_folder(file: Path) -> str:
+    return file.as_posix().rpartition("/tests/")[2].partition("/")[0]
+
+
+def _place(item: pytest.Item) -> int:
+    mark = item.get_closest_marker(QUIET)
+    return int(mark.args[0]) if mark is not None else 0
+
+
+def kind_of(item: pytest.Item) -> str:
+    """Its mark, if it has one."""
+    return next((mark for mark in MARKS if item.get_closest_marker(mark) is not None), ANY)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, bool | None, bool | None]:
+    """The whole of a test, with its fixtures; its time limit begins once it is its turn."""
+    kind = kind_of(item)
+    with _lock(f"{kind} {_place(item) % QUIET_AT_ONCE}") as place, _lock(kind) as running:
+        if kind == QUIET:
+            fcntl.flock(place, fcntl.LOCK_EX)
+        with _lock("waiting") as waiting:
+            fcntl.flock(waiting, fcntl.LOCK_EX)
+            for other in KINDS:
+                if other != kind or kind == ALONE:
+                    with _lock(other) as others:
+                        fcntl.flock(others, fcntl.LOCK_EX)
+            fcntl.flock(running, fcntl.LOCK_SH)
+        return (yield)
+
+
+@contextmanager
+def _lock(name: str) -> Iterator[int]:
+    file = os.open(f"{os.environ[FOLDER]}/{name}", os.O_CREAT | os.O_RDWR, 0o600)
+    try:
+        yield file
+    finally:
+        # Closing is not enough where a test has left a fork of this process behind.
+        fcntl.flock(file, fcntl.LOCK_UN)
+        os.close(file)

@@ -1,0 +1,106 @@
+"""A line to servers on this host that can be cut, and mended again."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Coroutine, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, TypeVar
+
+from tests.support.system.servers import free_port
+
+_T = TypeVar("_T")
+HOST = "127.0.0.1"
+
+
+class Line:
+    """Forwards TCP connections. Cut, it refuses new ones and resets those that are open.
+
+    Args:
+        ports: the servers', on loopback; a connection goes to the first that takes it.
+    """
+
+    def __init__(self, *ports: int) -> None:
+        self._ports = ports
+        self._loop = asyncio.new_event_loop()
+        self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
+        self._open: set[asyncio.StreamWriter] = set()
+        self._server: asyncio.Server | None = None
+        self.port = free_port()
+        self._thread.start()
+
+    @property
+    def url(self) -> str:
+        """Where the server is, over this line."""
+        return f"http://{HOST}:{self.port}"
+
+    def mend(self) -> None:
+        """Forward from now on."""
+        self._run(self._listen())
+
+    def cut(self) -> None:
+        """Forward nothing from now on."""
+        self._run(self._reset())
+
+    def stop(self) -> None:
+        """Cut it for good."""
+        self.cut()
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._thread.join(10)
+        self._loop.close()
+
+    def _run(self, work: Coroutine[Any, Any, _T]) -> _T:
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result(10)
+
+    async def _listen(self) -> None:
+        self._server = await asyncio.start_server(self._forward, HOST, self.port)
+
+    async def _reset(self) -> None:
+        if self._server is not None:
+            self._server.close()
+            self._server = None
+        for writer in tuple(self._open):
+            writer.transport.abort()
+
+    async def _forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        found = await self._first()
+        if found is None:
+            writer.transport.abort()
+            return
+        theirs, ours = found
+        self._open |= {writer, ours}
+        try:
+            await asyncio.gather(_pump(reader, ours), _pump(theirs, writer))
+        finally:
+            self._open -= {writer, ours}
+            for end in (writer, ours):
+                end.transport.abort()
+
+    async def _first(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
+        for port in self._ports:
+            with suppress(ConnectionError):
+                return await asyncio.open_connection(HOST, port)
+        return None
+
+
+async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    try:
+        while data := await reader.read(65536):
+            writer.write(data)
+            await writer.drain()
+        writer.write_eof()
+    except OSError:
+        # Who was reset at one end must not wait at the other.
+        writer.transport.abort()
+
+
+@contextmanager
+def line_to(*ports: int) -> Iterator[Line]:
+    """A line that is whole."""
+    line = Line(*ports)
+    line.mend()
+    try:
+        yield line
+    finally:
+        line.stop()

@@ -1,0 +1,76 @@
+"""Third-party packages that only some tests need. Each is installed on first use, from a lock file, inside `.venv`.
+
+Tests use them through the fixtures `reader_python` and `node_modules`.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from tests.support.system.servers import ROOT
+
+REQUIREMENTS = ROOT / "requirements"
+INSTALLED = ROOT / ".venv" / "third-party"
+ORIGINAL_CERTIFICATES = "TESTS_ORIGINAL_SSL_CERT_FILE"
+"""The test run replaces SSL_CERT_FILE (see conftest.py). Installers need the user's value, which is saved here."""
+
+
+@pytest.fixture(scope="session")
+def reader_python() -> str:
+    """Path of a Python with LlamaIndex's reader (`llama-parse`), which conflicts with the official SDK."""
+    lock = REQUIREMENTS / "reader.txt"
+
+    def install(folder: Path) -> None:
+        _run(folder, sys.executable, "-m", "venv", "--without-pip", ".")
+        pip = (sys.executable, "-m", "pip", "--python", str(folder / "bin" / "python"))
+        _run(folder, *pip, "install", "--no-input", "--no-compile", "--require-hashes", "-r", str(lock))
+
+    return str(install_once(INSTALLED / "reader", lock, install) / "bin" / "python")
+
+
+@pytest.fixture(scope="session")
+def node_modules() -> Path:
+    """A `node_modules` folder with the packages of requirements/node/package.json."""
+    project = REQUIREMENTS / "node"
+
+    def install(folder: Path) -> None:
+        shutil.copytree(project, folder, dirs_exist_ok=True)
+        _run(folder, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund")
+
+    return install_once(INSTALLED / "node", project / "package-lock.json", install) / "node_modules"
+
+
+def install_once(folder: Path, lock: Path, install: Callable[[Path], None]) -> Path:
+    """Call `install` on an empty `folder`, unless it already holds a complete installation of this lock file."""
+    wanted = f"{hashlib.sha256(lock.read_bytes()).hexdigest()} {sys.version}"
+    stamp = folder / "installed"
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with folder.with_suffix(".lock").open("w") as mutex:
+        fcntl.flock(mutex, fcntl.LOCK_EX)  # several pytest workers may ask at once
+        if not stamp.exists() or stamp.read_text() != wanted:
+            shutil.rmtree(folder, ignore_errors=True)
+            folder.mkdir()
+            install(folder)
+            stamp.write_text(wanted)
+    return folder
+
+
+def _run(folder: Path, *command: str) -> None:
+    if shutil.which(command[0]) is None:
+        pytest.fail(f"This test needs {command[0]}. Install it with: apt-get install {command[0]}", pytrace=False)
+    # Undo what conftest.py did to keep the tests offline: an installer has to reach its registry.
+    environment = {name: value for name, value in os.environ.items() if name not in {"PYTHONPATH", "SSL_CERT_FILE"}}
+    if os.environ.get(ORIGINAL_CERTIFICATES):
+        environment["SSL_CERT_FILE"] = os.environ[ORIGINAL_CERTIFICATES]
+    done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        pytest.fail(f"Could not install the test packages in {folder}:\n{done.stderr[-2000:]}", pytrace=False)

@@ -1,0 +1,61 @@
+"""A busy worker takes what is urgent first, and starves nothing."""
+
+from __future__ import annotations
+
+import threading
+import time
+from functools import partial
+
+import dramatiq
+import pytest
+from dramatiq.brokers.stub import StubBroker
+
+from actors.aging import AgingActor
+from actors.middleware.failures import Outcome
+from actors.registry import YIELDS_MS, declare_actors
+
+STEP_S = 0.125
+STEPS = 20
+LIMIT_S = 30
+
+
+def test_an_order_is_overtaken_for_its_time_and_no_longer() -> None:
+    """Urgent work that begets urgent work, as where thousands wait to be admitted; one thread, a clock of its own."""
+    broker, done, ended = StubBroker(middleware=[]), list[str](), threading.Event()
+    worker = dramatiq.Worker(broker, worker_threads=1, worker_timeout=10)
+    aging = partial(AgingActor, monotonic=lambda: len(done) * STEP_S)
+
+    def reach_worker(actor: dramatiq.Actor[..., None]) -> None:
+        before, until = worker.work_queue.qsize(), time.monotonic() + LIMIT_S
+        actor.send()
+        while worker.work_queue.qsize() == before:
+            assert time.monotonic() < until
+            time.sleep(0.001)
+
+    @dramatiq.actor(broker=broker, actor_class=aging, queue_name="orders", priority=550)
+    def order() -> None:
+        done.append("order")
+
+    @dramatiq.actor(broker=broker, actor_class=aging, priority=0)
+    def urgent() -> None:
+        if not done:
+            reach_worker(order)
+        if len(done) < STEPS:
+            reach_worker(urgent)
+        else:
+            ended.set()
+        done.append("urgent")
+
+    worker.start()
+    try:
+        urgent.send()
+        assert ended.wait(LIMIT_S)
+    finally:
+        worker.stop(10_000)
+    assert done[:8] == ["urgent"] * 6 + ["order", "urgent"], "those that came at 0, 125, 250, 375 and 500 ms go first"
+
+
+def test_every_actor_ages() -> None:
+    broker = StubBroker(middleware=[Outcome(lambda: None)])
+    declare_actors(broker, lambda: pytest.fail("not to be asked"))
+    assert {name for name, actor in broker.actors.items() if isinstance(actor, AgingActor)} == set(YIELDS_MS)

@@ -1,0 +1,86 @@
+"""Where a document is said to be: over the network, in a folder, or nowhere."""
+
+from __future__ import annotations
+
+import os
+import socket
+from pathlib import Path
+
+import httpx
+import pytest
+
+from actors.steps.source import Places, is_remote, read_source
+from domain.errors import OrderRefused, SourceUnavailable
+
+
+@pytest.mark.parametrize(
+    ("source", "remote"),
+    [
+        ("https://host/a.pdf", True),
+        (" HTTP://host/a.pdf", True),
+        ("ht\ttp://host/a.pdf", True),
+        ("file:///a.pdf", False),
+        ("http://[", False),
+        ("", False),
+    ],
+)
+def test_what_is_fetched_over_the_network_is_known_however_it_is_written(source: str, remote: bool) -> None:
+    """Else it would take no place among the slow ones."""
+    assert is_remote(source) is remote
+
+
+@pytest.mark.parametrize("source", ["http://[", "ftp://host/a", "x:", ""])
+def test_what_is_nowhere_is_refused(source: str) -> None:
+    with httpx.Client() as http, pytest.raises(OrderRefused, match=r"file://.*http://"):
+        read_source(source, places=Places(()), http=http)
+
+
+def test_a_private_folder_has_one_file_that_may_be_read(tmp_path: Path) -> None:
+    private, own, other, link = (
+        tmp_path / name for name in ("private", "private/own", "private/other", "private/link")
+    )
+    private.mkdir()
+    own.write_text("mine")
+    other.write_text("another one's")
+    link.symlink_to(other)
+
+    def read(path: Path, own: Path) -> bytes:
+        with httpx.Client() as http:
+            return b"".join(read_source(path.as_uri(), places=Places([tmp_path], [private], [own]), http=http))
+
+    assert read(own, own) == b"mine"
+    for path, allowed in ((other, own), (link, own), (link, link)):
+        with pytest.raises(OrderRefused, match="PARSEGATE_SOURCE_ROOTS"):
+            read(path, allowed)
+
+
+def read_file(source: str, root: Path) -> bytes:
+    with httpx.Client() as http:
+        return b"".join(read_source(source, places=Places([root]), http=http))
+
+
+def test_what_is_no_document_is_refused_and_waits_for_nobody(tmp_path: Path) -> None:
+    """A pipe that nobody writes to would hold the thread for ever."""
+    os.mkfifo(tmp_path / "pipe")
+    with socket.socket(socket.AF_UNIX) as listening:
+        listening.bind(str(tmp_path / "socket"))
+        for name in ("pipe", "socket", "n" * 300):
+            with pytest.raises(OrderRefused, match="regular"):
+                read_file((tmp_path / name).as_uri(), tmp_path)
+    with pytest.raises(OrderRefused, match="NUL"):
+        read_file(f"{tmp_path.as_uri()}/a%00.pdf", tmp_path)
+
+
+def test_a_file_whose_disk_fails_is_asked_for_again() -> None:
+    """The system's own file of a process's memory fails at its first byte, as a broken disk does."""
+    with pytest.raises(SourceUnavailable):
+        read_file("file:///proc/self/mem", Path("/proc"))
+
+
+def test_a_source_that_is_compressed_unasked_is_refused() -> None:
+    """Its bytes would be kept as the document's."""
+    packed = httpx.MockTransport(
+        lambda request: httpx.Response(200, headers={"Content-Encoding": "gzip"}, stream=httpx.ByteStream(b"\x1f\x8b"))
+    )
+    with httpx.Client(transport=packed) as http, pytest.raises(OrderRefused, match=r"(?i)compress|encoding"):
+        b"".join(read_source("https://host/a.pdf", places=Places(()), http=http))

@@ -1,0 +1,86 @@
+"""What a worker's process does around its messages: it may never have booted, and is stopped within seconds."""
+
+from __future__ import annotations
+
+import threading
+
+import dramatiq
+import pytest
+from dramatiq import Middleware
+from dramatiq.brokers.stub import StubBroker
+from dramatiq.middleware import SkipMessage
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from structlog.testing import capture_logs
+
+from actors.middleware.shutdown import Stopping
+from actors.middleware.tracing import Tracing
+from actors.startup import Boot
+from domain.errors import StoreUnavailable
+from domain.telemetry import traces
+
+
+def test_a_process_that_has_not_booted_does_nothing_and_ends_well(caplog: pytest.LogCaptureFixture) -> None:
+    boot = Boot()
+    worker = dramatiq.Worker(StubBroker(middleware=[boot]), worker_threads=1)
+    worker.start()
+    with pytest.raises(StoreUnavailable):
+        boot.services()
+    worker.stop()
+    assert [record.message for record in caplog.records if "Unexpected failure" in record.message] == []
+
+
+def test_who_is_at_work_for_long_is_left_behind_when_a_worker_stops() -> None:
+    began, may_end = threading.Event(), threading.Event()
+    broker = StubBroker(middleware=[Stopping(finish_s=0.05)])
+
+    @dramatiq.actor(broker=broker)
+    def slow() -> None:
+        began.set()
+        may_end.wait(20)
+
+    worker = dramatiq.Worker(broker, worker_threads=2, worker_timeout=20)
+    worker.start()
+    slow.send()
+    assert began.wait(20)
+    threads = list(worker.workers)
+    with capture_logs() as lines:
+        worker.stop()
+    left = [thread for thread in threads if thread.is_alive()]
+    may_end.set()
+    for thread in left:
+        thread.join(20)
+    assert (len(left), [line["messages"] for line in lines]) == (1, [1])
+
+
+def test_a_trace_shows_which_messages_failed(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
+    """One that was skipped before its span began has none."""
+
+    class Skipping(Middleware):
+        def before_process_message(self, broker: dramatiq.Broker, message: dramatiq.MessageProxy) -> None:
+            if message.kwargs["how"] == "skipped":
+                raise SkipMessage("not now")
+
+    kept, provider = InMemorySpanExporter(), TracerProvider()
+    provider.add_span_processor(SimpleSpanProcessor(kept))
+    monkeypatch.setattr(traces, "tracer", provider.get_tracer("tests"))
+    broker = StubBroker(middleware=[Skipping(), Tracing()])
+
+    @dramatiq.actor(broker=broker)
+    def act(how: str) -> None:
+        if how == "fails":
+            raise LookupError(how)
+
+    worker = dramatiq.Worker(broker, worker_threads=1, worker_timeout=20)
+    worker.start()
+    for how in ("skipped", "works", "fails"):
+        act.send(how=how)
+        broker.join(act.queue_name, fail_fast=False, timeout=20_000)
+        worker.join()
+    worker.stop()
+    assert [(span.status.status_code.name, span.status.description) for span in kept.get_finished_spans()] == [
+        ("UNSET", None),
+        ("ERROR", "LookupError"),
+    ]
+    assert [record.message for record in caplog.records if "Unexpected failure" in record.message] == []

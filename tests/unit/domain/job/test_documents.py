@@ -1,0 +1,60 @@
+"""Results: page by page, as a text, and as the store keeps them."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from domain.job.documents import ParsedDocument, ParsedPage
+from domain.job.results import decode_pages, encode_pages
+from domain.job.states import Provenance
+
+FAILED = ParsedPage(3, markdown="# not this", text="nor this", success=False, error="it is blurred")
+PARSED = ParsedDocument(
+    (
+        ParsedPage(1, "\n# Größe\n", "Größe\n"),
+        ParsedPage(2, text="  plain"),
+        FAILED,
+        ParsedPage(4),
+        ParsedPage(5, "end"),
+    )
+)
+
+
+def test_a_text_has_every_readable_page() -> None:
+    assert PARSED.markdown == "# Größe\n\n  plain\n\nend"
+    assert PARSED.text == "Größe\n\n  plain"
+    assert PARSED.failed_pages == (FAILED,)
+    assert (ParsedPage(1).success, ParsedPage(1).markdown, ParsedPage(1).text) == (True, "", "")
+
+
+def test_a_stored_result_is_read_again() -> None:
+    stored = encode_pages(PARSED, Provenance.CACHED, True)
+    assert decode_pages(stored) == PARSED
+    said = json.loads(stored)
+    assert (said["provenance"], said["truncated"], len(said["pages"])) == ("cached", True, 5)
+    assert said["pages"][2] == {
+        "page_number": 3,
+        "markdown": "# not this",
+        "text": "nor this",
+        "success": False,
+        "error": "it is blurred",
+    }
+    assert "Größe".encode() in stored, "readable, and not larger than it must be"
+    assert b": " not in encode_pages(ParsedDocument(()), Provenance.REAL, False)
+
+
+@pytest.mark.parametrize(
+    ("stored", "why"),
+    [
+        (b"{}", "'pages'"),
+        (b'{"pages": [{"page_number": 1}]}', "'markdown'"),
+        (b"[]", "TypeError"),
+        (b"cut", "char 0"),
+    ],
+)
+def test_what_is_no_result_is_said(stored: bytes, why: str) -> None:
+    with pytest.raises(ValueError) as refused:
+        decode_pages(stored)
+    assert why in str(refused.value)

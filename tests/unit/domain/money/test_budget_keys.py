@@ -1,0 +1,133 @@
+"""Budgets by name: whose, how long, which of them an order must fit into, and limits as people write them."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from domain.errors import OrderRefused
+from domain.money.budgets import (
+    GLOBAL_DAY,
+    Period,
+    applicable,
+    hours_of,
+    parse_budget_key,
+    parse_limit,
+    reached,
+    window_at,
+)
+
+USER = UUID("11111111-2222-4333-8444-555555555555")
+
+
+@pytest.mark.parametrize(
+    ("text", "full", "named"),
+    [
+        ("global", "global/day", ["daily"]),
+        ("global/month", "global/month", ["monthly"]),
+        ("tenant:acme", "tenant:acme/day", ["daily", "tenant", "acme"]),
+        ("tenant:a/b:c/month", "tenant:a/b:c/month", ["monthly", "tenant", "a/b:c"]),
+        (f"user:{str(USER).upper()}/month", f"user:{USER}/month", ["monthly", "user", str(USER)]),
+        ("token:uploads/day", "token:uploads/day", ["daily", "token", "uploads"]),
+        ("tenant:" + "x" * 255, "tenant:" + "x" * 255 + "/day", ["daily", "tenant", "x" * 255]),
+    ],
+)
+def test_a_budget_has_a_name_and_words(text: str, full: str, named: list[str]) -> None:
+    key = parse_budget_key(text)
+    assert str(key) == full
+    assert set(named) <= set(key.words.split())
+    assert parse_budget_key(full) == key
+    assert key.is_private == text.startswith("token:")
+
+
+@pytest.mark.parametrize(
+    "text", ["", "acme", "tenant:", "tenant", "global:x", "tenant:a/week", "tenant:" + "x" * 256, "/day", "Global"]
+)
+def test_what_names_no_budget_is_refused(text: str) -> None:
+    with pytest.raises(OrderRefused) as refused:
+        parse_budget_key(text)
+    assert repr(text[:80]) in str(refused.value)
+    assert "tenant:NAME" in str(refused.value)
+
+
+def test_a_user_is_no_name() -> None:
+    with pytest.raises(OrderRefused) as refused:
+        parse_budget_key("user:bob/day")
+    assert "'bob'" in str(refused.value)
+    assert "UUID" in str(refused.value)
+
+
+def test_an_order_must_fit_into_all_that_apply_always_in_one_order() -> None:
+    by_message = [str(key) for key in applicable("acme", USER, None)]
+    assert by_message == [
+        "global/day",
+        "global/month",
+        "tenant:acme/day",
+        "tenant:acme/month",
+        f"user:{USER}/day",
+        f"user:{USER}/month",
+    ]
+    by_token = [str(key) for key in applicable("acme", USER, "uploads")]
+    assert by_token == sorted([*by_message, "token:uploads/day", "token:uploads/month"])
+
+
+@pytest.mark.parametrize(
+    ("text", "limit"),
+    [
+        ("12.50", 10_000_000),
+        (" $12.50 ", 10_000_000),
+        ("12.50USD", 10_000_000),
+        ("8000credits", 8_000_000),
+        ("0.0019 credits", 1),
+        ("0", 0),
+        ("1000000", 800_000_000_000),
+        ("800000000credits", 800_000_000_000),
+        ("Unlimited", None),
+    ],
+)
+def test_a_limit_is_written_by_people(text: str, limit: int | None) -> None:
+    assert parse_limit(text) == limit
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        ("much", "8000credits"),
+        ("", "8000credits"),
+        ("-1", "1,000,000"),
+        ("NaN", "1,000,000"),
+        ("1000000.01", "1,000,000"),
+        ("800000001credits", "800,000,000 credits"),
+    ],
+)
+def test_what_is_no_limit_is_refused(text: str, hint: str) -> None:
+    with pytest.raises(OrderRefused) as refused:
+        parse_limit(text)
+    assert repr(text) in str(refused.value)
+    assert hint in str(refused.value)
+
+
+def test_a_threshold_is_reached_exactly() -> None:
+    assert reached([50, 80, 100], 499, 1000) == []
+    assert reached([50, 80, 100], 500, 1000) == [50]
+    assert reached([50, 80, 100], 1000, 1000) == [50, 80, 100]
+
+
+@pytest.mark.parametrize(("day", "hours"), [(24, 24), (25, 25)])
+def test_a_day_has_its_hours(day: int, hours: int) -> None:
+    """The 25th of October 2026 is an hour longer in Berlin."""
+    window = window_at(Period.DAY, datetime(2026, 10, day, 12, tzinfo=UTC), ZoneInfo("Europe/Berlin"))
+    found = hours_of(window)
+    assert (len(found), found[0]) == (hours, window.starts_at)
+    assert found[-1] + timedelta(hours=1) == window.ends_at
+
+
+def test_windows_are_named_by_their_local_days() -> None:
+    moment = datetime(2026, 12, 31, 23, 30, tzinfo=UTC)
+    day, month = (window_at(period, moment, ZoneInfo("Europe/Berlin")) for period in (Period.DAY, Period.MONTH))
+    assert (day.name, month.name) == ("2027-01-01", "2027-01")
+    assert month.ends_at == datetime(2027, 1, 31, 23, tzinfo=UTC)
+    assert str(GLOBAL_DAY) == "global/day"

@@ -1,0 +1,85 @@
+"""Spans: each in its order's trace, and none where no collector is named."""
+
+from __future__ import annotations
+
+import sys
+import time
+
+import pytest
+from opentelemetry import trace
+from opentelemetry.sdk.trace import ReadableSpan, TracerProvider
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from opentelemetry.trace import SpanKind, use_span
+
+from domain.errors import BadSetting
+from domain.telemetry import traces
+from domain.telemetry.traces import ADDRESSES, begin_span, configure_traces, in_hand, is_traced
+from gateway.http.middleware import RequestLog
+from gateway.http.request_metrics import RequestTimes
+
+
+@pytest.fixture(autouse=True)
+def tracer(monkeypatch: pytest.MonkeyPatch) -> None:
+    """One that records, which the process's own does only with a collector."""
+    for name in ADDRESSES:
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setattr(traces, "tracer", TracerProvider().get_tracer("tests"))
+
+
+def test_a_span_stands_alone_and_began_when_it_is_said_to() -> None:
+    with use_span(begin_span("around", None, SpanKind.SERVER, {})):
+        span = begin_span("start_parse", "c-1", SpanKind.CONSUMER, {"tenant": "acme", "tries": 2}, ago_s=5.0)
+    assert isinstance(span, ReadableSpan)
+    assert (span.name, span.kind, span.parent) == ("start_parse", SpanKind.CONSUMER, None)
+    assert span.attributes == {"tenant": "acme", "tries": 2}
+    assert span.start_time is not None
+    assert 5.0 <= (time.time_ns() - span.start_time) / 1e9 < 15.0
+
+
+def test_the_correlation_id_is_in_hand_only_while_the_trace_begins(monkeypatch: pytest.MonkeyPatch) -> None:
+    seen = []
+
+    class Asking:
+        def start_span(self, *_: object, **__: object) -> None:
+            seen.append(in_hand.get())
+            raise OSError
+
+    monkeypatch.setattr(traces, "tracer", Asking())
+    with pytest.raises(OSError):
+        begin_span("x", "c-1", SpanKind.SERVER, {})
+    assert (seen, in_hand.get()) == (["c-1"], None)
+
+
+def test_without_a_collector_nothing_is_recorded() -> None:
+    configure_traces("worker")()
+    assert not is_traced()
+
+
+@pytest.mark.parametrize("name", ["OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"])
+def test_a_collector_without_the_extra_is_said(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(name, "http://127.0.0.1:1")
+    monkeypatch.delitem(sys.modules, "domain.telemetry.trace_export", raising=False)
+    monkeypatch.setitem(sys.modules, "opentelemetry.exporter.otlp.proto.http.trace_exporter", None)
+    with pytest.raises(BadSetting) as refused:
+        configure_traces("worker")
+    for part in ("OTEL_EXPORTER_OTLP_ENDPOINT", "opentelemetry.exporter.otlp.proto.http.trace_exporter", "'otel'"):
+        assert part in str(refused.value)
+
+
+def test_each_request_is_a_span_but_for_those_of_machines(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Events that were taken in together have one each."""
+    spans, provider = InMemorySpanExporter(), TracerProvider()
+    provider.add_span_processor(SimpleSpanProcessor(spans))
+    monkeypatch.setattr(trace, "get_tracer_provider", lambda: provider)
+    monkeypatch.setattr(traces, "tracer", provider.get_tracer("tests"))
+    log = RequestLog(lambda: 107.5, RequestTimes())
+    log.write_all("POST", "/webhooks/llamaparse/{job_id}", 204, 100.0, None, ["c-1", "c-2"])
+    log.write("GET", "/metrics", 200, 100.0, None, "c-3")
+    first, second = spans.get_finished_spans()
+    assert first.name == second.name == "POST /webhooks/llamaparse/{job_id}"
+    assert first.attributes is not None
+    assert first.attributes["http.response.status_code"] == 204
+    assert first.start_time is not None
+    assert first.end_time is not None
+    assert round((first.end_time - first.start_time) / 1e9, 1) == 7.5

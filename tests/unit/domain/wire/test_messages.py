@@ -1,0 +1,274 @@
+"""Only well-formed messages of a queue's own actors are let in; everything else is refused with its reason."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+from typing import Any
+from uuid import UUID, uuid4
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from domain.wire.messages import ACTORS, MAX_BODY, QUEUES, Message, MessageRefused, admit, check_payload, declarations
+
+DOCUMENT = "11111111-2222-4333-8444-555555555555"
+
+
+def submit_body(**changes: Any) -> dict[str, Any]:
+    body: dict[str, Any] = {
+        "queue_name": "submit",
+        "actor_name": "submit_document",
+        "args": [],
+        "kwargs": {"document_id": DOCUMENT, "source": "file:///srv/a.pdf"},
+        "options": {},
+        "message_id": "m-1",
+        "message_timestamp": 1763900000000,
+    }
+    body.update(changes)
+    return body
+
+
+def encoded(body: object) -> bytes:
+    return json.dumps(body).encode()
+
+
+def test_the_example_of_the_interface_is_admitted() -> None:
+    kwargs = {
+        "document_id": DOCUMENT.upper(),
+        "user_id": str(uuid4()),
+        "source": "file:///srv/files/raw/a.pdf",
+        "filename": "policy.pdf",
+        "tier": "cost_effective",
+        "correlation_id": str(uuid4()),
+        "callback_url": "https://example.org/hook",
+    }
+    admitted = admit(encoded(submit_body(kwargs=kwargs)), "submit")
+    assert admitted.kwargs == kwargs | {"document_id": DOCUMENT}
+    assert (admitted.actor_name, admitted.queue_name) == ("submit_document", "submit")
+
+
+def test_options_are_built_anew() -> None:
+    smuggled = {"pipe_target": {"actor_name": "check_budget"}, "max_retries": 9999, "eta": 1, "throws": "x"}
+    admitted = admit(encoded(submit_body(options=smuggled)), "submit")
+    assert json.loads(admitted.encode())["options"] == {}
+
+
+ARGUMENTS = {"document_id": DOCUMENT, "source": "file:///a"}
+
+
+@pytest.mark.parametrize(
+    ("changes", "named"),
+    [
+        *[({"options": options}, ["options"]) for options in (None, [1])],
+        *[
+            ({"actor_name": name}, ["actor_name", repr(name), "'submit'"])
+            for name in ("start_parse", "os.system", None, ["submit_document"])
+        ],
+        *[({"queue_name": name}, ["queue_name", repr(name), "'submit'"]) for name in ("parse", "unknown", None)],
+        ({"args": ["x"]}, ["args", "kwargs"]),
+        ({"kwargs": None}, ["kwargs"]),
+        ({"kwargs": {"document_id": DOCUMENT}}, ["kwargs.source"]),
+        ({"kwargs": ARGUMENTS | {"mode": "mock"}}, ["kwargs.mode"]),
+        ({"kwargs": {"source": "file:///a"}}, ["document_id"]),
+        ({"kwargs": ARGUMENTS | {"document_id": "no-uuid"}}, ["document_id", "UUID"]),
+        ({"kwargs": ARGUMENTS | {"shell": "rm"}}, ["shell"]),
+        ({"kwargs": ARGUMENTS | {"priority": 1e9}}, ["priority"]),
+        ({"kwargs": ARGUMENTS | {"tags": ["a", ""]}}, ["tags.1"]),
+        *[({"message_id": value}, ["message_id", "200"]) for value in (7, None, "x" * 201)],
+        *[({"message_timestamp": value}, ["message_timestamp"]) for value in ("now", True, 1.5)],
+    ],
+)
+def test_anything_else_is_refused_with_its_reason(changes: dict[str, Any], named: list[str]) -> None:
+    with pytest.raises(MessageRefused) as refused:
+        admit(encoded(submit_body(**changes)), "submit")
+    assert str(refused.value).startswith(named[0])
+    assert all(name in str(refused.value) for name in named)
+    assert refused.value.reason == "message_refused"
+
+
+def test_a_message_may_leave_out_what_has_one_right_value() -> None:
+    said = submit_body(message_id="x" * 200)
+    for name in ("args", "options", "message_timestamp"):
+        del said[name]
+    admitted = admit(encoded(said), "submit")
+    assert (admitted.message_id, admitted.message_timestamp) == ("x" * 200, 0)
+
+
+def test_a_body_that_is_too_large_or_no_object_is_refused() -> None:
+    for body, why in (
+        (b"{}" + b" " * MAX_BODY, str(MAX_BODY)),
+        (b"[]", "object"),
+        (b"", "character 0"),
+    ):
+        with pytest.raises(MessageRefused) as refused:
+            admit(body, "submit")
+        assert why in str(refused.value).replace(",", "")
+    assert admit(encoded(submit_body()).ljust(MAX_BODY), "submit").message_id == "m-1"
+
+
+@pytest.mark.parametrize(
+    "body", [b"", b"not json", b"[]", b"null", b'"text"', b"\xff\xfe", b"[" * 100_000, b"{}" + b" " * MAX_BODY]
+)
+def test_what_is_no_json_object_is_refused(body: bytes) -> None:
+    with pytest.raises(MessageRefused):
+        admit(body, "submit")
+
+
+def with_options(options: str) -> bytes:
+    """An order whose `options` are this text."""
+    kwargs = {"document_id": DOCUMENT, "source": "file:///srv/a.pdf", "options": {"version": "HERE"}}
+    return encoded(submit_body(kwargs=kwargs)).replace(b'"HERE"', options.encode())
+
+
+def nested(levels: int) -> list[Any]:
+    return [nested(levels - 1)] if levels else []
+
+
+UNSTORABLE = {
+    "300 levels": ("[" * 300 + "]" * 300, "nested"),
+    "NaN": ("NaN", "NaN"),
+    "infinite": ("-Infinity", "Infinity"),
+    "a large float": ("1e999", "number"),
+    "beyond 64 bits": (str(2**63), "number"),
+    "below 64 bits": (str(-(2**63) - 1), "number"),
+    "5000 digits": ("1" * 5000, "number"),
+    "NUL": (r'"a\u0000"', "NUL"),
+    "NUL in a name": (r'{"\u0000": 1}', "NUL"),
+    "half a pair": (r'"\ud800"', "surrogate"),
+}
+"""JSON to Python, but nothing that can be stored and passed on."""
+
+
+@pytest.mark.parametrize(("options", "why"), UNSTORABLE.values(), ids=UNSTORABLE)
+def test_what_the_database_or_the_provider_can_not_take_is_refused(options: str, why: str) -> None:
+    with pytest.raises(MessageRefused, match=why):
+        admit(with_options(options), "submit")
+
+
+@pytest.mark.parametrize("number", [-(2**63), 2**63 - 1, 1.5])
+def test_numbers_come_through_as_they_are(number: float) -> None:
+    assert admit(with_options(str(number)), "submit").kwargs["options"] == {"version": number}
+
+
+@pytest.mark.parametrize("value", [{"deep": nested(300)}, {"a": b"\xff"}])
+def test_a_payload_that_is_no_json_is_refused(value: object) -> None:
+    with pytest.raises(MessageRefused, match="JSON"):
+        check_payload(ACTORS["submit_document"], {"document_id": DOCUMENT, "source": "file:///a", "options": value})
+
+
+def let_in_or_refused(body: bytes, queue: str) -> None:
+    """What is let in is an actor of the queue, and can be written, stored and sent again."""
+    try:
+        admitted = admit(body, queue)
+    except MessageRefused as error:
+        str(error).encode()
+        return
+    assert ACTORS[admitted.actor_name].queue == queue
+    assert admit(admitted.encode(), queue) == admitted
+    text = json.dumps(dict(admitted.kwargs), allow_nan=False, ensure_ascii=False)
+    text.encode()
+    assert "\\u0000" not in text
+
+
+@given(
+    st.binary(max_size=300) | st.text(st.sampled_from('[]{}",:0e-\\u\ud800NaI'), max_size=99), st.sampled_from(QUEUES)
+)
+def test_no_bytes_raise_anything_else(body: bytes | str, queue: str) -> None:
+    let_in_or_refused(body.encode(errors="surrogatepass") if isinstance(body, str) else body, queue)
+
+
+texts = st.text() | st.text(st.characters(codec=None)) | st.sampled_from(["\0", "\ud800", DOCUMENT, "submit"])
+json_values = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats() | texts,
+    lambda inner: st.lists(inner) | st.dictionaries(texts, inner),
+    max_leaves=8,
+)
+
+
+@given(st.sampled_from(sorted(submit_body())), json_values)
+def test_no_value_of_a_field_raises_anything_else(field: str, value: Any) -> None:
+    let_in_or_refused(encoded(submit_body(**{field: value})), "submit")
+
+
+@given(st.data(), st.sampled_from(sorted(ACTORS)))
+def test_no_payload_raises_anything_else(data: st.DataObject, actor_name: str) -> None:
+    spec = ACTORS[actor_name]
+    names = st.sampled_from(sorted(spec.payload.model_fields) or ["job_id"]) | texts
+    known = {"job_id": DOCUMENT, "delivery_id": DOCUMENT, "document_id": DOCUMENT, "source": "file:///srv/a.pdf"}
+    said: dict[str, Any] = {name: value for name, value in known.items() if name in spec.payload.model_fields}
+    said |= dict(data.draw(st.lists(st.tuples(names, json_values), max_size=3)))
+    let_in_or_refused(encoded(submit_body(actor_name=actor_name, queue_name=spec.queue, kwargs=said)), spec.queue)
+
+
+def test_a_delay_queue_counts_as_its_own_queue() -> None:
+    assert admit(encoded(submit_body(queue_name="submit.DQ", options={"eta": 1})), "submit.DQ").queue_name == "submit"
+
+
+@pytest.mark.parametrize("name", [name for name in ACTORS if name not in {"submit_document", "ingest_003", "notify"}])
+def test_what_we_write_ourselves_is_admitted(name: str) -> None:
+    said = dict.fromkeys(ACTORS[name].payload.model_fields.keys() & {"job_id", "document_id"}, DOCUMENT)
+    message = Message(name, said, "m-2", 1)
+    assert admit(message.encode(), ACTORS[name].queue) == message
+
+
+def test_dead_letters_are_declared_before_what_points_to_them() -> None:
+    declared = [arguments.get("queue") for method, arguments in declarations() if method == "queue_declare"]
+    for queue in QUEUES:
+        assert declared.index(f"{queue}.XQ") < declared.index(queue) < declared.index(f"{queue}.DQ")
+
+
+def test_a_nudge_says_when_it_was_made_and_what_it_is_about() -> None:
+    now = datetime(2026, 12, 1, tzinfo=UTC)
+    made = [Message.nudge("start_parse", now, {"tenant": "acme"}, job_id=UUID(DOCUMENT)) for _ in range(2)]
+    assert made[0].message_id != made[1].message_id
+    assert made[0].headers == {"job_id": DOCUMENT, "tenant": "acme"}
+    assert json.loads(made[0].encode()) == {
+        "queue_name": "parse",
+        "actor_name": "start_parse",
+        "args": [],
+        "kwargs": {"job_id": DOCUMENT},
+        "options": {},
+        "message_id": made[0].message_id,
+        "message_timestamp": 1_796_083_200_000,
+    }
+    assert Message.nudge("check_waiting", now).headers == {}
+
+
+def test_how_everything_is_declared() -> None:
+    """RabbitMQ refuses to declare a queue again with other arguments: a change needs a migration."""
+    declared = list(declarations())
+    assert [arguments["queue"] for method, arguments in declared if method == "queue_declare"] == [
+        f"{queue}{ending}" for queue in QUEUES for ending in (".XQ", "", ".DQ")
+    ]
+    assert declared[:2] == [
+        (
+            "queue_declare",
+            {
+                "queue": "submit.XQ",
+                "durable": True,
+                "arguments": {"x-queue-type": "quorum", "x-delivery-limit": 2_147_483_647},
+            },
+        ),
+        (
+            "queue_declare",
+            {
+                "queue": "submit",
+                "durable": True,
+                "arguments": {
+                    "x-queue-type": "quorum",
+                    "x-delivery-limit": 50,
+                    "x-overflow": "reject-publish",
+                    "x-dead-letter-strategy": "at-least-once",
+                    "x-dead-letter-exchange": "",
+                    "x-dead-letter-routing-key": "submit.XQ",
+                },
+            },
+        ),
+    ]
+    assert declared[-3:] == [
+        ("exchange_declare", {"exchange": "parsegate.submit", "exchange_type": "fanout", "durable": True}),
+        ("exchange_declare", {"exchange": "parsegate.events", "exchange_type": "topic", "durable": True}),
+        ("queue_bind", {"queue": "submit", "exchange": "parsegate.submit"}),
+    ]

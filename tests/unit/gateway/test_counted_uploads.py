@@ -1,0 +1,160 @@
+"""Documents of quotes are counted a few at a time, in bounded time, and take no thread while they wait."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import BinaryIO
+from uuid import UUID
+
+import falcon.asgi
+import pytest
+from falcon.testing import ASGIRequestEventEmitter, create_scope
+
+from domain.errors import OrderRefused
+from domain.job.documents import PageCount
+from gateway.http.problems import Problem
+from gateway.v1.money.page_counts import COUNT_S, MOST_A_TOKEN, PLACES, CountingDesk, Counts, counted_by_sender
+from llamaparse.local.pool import ParserPool
+from models.admin.tokens import Bearer, Scope
+from models.storage.store import Store
+from tests.support.hostile.forms import END, file_part
+
+THREADS = PLACES + 1
+TOKEN = UUID(int=1)
+
+
+class HeldParsers(ParserPool):
+    """Count only once they are let, or have no more time."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.go, self.counting = threading.Event(), threading.Semaphore(0)
+        self.limits_s: list[float | None] = []
+
+    def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
+        """One page, or a guess."""
+        self.limits_s.append(limit_s)
+        self.counting.release()
+        return PageCount(1, guessed=not self.go.wait(limit_s), kind="text")
+
+
+@pytest.fixture
+def parsers() -> HeldParsers:
+    return HeldParsers()
+
+
+@pytest.fixture
+def threads() -> Iterator[ThreadPoolExecutor]:
+    with ThreadPoolExecutor(THREADS) as pool:
+        yield pool
+
+
+def form(files: int = 1, token_id: UUID = TOKEN, tenant: str = "default") -> falcon.asgi.Request:
+    scope = create_scope(method="POST", headers={"Content-Type": "multipart/form-data; boundary=b"})
+    scope["headers"] = [tuple(pair) for pair in scope["headers"]]  # iterators, which no server sends
+    request = falcon.asgi.Request(scope, ASGIRequestEventEmitter(file_part() * files + END))
+    request.context.look_again = None
+    request.context.bearer = Bearer(token_id, "a token", Scope.READ, tenant)
+    return request
+
+
+def test_who_finds_no_place_is_told_to_come_again_and_takes_no_thread(
+    parsers: HeldParsers, threads: ThreadPoolExecutor
+) -> None:
+    desk = CountingDesk(threads, 1000, parsers, wait_s=0.2)
+
+    async def run() -> tuple[list[Counts], list[Counts | BaseException]]:
+        first = [asyncio.create_task(desk.count(form())) for _ in range(PLACES)]
+        for _ in first:
+            assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
+        others = asyncio.gather(*[desk.count(form()) for _ in range(10)], return_exceptions=True)
+        # The one thread that is left is free all the time.
+        assert await asyncio.get_running_loop().run_in_executor(threads, lambda: "free") == "free"
+        refused = await others
+        parsers.go.set()
+        return [*await asyncio.gather(*first), await desk.count(form())], refused
+
+    counted, refused = asyncio.run(run())
+    assert [counts.documents[0].pages.guessed for counts in counted] == [False] * (PLACES + 1)
+    for problem in refused:
+        assert isinstance(problem, Problem)
+        assert (problem.status_code, problem.reason, problem.headers) == (503, "counting_busy", {"Retry-After": "5"})
+
+
+def test_another_tenants_document_is_counted_at_once(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
+    """Though one has more slow ones waiting than are counted at a time."""
+    desk = CountingDesk(threads, 1000, parsers)
+
+    async def run() -> None:
+        slow = [asyncio.create_task(desk.count(form())) for _ in range(10)]
+        for _ in range(PLACES):
+            assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
+        other = asyncio.create_task(desk.count(form(tenant="another")))
+        assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
+        assert len(parsers.limits_s) == PLACES + 1
+        parsers.go.set()
+        await asyncio.gather(other, *slow)
+
+    asyncio.run(run())
+
+
+def test_a_form_has_one_time_limit(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
+    """Not one for each of its files; and the place is free again afterwards."""
+    desk = CountingDesk(threads, 1000, parsers, form_s=0.3)
+
+    async def run() -> Counts:
+        for _ in range(PLACES + 1):
+            with pytest.raises(OrderRefused, match=r"\b0 s") as refusal:
+                await desk.count(form(files=50))
+            assert refusal.value.reason == "counting_takes_too_long"
+        parsers.go.set()
+        await desk.count(form())
+        return await CountingDesk(threads, 1000, parsers).count(form(files=50))
+
+    assert len(asyncio.run(run()).documents) == 50
+
+
+def test_the_first_unknown_field_is_enough() -> None:
+    """Pydantic would make a list of all of them first, which takes seconds."""
+    with pytest.raises(OrderRefused, match="documents") as refusal:
+        counted_by_sender({"documents": [{"pages": 1} | {str(number): 0 for number in range(1000)}]})
+    assert refusal.value.__context__ is None
+
+
+def test_one_document_is_counted_for_a_few_seconds(
+    parsers: HeldParsers, threads: ThreadPoolExecutor, tmp_path: Path
+) -> None:
+    """Sent or stored: who asks has an answer within ten, though it be a guess."""
+    desk, store = CountingDesk(threads, 1000, parsers), Store(str(tmp_path))
+    store.write_bytes("a.txt", b"A note.")
+    parsers.go.set()
+
+    async def run() -> None:
+        await desk.count(form())
+        await desk.count_stored(store, "a.txt", "a.txt", "default")
+
+    asyncio.run(run())
+    assert parsers.limits_s == [COUNT_S, COUNT_S]
+    assert COUNT_S < 10
+
+
+def test_one_token_has_only_so_many_copies_on_the_disk(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
+    desk = CountingDesk(threads, 1000, parsers)
+
+    async def run() -> Problem:
+        first = [asyncio.create_task(desk.count(form())) for _ in range(MOST_A_TOKEN)]
+        await asyncio.sleep(0)
+        with pytest.raises(Problem) as refusal:
+            await desk.count(form())
+        parsers.go.set()
+        await desk.count(form(token_id=UUID(int=2)))
+        await asyncio.gather(*first)
+        await desk.count(form())
+        return refusal.value
+
+    refused = asyncio.run(run())
+    assert (refused.status_code, refused.reason) == (503, "too_many_quotes")

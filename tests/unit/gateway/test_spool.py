@@ -1,0 +1,47 @@
+"""Copies of documents that are only looked at do not take the disk."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from uuid import UUID
+
+import pytest
+
+from gateway.http.problems import Problem
+from gateway.http.spool import Copies
+
+ONE, ANOTHER = UUID(int=1), UUID(int=2)
+
+
+@pytest.fixture
+def threads() -> Iterator[ThreadPoolExecutor]:
+    with ThreadPoolExecutor(1) as pool:
+        yield pool
+
+
+async def coming(*pieces: bytes) -> AsyncIterator[bytes]:
+    for piece in pieces:
+        yield piece
+
+
+def test_a_token_has_so_many_bytes_of_copies_at_once(threads: ThreadPoolExecutor) -> None:
+    copies = Copies(threads, 60, most_bytes=100)
+
+    async def run() -> Problem:
+        async with copies.of(coming(b"a" * 50), "a.txt", ONE):
+            with pytest.raises(Problem) as refusal:
+                async with copies.of(coming(b"b" * 50, b"b"), "b.txt", ONE):
+                    raise AssertionError
+            async with (
+                copies.of(coming(b"b" * 50), "b.txt", ONE),
+                copies.of(coming(b"c" * 50), "c.txt", ANOTHER) as copy,
+            ):
+                copy.seek(0)
+                assert copy.read() == b"c" * 50
+        async with copies.of(coming(b"a" * 60), "a.txt", ONE):
+            return refusal.value
+
+    refused = asyncio.run(run())
+    assert (refused.status_code, refused.reason) == (503, "too_many_bodies")

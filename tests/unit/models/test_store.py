@@ -1,0 +1,71 @@
+"""The store's own housekeeping."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import NoReturn
+
+import pytest
+
+from domain.errors import BadSetting, StoreUnavailable
+from models.storage.store import LEFTOVER_S, STAGING, Store
+
+
+def test_what_was_cut_off_is_removed_after_a_day(tmp_path: Path) -> None:
+    now, store = datetime.now(UTC), Store(str(tmp_path))
+    staging = tmp_path / STAGING
+    staging.mkdir(parents=True)
+    for name, age_s in {"old": LEFTOVER_S + 1, "young": LEFTOVER_S - 60}.items():
+        (staging / name).write_text(name)
+        moment = (now - timedelta(seconds=age_s)).timestamp()
+        os.utime(staging / name, (moment, moment))
+    assert store.tidy(now) == 1
+    assert [path.name for path in staging.iterdir()] == ["young"]
+
+
+def test_there_may_be_nothing_to_tidy(tmp_path: Path) -> None:
+    assert Store(str(tmp_path)).tidy(datetime.now(UTC)) == 0
+
+
+class Unreachable:
+    """A remote store's client whose library has an error of its own."""
+
+    def __getattr__(self, name: str) -> Callable[..., NoReturn]:
+        def ask(*said: object, **more: object) -> NoReturn:
+            raise LookupError("could not connect to the endpoint")
+
+        return ask
+
+
+@pytest.mark.parametrize(
+    "ask",
+    [
+        lambda store: store.read("a"),
+        lambda store: store.write_bytes("a", b"b"),
+        lambda store: store.move("a", "b"),
+        lambda store: store.share("a", "b"),
+        lambda store: store.delete("a"),
+        lambda store: store.exists("a"),
+        lambda store: store.delete_staged("a"),
+    ],
+)
+def test_a_remote_store_that_cannot_be_reached_is_away(ask: Callable[[Store], object]) -> None:
+    """Whatever its library calls that: else five tries would fail a document."""
+    store = Store("memory://files")
+    store._files = Unreachable()
+    with pytest.raises(StoreUnavailable, match="LookupError: could not connect"):
+        ask(store)
+
+
+def test_a_store_of_an_unknown_kind_stops_the_start() -> None:
+    with pytest.raises(BadSetting, match=r"PARSEGATE_RESULTS_URL.*gopher"):
+        Store("gopher://files")
+
+
+def test_a_mistake_of_ours_is_not_taken_for_a_disk_that_is_away(tmp_path: Path) -> None:
+    """It would be tried again for ever."""
+    with pytest.raises(ValueError, match="null byte"):
+        Store(str(tmp_path)).read("a\0b")

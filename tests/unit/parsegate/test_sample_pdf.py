@@ -1,0 +1,13 @@
+"""A small PDF is one: another reader finds its pages and their text."""
+
+from __future__ import annotations
+
+import pypdfium2
+
+from parsegate.doctor.sample_pdf import small_pdf
+
+
+def test_each_page_has_its_text() -> None:
+    pages = ["The first page.", "The second one, of 2.", "And a third"]
+    with pypdfium2.PdfDocument(small_pdf(pages)) as document:
+        assert [page.get_textpage().get_text_range() for page in document] == pages

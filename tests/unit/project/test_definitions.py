@@ -1,0 +1,125 @@
+"""definitions.json, which RabbitMQ loads: what the code declares, least rights, and nothing that deletes silently."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import defaultdict
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+
+from domain.wire.messages import DELIVERY_LIMIT, EVENTS_EXCHANGE, MAX_BODY, QUEUES, SUBMIT_EXCHANGE, declarations
+from models.admin.dead_letters import TURN
+
+ROOT = Path(__file__).parents[3]
+DEFINITIONS: Final[dict[str, list[dict[str, Any]]]] = json.loads((ROOT / "definitions.json").read_text())
+VHOST: Final = "parsegate"
+DEFAULT_EXCHANGE: Final = "amq.default"
+"""What permissions call it."""
+DEAD_LETTERS: Final = {f"{queue}.XQ" for queue in QUEUES}
+
+POWERFUL: Final = {"administrator", "monitoring", "policymaker", "management", "impersonator"}
+"""Tags that give rights (rabbitmq.com/docs/management#permissions, /docs/validated-user-id); others are words."""
+
+Rights = dict[str, set[str]]
+"""Names by what may be done with them: configure, write, read."""
+
+
+def for_declaring() -> Rights:
+    """What RabbitMQ asks of whoever declares the topology anew (rabbitmq.com/docs/access-control)."""
+    needed: Rights = defaultdict(set)
+    for method, said in declarations():
+        if method == "queue_bind":
+            needed["write"].add(said["queue"])
+            needed["read"].add(said["exchange"])
+        else:
+            needed["configure"].add(said.get("queue") or said["exchange"])
+        if "x-dead-letter-exchange" in said.get("arguments", {}):
+            needed["read"].add(said["queue"])
+            needed["write"].add(said["arguments"]["x-dead-letter-exchange"] or DEFAULT_EXCHANGE)
+    return needed
+
+
+def with_more(rights: Rights, **more: set[str]) -> Rights:
+    return {what: rights.get(what, set()) | more.get(what, set()) for what in ("configure", "write", "read")}
+
+
+ROLES: Final[dict[str, Rights]] = {
+    "gateway": with_more(for_declaring(), configure={TURN}, read=DEAD_LETTERS),
+    "worker": with_more(for_declaring(), configure={TURN}, read=DEAD_LETTERS, write={EVENTS_EXCHANGE}),
+    "clock": with_more(for_declaring(), configure={TURN}, read=DEAD_LETTERS),
+    "uploads": with_more({}, write={SUBMIT_EXCHANGE}),
+    "events": with_more({}, configure={"events.mine"}, write={"events.mine"}, read={"events.mine", EVENTS_EXCHANGE}),
+}
+"""Who publishes to queues does so through the default exchange, which declaring asks for already. `parsegate up` is
+gateway, worker and clock in one, and has the worker's user."""
+
+
+def every_name() -> set[str]:
+    """All that there is, what RabbitMQ makes by itself, and names that are nearly ours."""
+    ours = {said.get("queue") or said["exchange"] for _, said in declarations()} | {"events.mine", TURN}
+    near = {changed for name in ours for changed in (f"x{name}", f"{name}x", f"{name}.x", name.replace(".", "-"))}
+    return ours | (near - {"events.minex", "events.mine.x"}) | {DEFAULT_EXCHANGE, "amq.topic", "amq.gen-x", "events"}
+
+
+def test_it_declares_what_the_code_declares() -> None:
+    """A queue with other arguments would be refused to the code for ever."""
+    declared: list[tuple[str, dict[str, Any]]] = []
+    for queue in DEFINITIONS["queues"]:
+        assert not queue["auto_delete"]
+        said = {"queue": queue["name"], "durable": queue["durable"], "arguments": queue["arguments"]}
+        declared.append(("queue_declare", said))
+    for exchange in DEFINITIONS["exchanges"]:
+        assert (exchange["auto_delete"], exchange["internal"], exchange["arguments"]) == (False, False, {})
+        said = {"exchange": exchange["name"], "exchange_type": exchange["type"], "durable": exchange["durable"]}
+        declared.append(("exchange_declare", said))
+    for binding in DEFINITIONS["bindings"]:
+        assert (binding["destination_type"], binding["routing_key"], binding["arguments"]) == ("queue", "", {})
+        declared.append(("queue_bind", {"queue": binding["destination"], "exchange": binding["source"]}))
+    assert declared == list(declarations())
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_each_role_may_do_what_it_needs_and_nothing_else(role: str) -> None:
+    (rights,) = (rights for rights in DEFINITIONS["permissions"] if rights["user"] == role)
+    # RabbitMQ looks for the pattern anywhere in the name.
+    given = {what: {name for name in every_name() if re.search(rights[what], name)} for what in ROLES[role]}
+    assert given == ROLES[role]
+
+
+def test_users_have_no_password_and_only_one_is_an_administrator() -> None:
+    users = {user["name"]: user for user in DEFINITIONS["users"]}
+    assert set(users) == {*ROLES, "admin"} == {rights["user"] for rights in DEFINITIONS["permissions"]}
+    assert {user["password_hash"] for user in users.values()} == {""}
+    assert {name for name, user in users.items() if POWERFUL & set(user["tags"])} == {"admin"}
+    assert all(user["tags"] for user in users.values()), "on the management pages they say what a user is for"
+
+
+def test_everything_is_in_one_vhost() -> None:
+    assert [vhost["name"] for vhost in DEFINITIONS["vhosts"]] == [VHOST]
+    others = [entry for kind, entries in DEFINITIONS.items() if kind not in {"vhosts", "users"} for entry in entries]
+    assert {entry["vhost"] for entry in others} == {VHOST}
+
+
+def test_full_queues_refuse_and_dead_letters_stay() -> None:
+    """Each queue has exactly one policy, and an operator's policy touches none of them."""
+    for queue in DEFINITIONS["queues"]:
+        (policy,) = (policy for policy in DEFINITIONS["policies"] if re.search(policy["pattern"], queue["name"]))
+        limits = dict(policy["definition"])
+        assert limits.pop("overflow") == "reject-publish"
+        if queue["name"] in DEAD_LETTERS:
+            # From RabbitMQ 4.0 on, a queue without a limit of its own deletes what was looked at 20 times.
+            assert limits == {"delivery-limit": 2**31 - 1}
+        else:
+            assert set(limits) == {"max-length", "max-length-bytes"}
+        assert not [said for said in DEFINITIONS["parameters"] if re.search(said["value"]["pattern"], queue["name"])]
+    assert DELIVERY_LIMIT >= 20
+
+
+def test_a_message_may_be_buried_in_another_spelling() -> None:
+    """Letters that are no ASCII take up to three times the room when a body is written anew."""
+    found = re.search(r"^max_message_size = (\d+)$", (ROOT / "rabbitmq.conf").read_text(), re.MULTILINE)
+    assert found is not None
+    assert 3 * MAX_BODY <= int(found[1]) <= 4 * MAX_BODY

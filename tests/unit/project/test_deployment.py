@@ -1,0 +1,245 @@
+"""What ships beside the code: the compose file, its variables, the image, RabbitMQ's configuration."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import re
+import shutil
+import subprocess
+import tomllib
+from pathlib import Path
+
+import click
+import jsonschema_rs
+import pytest
+import yaml
+
+from actors.middleware.failures import MOST_WAIT_S
+from actors.recovery.in_doubt import PAID_CALL_S
+from actors.steps.erase import UPLOAD_ENDS
+from actors.steps.parse_locally import PARSE_S
+from actors.steps.send import CALL_S, FRESH, UPLOAD_S
+from actors.steps.source import DEADLINE_S
+from domain.ratelimit.policy import ABANDONED_AFTER, Route
+from domain.settings import Settings, setting_names
+from llamaparse.session import Timeouts
+from parsegate.cli import cli
+
+ROOT = Path(__file__).parents[3]
+COMPOSE = (ROOT / "docker-compose.yml").read_text()
+EXAMPLE = (ROOT / ".env.example").read_text()
+DOCKERFILE = (ROOT / "Dockerfile").read_text()
+DOCUMENTS = "".join(path.read_text() for path in [*(ROOT / "docs").glob("*.md"), ROOT / "README.md"]) + COMPOSE
+PACKAGES = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate")
+
+
+def _commands(text: str, keyword: str) -> list[list[str]]:
+    return [json.loads(found) for found in re.findall(rf"^ *{keyword} (\[.*\])", text, re.MULTILINE)]
+
+
+def _started(units: list[Path]) -> list[list[str]]:
+    found = re.findall(r"^ExecStart\w*=\S+/parsegate (.+)$", "\n".join(map(Path.read_text, units)), re.MULTILINE)
+    return [line.split() for line in found]
+
+
+def _said() -> list[list[str]]:
+    """Parsegate's commands that documents tell people to give to a container."""
+    found = re.findall(r"docker compose (?:run --rm migrate|exec gateway parsegate) ([a-z][\w -]*\w)", DOCUMENTS)
+    return [line.split() for line in dict.fromkeys(found)]
+
+
+USUAL_PORTS = {"rabbitmq": {"15672", "15692"}, "prometheus": {"9090"}, "grafana": {"3000"}}
+"""Where images listen that are not ours."""
+UNITS = sorted((ROOT / "deploy" / "systemd").glob("*.service"))
+KNOWN = {name for field in Settings.model_fields for name in setting_names(field)}
+
+
+def test_every_variable_of_the_compose_file_is_in_the_example_and_no_other_but_settings() -> None:
+    used = set(re.findall(r"\$\{([A-Z_]+)", COMPOSE))
+    offered = set(re.findall(r"^(?:# )?([A-Z_]+)=", EXAMPLE, re.MULTILINE))
+    assert used <= offered
+    assert offered - used <= KNOWN
+
+
+def test_the_containers_get_every_setting_of_the_file() -> None:
+    """Not a list of some; but the simulator, which needs none of our secrets, none."""
+    assert re.search(r"^x-parsegate:.*(\n .*)*\n  env_file: \.env\b", COMPOSE, re.MULTILINE)
+    assert re.search(r"^  simulator:(\n    .*)*\n    env_file: \[\]", COMPOSE, re.MULTILINE)
+
+
+def test_nothing_in_the_example_undoes_what_stands_above() -> None:
+    """Of two lines the last one counts, so what is offered to be uncommented stands after the empty one."""
+    lines = re.findall(r"^(# )?([A-Z_]+)=", EXAMPLE, re.MULTILINE)
+    commented = [name for comment, name in lines if comment]
+    assert commented
+    for name in commented:
+        assert [comment for comment, other in lines if other == name][-1]
+
+
+def test_no_secret_has_a_default() -> None:
+    assert not re.findall(r"^[A-Z_]+=.", EXAMPLE, re.MULTILINE)
+    secrets = re.findall(r"\$\{([A-Z_]*(?:PASSWORD|SECRET)[A-Z_]*)(:.)", COMPOSE)
+    assert secrets
+    assert all(operator == ":?" for _, operator in secrets)
+
+
+def test_the_containers_are_given_real_settings() -> None:
+    given = set(re.findall(r"^ +((?:PARSEGATE|LLAMA)[A-Z_]*):", COMPOSE, re.MULTILINE))
+    assert given
+    assert given <= KNOWN
+
+
+def test_the_users_of_rabbitmqs_container_are_those_of_its_definitions() -> None:
+    """Loading a user's password sets the tags too."""
+    content = re.search(r"^    content: \|\n((?: {6}.*\n)+)", COMPOSE, re.MULTILINE)
+    assert content is not None
+    defined = json.loads((ROOT / "definitions.json").read_text())["users"]
+    given = json.loads(content[1])["users"]
+    assert [(user["name"], user["tags"]) for user in given] == [(user["name"], user["tags"]) for user in defined]
+
+
+def test_each_part_knows_only_its_own_password_of_rabbitmq() -> None:
+    """`.env` has all of them, and the containers get all that stands there unless it is taken away."""
+    passwords = set(re.findall(r"^(RABBITMQ_[A-Z]+_PASSWORD)=", EXAMPLE, re.MULTILINE))
+    assert passwords
+    others = {"GRAFANA_ADMIN_PASSWORD"}
+    assert set(re.findall(r'^  ([A-Z]+_[A-Z_]+): ""$', COMPOSE, re.MULTILINE)) == passwords | others
+    for part in ("gateway", "worker", "clock"):
+        assert f"amqp://{part}:${{RABBITMQ_{part.upper()}_PASSWORD:?" in COMPOSE
+
+
+def test_the_command_in_the_example_makes_every_secret(tmp_path: Path) -> None:
+    command = re.search(r"^#   (while .*\n(?:#     .*\n)+)", EXAMPLE, re.MULTILINE)
+    assert command is not None
+    filled = tmp_path / ".env"
+    filled.write_text(EXAMPLE)
+    subprocess.run(["bash", "-c", re.sub(r"(?m)^#", "", command[1])], cwd=tmp_path, check=True, timeout=60)
+    secrets = re.findall(r"^\w+(?:PASSWORD|SECRET_KEY)=(.*)$", filled.read_text(), re.MULTILINE)
+    assert len(secrets) == len(set(secrets)) == 9
+    assert all(re.fullmatch("[0-9a-f]{64}", secret) for secret in secrets)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [*_commands(COMPOSE, "command:"), *_commands(DOCKERFILE, "CMD"), *_started(UNITS), *_said()],
+    ids=lambda words: " ".join(words),
+)
+def test_every_command_of_the_containers_exists_with_its_options(words: list[str]) -> None:
+    command: click.Command | None = cli
+    while isinstance(command, click.Group):
+        command = command.get_command(click.Context(command), words[0])
+        words = words[1:]
+    assert command is not None
+    command.make_context(command.name, words)  # raises for an unknown option; runs nothing
+
+
+def test_every_container_that_documents_name_is_there() -> None:
+    named = re.findall(r"docker compose (?:exec|run|up)(?: -[\w=-]+)* ([a-z]+)", DOCUMENTS)
+    assert set(named) >= {"gateway", "migrate", "postgres", "rabbitmq"}
+    assert set(named) <= set(yaml.safe_load(COMPOSE)["services"])
+
+
+def test_the_image_copies_what_exists_and_every_package() -> None:
+    lines = re.findall(r"^COPY (?!--from)(.+)$", DOCKERFILE, re.MULTILINE)
+    copied = {source for line in lines for source in line.split()[:-1]}
+    assert all((ROOT / source).exists() for source in copied)
+    assert copied >= set(PACKAGES)
+
+
+def test_the_compose_file_is_whole() -> None:
+    """What Compose itself would say: volumes, files and services that are named are there, and ports agree."""
+    compose = yaml.safe_load(COMPOSE)
+    services = compose["services"]
+    for name, service in services.items():
+        assert ("image" in service) or ("build" in service), name
+        assert set(service.get("depends_on", {})) <= set(services), name
+        for volume in service.get("volumes", []):
+            source = volume.split(":")[0]
+            assert (ROOT / source).exists() if source.startswith(".") else source in compose["volumes"], volume
+        if name != "migrate":
+            assert "healthcheck" in service, name
+            # Published, and asked for its health, where it listens.
+            inside = [port.rpartition(":")[2] for port in service.get("ports", [])]
+            asked = re.findall(r"http://127\.0\.0\.1:(\d+)", " ".join(service["healthcheck"]["test"]))
+            assert {*inside, *asked} <= {*map(str, service.get("command", [])), *USUAL_PORTS.get(name, ())}, name
+    scraped = yaml.safe_load((ROOT / "deploy" / "prometheus" / "prometheus.yml").read_text())["scrape_configs"]
+    for job in scraped:
+        [target] = job["static_configs"][0]["targets"]
+        service, port = target.split(":")
+        assert port in {*map(str, services[service].get("command", [])), *USUAL_PORTS.get(service, ())}, target
+
+
+def test_systemd_accepts_the_units(tmp_path: Path) -> None:
+    """Where its own tool is installed; each runs as somebody who may write to its state alone."""
+    assert len(UNITS) == 4
+    for unit in UNITS:
+        text = unit.read_text()
+        assert "\nUser=parsegate\n" in text
+        assert "\nProtectSystem=strict\n" in text
+        given = set(re.findall(r"^Environment=([A-Z_]+)=", text, re.MULTILINE))
+        assert given <= KNOWN
+    if shutil.which("systemd-analyze") is not None:
+        here = [tmp_path / unit.name for unit in UNITS]
+        for copy, unit in zip(here, UNITS, strict=True):
+            copy.write_text(re.sub(r"(?m)^(ExecStart\w*=)\S+", r"\1/bin/true", unit.read_text()))
+        said = subprocess.run(["systemd-analyze", "verify", *here], capture_output=True, text=True, check=False).stderr
+        assert [line for line in said.splitlines() if "parsegate" in line] == []
+
+
+def test_an_installed_package_is_whole() -> None:
+    """A checkout finds every file beside the code; an installation only those that pyproject.toml names."""
+    data = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["package-data"]
+    named = {file for package, globs in data.items() for part in globs for file in (ROOT / package).glob(part)}
+    needed = {
+        file
+        for package in PACKAGES
+        for file in (ROOT / package).rglob("*")
+        if file.is_file() and file.suffix not in {".py", ".pyc"}
+    }
+    assert {str(file.relative_to(ROOT)) for file in needed - named} == set()
+
+
+def test_the_image_runs_as_nobody_who_may_change_it() -> None:
+    _, built, runs = f"\n{DOCKERFILE}".split("\nFROM ")
+    assert "AS build" in built
+    assert re.search(r"^USER parsegate$", runs, re.MULTILINE)
+    assert "COPY --from=build" in runs
+    for name, service in yaml.safe_load(COMPOSE)["services"].items():
+        if "build" in service:
+            assert service["read_only"], name
+            assert service["cap_drop"] == ["ALL"], name
+            assert service["security_opt"] == ["no-new-privileges:true"], name
+
+
+MARGIN_S = 120
+"""For what an actor does before and after its longest call, and for a last look whether the database is back."""
+
+
+def test_rabbitmq_waits_for_the_longest_actor() -> None:
+    """Else it takes a message back while somebody works at it, or at the one before it."""
+    found = re.search(r"^consumer_timeout = (\d+)$", (ROOT / "rabbitmq.conf").read_text(), re.MULTILINE)
+    assert found is not None
+    longest_s = max(MOST_WAIT_S, PARSE_S, PAID_CALL_S, DEADLINE_S, Timeouts().upload_deadline_s)
+    assert 2 * (longest_s + MARGIN_S) < int(found[1]) / 1000
+
+
+def test_each_wait_outlasts_the_call_that_it_is_for() -> None:
+    """Else a second upload goes beside the first, a slot returns too early, or a file that still comes is missed."""
+    call = Timeouts()
+    longest = {Route.UPLOAD: call.upload_deadline_s, Route.CREATE: call.deadline_s, Route.READ: call.result_deadline_s}
+    assert all(ABANDONED_AFTER[route].total_seconds() > seconds for route, seconds in longest.items())
+    assert call.upload_deadline_s < min(UPLOAD_S, UPLOAD_ENDS.total_seconds())
+    assert call.deadline_s <= CALL_S
+    assert CALL_S + FRESH.total_seconds() < PAID_CALL_S
+
+
+@pytest.mark.parametrize(
+    ("file", "schema"), [("docker-compose.yml", "compose-spec"), ("docs/reference/asyncapi.json", "asyncapi-3.0.0")]
+)
+def test_it_is_what_its_own_schema_allows(file: str, schema: str) -> None:
+    packed = (ROOT / "tests" / "schemas" / f"{schema}.json.gz").read_bytes()
+    validator = jsonschema_rs.validator_for(json.loads(gzip.decompress(packed)))
+    said = yaml.safe_load((ROOT / file).read_text())  # JSON is YAML too
+    assert [error.message for error in validator.iter_errors(said)] == []
+    assert not validator.is_valid({**said, "nonsense": 1})
