@@ -3,18 +3,18 @@
 import dramatiq
 
 from actors.broker import RabbitBroker
-from actors.middleware.chain import around_actors
+from actors.middleware.chain import build_middleware
 from actors.middleware.metrics import exporters
-from actors.middleware.shutdown import Stopping
+from actors.middleware.shutdown import FastShutdown
 from actors.registry import declare_actors
-from actors.startup import Boot
+from actors.startup import Startup
 from models.jobs.correlation import labels_of
 
-boot = Boot()
+boot = Startup()
 broker = RabbitBroker(
     labels_of,
     confirm_delivery=True,
-    middleware=[boot, *around_actors(boot.services), Stopping(), *exporters()],
+    middleware=[boot, *build_middleware(boot.context), FastShutdown(), *exporters()],
 )
 dramatiq.set_broker(broker)
-declare_actors(broker, boot.services)
+declare_actors(broker, boot.context)

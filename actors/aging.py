@@ -20,10 +20,10 @@ class AgingActor(Actor[..., None]):
     """
 
     def __init__(
-        self, fn: Callable[..., None], *, monotonic: Callable[[], float] = time.monotonic, **said: Any
+        self, fn: Callable[..., None], *, monotonic: Callable[[], float] = time.monotonic, **options: Any
     ) -> None:
         self._monotonic = monotonic
-        super().__init__(fn, **said)
+        super().__init__(fn, **options)
 
     @property
     def priority(self) -> int:

@@ -1,6 +1,6 @@
 """The two brokers: RabbitMQ with quorum queues and publisher confirms, and the in-process one for embedded use.
 
-Both let in only what `domain.wire.messages.admit` accepts. What is refused, or fails for good, goes to the dead letters
+Both let in only what `domain.wire.messages.validate_message` accepts. What is refused, or fails for good, goes to the dead letters
 with its reason in the header `x-parsegate-reason`; what could not be done now goes back to its queue.
 """
 
@@ -21,37 +21,37 @@ from dramatiq.errors import ConnectionClosed
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPChannelError, AMQPConnectionError, AMQPError, NackError, UnroutableError
 
-from domain.backoff import growing_wait_s
-from domain.config.servers import BLOCKED_TIMEOUT_S, amqp_address, broker_trouble, malformed_amqp_url
+from domain.backoff import backoff_s
+from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
 from domain.errors import ListenerFull, StoreUnavailable
-from domain.wire.dead_letters import REASON_HEADER, texts_of
+from domain.wire.dead_letters import REASON_HEADER, string_headers
 from domain.wire.messages import (
     EVENTS_EXCHANGE,
-    MAX_BODY,
+    MAX_BODY_BYTES,
     Message,
     MessageRefused,
-    admit,
     dead_letter_arguments,
     declarations,
     queue_arguments,
+    validate_message,
 )
-from models.admin.pika_patch import forgive_odd_headers
+from models.admin.pika_patch import ignore_undecodable_headers
 
 PUBLISH_TRIES: Final = 3
 FIRST_WAIT_S: Final = 1.0
-MOST_WAIT_S: Final = 5.0
+MAX_WAIT_S: Final = 5.0
 """A consumer that lost its connection waits so long, and Dramatiq's three seconds, before it connects again."""
-AWAY: Final = (AMQPError, AMQPConnectorException, OSError)
+CONNECTION_ERRORS: Final = (AMQPError, AMQPConnectorException, OSError)
 """What pika raises when RabbitMQ can't be used. The second kind is no `AMQPError`: a server that accepts a connection
 and says nothing."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
-class _Tries(threading.local):
+class _ConnectAttempts(threading.local):
     """How often a consumer's thread has tried to connect, the time that worked last included."""
 
-    made = 0
+    attempts = 0
 
 
 class RabbitBroker(RabbitmqBroker):
@@ -64,18 +64,18 @@ class RabbitBroker(RabbitmqBroker):
     """
 
     def __init__(
-        self, labels_of: Callable[[Mapping[str, Any]], Mapping[str, str]] = lambda said: {}, **options: Any
+        self, labels_of: Callable[[Mapping[str, Any]], Mapping[str, str]] = lambda kwargs: {}, **options: Any
     ) -> None:
         super().__init__(**options)
         self._labels_of = labels_of
         self.stopping = threading.Event()
-        self._tries = _Tries()
+        self._connect_attempts = _ConnectAttempts()
         self._random = Random()  # noqa: S311 - scatters waits, guards nothing
 
     @property
-    def consumer_class(self) -> type[AdmittingConsumer]:
+    def consumer_class(self) -> type[ValidatingConsumer]:
         """Consumers that admit before they dispatch."""
-        return AdmittingConsumer
+        return ValidatingConsumer
 
     def connect_to(self, url: str) -> None:
         """Say where RabbitMQ is. No wait for it is without a limit.
@@ -83,9 +83,9 @@ class RabbitBroker(RabbitmqBroker):
         Raises:
             BadSetting: the URL is malformed.
         """
-        forgive_odd_headers()
+        ignore_undecodable_headers()
         try:
-            address = amqp_address(url, name="parsegate worker", blocked_timeout_s=BLOCKED_TIMEOUT_S)
+            address = build_amqp_url(url, name="parsegate worker", blocked_timeout_s=BLOCKED_TIMEOUT_S)
             self.parameters = pika.URLParameters(address)
         except (ValueError, TypeError):
             raise malformed_amqp_url() from None
@@ -100,9 +100,9 @@ class RabbitBroker(RabbitmqBroker):
         try:
             for method, arguments in declarations():
                 getattr(self.channel, method)(**arguments)
-        except AWAY as error:
+        except CONNECTION_ERRORS as error:
             del self.connection
-            raise broker_trouble(error) from error
+            raise classify_broker_error(error) from error
         self.queues_pending.clear()
 
     def consume(self, queue_name: str, prefetch: int = 1, timeout: int = 5000) -> dramatiq.Consumer:
@@ -111,10 +111,10 @@ class RabbitBroker(RabbitmqBroker):
         Raises:
             ConnectionClosed: RabbitMQ can't be used now; Dramatiq tries again.
         """
-        made = self._tries.made
-        if made:
-            self.stopping.wait(growing_wait_s(made - 1, first_s=FIRST_WAIT_S, most_s=MOST_WAIT_S, random=self._random))
-        self._tries.made += 1
+        attempts = self._connect_attempts.attempts
+        if attempts:
+            self.stopping.wait(backoff_s(attempts - 1, first_s=FIRST_WAIT_S, max_s=MAX_WAIT_S, random=self._random))
+        self._connect_attempts.attempts += 1
         try:
             if queue_name.removesuffix(".DQ") in self.queues_pending:
                 # It was lost, and with it its binding, of which Dramatiq knows nothing.
@@ -122,10 +122,10 @@ class RabbitBroker(RabbitmqBroker):
             consumer = super().consume(queue_name, prefetch, timeout)
         except StoreUnavailable as error:
             raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
-        except AWAY as error:
+        except CONNECTION_ERRORS as error:
             del self.connection
             raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
-        self._tries.made = 1
+        self._connect_attempts.attempts = 1
         return consumer
 
     def send(self, message: Message) -> None:
@@ -164,18 +164,18 @@ class RabbitBroker(RabbitmqBroker):
         Raises:
             StoreUnavailable: RabbitMQ did not take it.
         """
-        said: dict[str, Any] = {"content_type": "application/json", "delivery_mode": 2, **properties}
-        for left in reversed(range(PUBLISH_TRIES)):
+        fields: dict[str, Any] = {"content_type": "application/json", "delivery_mode": 2, **properties}
+        for retries_left in reversed(range(PUBLISH_TRIES)):
             try:
                 self.channel.basic_publish(
                     exchange,
                     routing_key,
                     body,
-                    pika.BasicProperties(headers=dict(headers), **said),
+                    pika.BasicProperties(headers=dict(headers), **fields),
                     mandatory=not exchange,
                 )
                 return
-            except AWAY as error:
+            except CONNECTION_ERRORS as error:
                 if isinstance(error, UnroutableError):
                     # Somebody has deleted the queue: without its dead letters nobody could refuse a message.
                     self.declare_topology()
@@ -187,8 +187,8 @@ class RabbitBroker(RabbitmqBroker):
                     raise ListenerFull(
                         "A queue bound to the events exchange is full and rejected the event."
                     ) from error
-                if not left or isinstance(error, AMQPConnectorException):
-                    raise broker_trouble(error) from error
+                if not retries_left or isinstance(error, AMQPConnectorException):
+                    raise classify_broker_error(error) from error
 
     def _build_queue_arguments(self, queue_name: str) -> dict[str, Any]:
         return queue_arguments(queue_name.removesuffix(".DQ"))
@@ -197,7 +197,7 @@ class RabbitBroker(RabbitmqBroker):
         return self.channel.queue_declare(queue=f"{queue_name}.XQ", durable=True, arguments=dead_letter_arguments())
 
 
-class Delivered(dramatiq.MessageProxy):
+class DeliveredMessage(dramatiq.MessageProxy):
     """A message with the consumer it came from.
 
     Delivery tags start anew with every connection, so a tag alone could acknowledge another message after a
@@ -217,7 +217,7 @@ class Delivered(dramatiq.MessageProxy):
         self.headers = headers
         self.consumer = consumer
         self.tag = tag
-        self.taken_at = time.monotonic()
+        self.received_at = time.monotonic()
         self.requeue = False
         self.reason = "failed"
 
@@ -228,7 +228,7 @@ class Delivered(dramatiq.MessageProxy):
     __repr__ = __str__
 
 
-def for_dramatiq(admitted: Message, queue: str) -> dramatiq.Message[Any]:
+def to_dramatiq_message(validated: Message, queue: str) -> dramatiq.Message[Any]:
     """A message that was let in, as Dramatiq's own: nothing of its body counts but what was admitted.
 
     Args:
@@ -236,23 +236,23 @@ def for_dramatiq(admitted: Message, queue: str) -> dramatiq.Message[Any]:
     """
     return dramatiq.Message(
         queue_name=queue,
-        actor_name=admitted.actor_name,
+        actor_name=validated.actor_name,
         args=(),
-        kwargs=dict(admitted.kwargs),
+        kwargs=dict(validated.kwargs),
         options={},
-        message_id=admitted.message_id,
-        message_timestamp=admitted.message_timestamp,
+        message_id=validated.message_id,
+        message_timestamp=validated.message_timestamp,
     )
 
 
-class AdmittingConsumer(_RabbitmqConsumer):
+class ValidatingConsumer(_RabbitmqConsumer):
     """Dramatiq's consumer, which lets in only what the queue is for, and loses nothing that it refuses."""
 
-    def __init__(self, *said: Any) -> None:
+    def __init__(self, *args: Any) -> None:
         try:
-            super().__init__(*said)  # type: ignore[no-untyped-call]
+            super().__init__(*args)  # type: ignore[no-untyped-call]
         except ConnectionClosed:
-            self._let_go()
+            self._close_connection()
             raise
 
     def close(self) -> None:
@@ -260,15 +260,15 @@ class AdmittingConsumer(_RabbitmqConsumer):
         try:
             super().close()  # type: ignore[no-untyped-call]
         finally:
-            self._let_go()
+            self._close_connection()
 
-    def _let_go(self) -> None:
+    def _close_connection(self) -> None:
         # Dramatiq leaves the connection open if its channel can't be closed or opened, as where the queue is gone.
-        made = getattr(self, "connection", None)
-        if made is not None and made.is_open:
-            made.close()
+        connection = getattr(self, "connection", None)
+        if connection is not None and connection.is_open:
+            connection.close()
 
-    def __next__(self) -> Delivered | None:
+    def __next__(self) -> DeliveredMessage | None:
         try:
             method, properties, body = next(self.iterator)
         except (AssertionError, AMQPConnectionError, AMQPChannelError) as error:
@@ -278,56 +278,58 @@ class AdmittingConsumer(_RabbitmqConsumer):
         if method is None:
             return None
         try:
-            admitted = admit(body, self.queue_name, method.exchange)
+            validated = validate_message(body, self.queue_name, method.exchange)
         except MessageRefused as error:
             log.warning("message rejected", queue=self.queue_name, reason=str(error))
             # Of one that is too large the beginning tells enough; dead letters have no limit of their own.
-            self._bury(body[:MAX_BODY], properties.headers, str(error))
+            self._dead_letter(body[:MAX_BODY_BYTES], properties.headers, str(error))
             self.channel.basic_ack(method.delivery_tag)
             return None
         self.known_tags.add(method.delivery_tag)
-        return Delivered(for_dramatiq(admitted, self.queue_name), self, method.delivery_tag, properties.headers)
+        return DeliveredMessage(
+            to_dramatiq_message(validated, self.queue_name), self, method.delivery_tag, properties.headers
+        )
 
     def ack(self, message: dramatiq.MessageProxy) -> None:
         """Acknowledge, on the connection that it came from; a reconnect has given it back to the queue already."""
-        tag = self._take(message)
+        tag = self._pop_tag(message)
         if tag is not None:
-            self._soon(lambda: self.channel.basic_ack(tag))
+            self._call_on_connection_thread(lambda: self.channel.basic_ack(tag))
 
     def nack(self, message: dramatiq.MessageProxy) -> None:
         """Give it back to its queue, or move it to the dead letters with its reason."""
-        if not isinstance(message, Delivered) or not self._holds(message):
+        if not isinstance(message, DeliveredMessage) or not self._is_unacked(message):
             return
         if not message.requeue:
-            self._bury(message.encode(), message.headers, message.reason)
+            self._dead_letter(message.encode(), message.headers, message.reason)
             self.ack(message)
             return
-        tag = self._take(message)
+        tag = self._pop_tag(message)
         if tag is not None:
-            self._soon(lambda: self.channel.basic_nack(tag, requeue=True))
+            self._call_on_connection_thread(lambda: self.channel.basic_nack(tag, requeue=True))
 
-    def _holds(self, message: Delivered) -> bool:
+    def _is_unacked(self, message: DeliveredMessage) -> bool:
         return message.consumer is self and message.tag in self.known_tags
 
-    def _take(self, message: dramatiq.MessageProxy) -> int | None:
-        if not isinstance(message, Delivered) or not self._holds(message):
+    def _pop_tag(self, message: dramatiq.MessageProxy) -> int | None:
+        if not isinstance(message, DeliveredMessage) or not self._is_unacked(message):
             return None
         self.known_tags.discard(message.tag)
         return message.tag
 
-    def _soon(self, act: Callable[[], None]) -> None:
+    def _call_on_connection_thread(self, callback: Callable[[], None]) -> None:
         try:
-            self.connection.add_callback_threadsafe(act)
+            self.connection.add_callback_threadsafe(callback)
         except (AMQPConnectionError, AMQPChannelError):
             # The message was given back when the connection ended.
             log.info("connection closed before the message was acknowledged", queue=self.queue_name)
 
-    def _bury(self, body: bytes, headers: Mapping[str, Any] | None, reason: str) -> None:
-        kept = {name: value for name, value in texts_of(headers or {}).items() if not name.startswith("x-death")}
+    def _dead_letter(self, body: bytes, headers: Mapping[str, Any] | None, reason: str) -> None:
+        kept = {name: value for name, value in string_headers(headers or {}).items() if not name.startswith("x-death")}
         dead_letters = f"{self.queue_name.removesuffix('.DQ')}.XQ"
         try:
-            said = {**kept, REASON_HEADER: reason[:1000]}
-            self.broker.publish("", dead_letters, body, said, timestamp=int(time.time()))
+            headers_with_reason = {**kept, REASON_HEADER: reason[:1000]}
+            self.broker.publish("", dead_letters, body, headers_with_reason, timestamp=int(time.time()))
         except StoreUnavailable as error:
             raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
 
@@ -337,13 +339,13 @@ class EmbeddedBroker(StubBroker):
 
     def consume(self, queue_name: str, prefetch: int = 1, timeout: int = 100) -> dramatiq.Consumer:
         """A consumer that keeps no dead letters: every message here is a nudge."""
-        return _ForgettingConsumer(self.queues[queue_name], [], prefetch, timeout)  # type: ignore[no-untyped-call]
+        return _DiscardingConsumer(self.queues[queue_name], [], prefetch, timeout)  # type: ignore[no-untyped-call]
 
     def send(self, message: Message) -> None:
         """Put a message on its queue."""
         self.queues[message.queue_name].put(message.encode())
 
 
-class _ForgettingConsumer(_StubConsumer):
+class _DiscardingConsumer(_StubConsumer):
     def nack(self, message: Any) -> None:
         self.ack(message)  # type: ignore[no-untyped-call]

@@ -13,9 +13,9 @@ from uuid import UUID
 import httpx
 import structlog
 
-from actors.bulkhead import Strangers
-from actors.parser_bulkhead import FairTurns
-from domain.backoff import growing_wait_s
+from actors.bulkhead import Bulkheads
+from actors.parser_bulkhead import ParserBulkhead
+from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.ratelimit.policy import Route
@@ -23,12 +23,12 @@ from domain.settings import Mode, Settings
 from domain.wire.messages import Message
 from llamaparse.client import LlamaParseClient
 from llamaparse.local.pool import ParserPool
-from llamaparse.router import Way, choose
-from models.admin.runtime_settings import Cached, Exhausted, read_account
+from llamaparse.router import Engine, choose_engine
+from models.admin.runtime_settings import Cached, Exhausted, read_exhausted
 from models.db.database import after_commit
 from models.outbox.service_events import ServiceEvents
-from models.ratelimit.breakers import EndpointView, view_breakers
-from models.ratelimit.limiter import Pacer
+from models.ratelimit.breakers import EndpointStatus, list_breakers
+from models.ratelimit.limiter import RateLimiter
 from models.recovery.checkpoint import Restored, read_restored
 from models.storage.store import Store
 from models.tables import Job
@@ -51,7 +51,7 @@ class EventSink(Protocol):
 
 
 @dataclass(frozen=True)
-class Services:
+class Context:
     """Everything outside the actors' own rules.
 
     Args:
@@ -79,17 +79,17 @@ class Services:
     emit: EventSink | None
     http: httpx.Client
     instance: str
-    pacer: Pacer
+    limiter: RateLimiter
     random: Random = field(default_factory=Random)
     parsers: ParserPool = field(default_factory=ParserPool)
-    strangers: Strangers = field(default_factory=Strangers)
-    turns: FairTurns = field(default_factory=FairTurns)
-    endpoints: Cached[Sequence[EndpointView]] = field(init=False)
-    account: Cached[Exhausted | None] = field(default_factory=lambda: Cached(read_account))
+    bulkheads: Bulkheads = field(default_factory=Bulkheads)
+    parser_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
+    endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
+    account: Cached[Exhausted | None] = field(default_factory=lambda: Cached(read_exhausted))
     restored: Cached[Restored | None] = field(default_factory=lambda: Cached(read_restored))
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "endpoints", Cached(lambda: view_breakers(self.clock())))
+        object.__setattr__(self, "endpoints", Cached(lambda: list_breakers(self.clock())))
 
     @property
     def events(self) -> ServiceEvents:
@@ -105,47 +105,47 @@ class Services:
         """The order's own mode, or the one in force."""
         return self.mode() if job.mode is None else Mode(job.mode)
 
-    def route_of(self, job: Job) -> Way:
+    def route_of(self, job: Job) -> Engine:
         """Where a job's attempt goes if it has not been sent: by the order's own mode, or the one in force."""
         return self.route(self.mode_of(job))
 
-    def route(self, own: Mode | None = None) -> Way:
+    def route(self, requested_mode: Mode | None = None) -> Engine:
         """Where an attempt goes that has not been sent.
 
         Args:
             own: the mode that its order asked for.
         """
-        mode = own or self.mode()
-        return choose(mode, is_down=mode is Mode.HYBRID and self._is_down())
+        mode = requested_mode or self.mode()
+        return choose_engine(mode, is_down=mode is Mode.HYBRID and self._is_down())
 
     def _is_down(self) -> bool:
         """True if sending needs an endpoint whose breaker is open. A refused key is for a person to mend."""
         now = self.clock()
         return any(
-            view.keeps_out(now) and view.breaker.refused_key is None
+            view.blocks_calls(now) and view.breaker.refused_key is None
             for view in self.endpoints()
             if view.route in {Route.UPLOAD, Route.CREATE}
         )
 
-    def nudge(self, actor_name: str, **kwargs: UUID) -> None:
+    def enqueue(self, actor_name: str, **kwargs: UUID) -> None:
         """Ask an actor to look at something, once the transaction that is open is committed.
 
         It may get lost without harm: what is unfinished is due again.
         """
-        message = Message.nudge(actor_name, self.clock(), **kwargs)
+        message = Message.for_actor(actor_name, self.clock(), **kwargs)
         after_commit(lambda: self._send(message))
 
     def _send(self, message: Message) -> None:
         try:
             self.send(message)
         except StoreUnavailable as error:
-            said = {"actor": message.actor_name, "error": str(error), **message.kwargs}
-            log.log(logging.WARNING, "could not enqueue message, the scheduler will retry", **said)
+            fields = {"actor": message.actor_name, "error": str(error), **message.kwargs}
+            log.log(logging.WARNING, "could not enqueue message, the scheduler will retry", **fields)
 
     def after(self, seconds: float) -> datetime:
         """The moment `seconds` from now."""
         return self.clock() + timedelta(seconds=seconds)
 
-    def retry_at(self, tries: int, *, first_s: float = 2.0, most_s: float = 300.0) -> datetime:
+    def retry_at(self, tries: int, *, first_s: float = 2.0, max_s: float = 300.0) -> datetime:
         """When to try again after `tries` failures."""
-        return self.after(growing_wait_s(tries, first_s=first_s, most_s=most_s, random=self.random))
+        return self.after(backoff_s(tries, first_s=first_s, max_s=max_s, random=self.random))

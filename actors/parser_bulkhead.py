@@ -19,7 +19,7 @@ SHORT_WAIT_S: Final = 0.2
 """How long a turn is waited for in the thread, which others need too."""
 
 
-class FairTurns:
+class ParserBulkhead:
     """Turns in this process; there are as many for everybody as there are children (`llamaparse.local.pool`).
 
     Args:
@@ -33,7 +33,7 @@ class FairTurns:
         self._slow_until: dict[str, float] = {}
 
     @contextmanager
-    def of(self, tenant: str) -> Iterator[None]:
+    def permit(self, tenant: str) -> Iterator[None]:
         """A turn to read a document of a tenant.
 
         Raises:
@@ -43,14 +43,14 @@ class FairTurns:
             if not self._changed.wait_for(lambda: not self._reading[tenant] or not self._is_slow(tenant), SHORT_WAIT_S):
                 raise Waiting("Waiting for another document of the same tenant to be read.")
             self._reading[tenant] += 1
-        begun = self._monotonic()
+        started_at = self._monotonic()
         try:
             yield
         finally:
             with self._changed:
                 self._reading[tenant] -= 1
                 self._reading = +self._reading  # without those that read nothing any more
-                if self._monotonic() - begun > SLOW_S:
+                if self._monotonic() - started_at > SLOW_S:
                     self._slow_until[tenant] = self._monotonic() + SLOW_FOR_S
                 self._changed.notify_all()
 

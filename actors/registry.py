@@ -9,7 +9,7 @@ import dramatiq
 from dramatiq import Broker
 
 from actors.aging import AgingActor
-from actors.context import Services
+from actors.context import Context
 from actors.recovery.in_doubt import search_in_doubt
 from actors.recovery.reconcile import reconcile
 from actors.results.ingest import ingest_result
@@ -22,10 +22,10 @@ from actors.steps.send import start_parse, upload_file
 from actors.steps.submit import fetch_source, submit_document
 from actors.steps.versions import refresh_versions
 from domain.errors import ParsegateError
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.wire.messages import ACTORS, DeliveryMessage, DocumentMessage, Event003Message, EventMessage, JobMessage
 
-_JobStep = Callable[[Services, Any], None]
+_JobStep = Callable[[Context, Any], None]
 
 _JOB_STEPS: Final[dict[str, _JobStep]] = {
     "fetch_source": fetch_source,
@@ -37,7 +37,7 @@ _JOB_STEPS: Final[dict[str, _JobStep]] = {
 }
 
 
-YIELDS_MS: Final[dict[str, int]] = {
+PRIORITY_DELAY_MS: Final[dict[str, int]] = {
     "start_parse": 0,
     "upload_file": 400,
     "ingest_result": 800,
@@ -68,7 +68,7 @@ RATE_LIMITS: Final[dict[str, str]] = {
 """The routes of the provider that actors call (`actors.middleware.rate_limit`)."""
 
 
-def declare_actors(broker: Broker, services: Callable[[], Services]) -> None:
+def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
     """Declare every actor on `broker`.
 
     Args:
@@ -76,43 +76,43 @@ def declare_actors(broker: Broker, services: Callable[[], Services]) -> None:
     """
 
     def submit(**kwargs: Any) -> None:
-        submit_document(services(), Order.model_validate(kwargs))
+        submit_document(context(), Submission.model_validate(kwargs))
 
     def ingest(**kwargs: Any) -> None:
-        ingest_result(services(), EventMessage.model_validate(kwargs))
+        ingest_result(context(), EventMessage.model_validate(kwargs))
 
     def ingest_old(**kwargs: Any) -> None:
-        ingest_003(services(), Event003Message.model_validate(kwargs))
+        ingest_003(context(), Event003Message.model_validate(kwargs))
 
-    def tell(**kwargs: Any) -> None:
-        notify(services(), DeliveryMessage.model_validate(kwargs).delivery_id)
+    def deliver(**kwargs: Any) -> None:
+        notify(context(), DeliveryMessage.model_validate(kwargs).delivery_id)
 
     def erase(**kwargs: Any) -> None:
-        erase_document(services(), DocumentMessage.model_validate(kwargs).document_id)
+        erase_document(context(), DocumentMessage.model_validate(kwargs).document_id)
 
-    shells: dict[str, Callable[..., None]] = {
+    handlers: dict[str, Callable[..., None]] = {
         "submit_document": submit,
-        "check_waiting": lambda: check_waiting(services()),
-        "reconcile": lambda: reconcile(services()),
-        "refresh_versions": lambda: refresh_versions(services()),
+        "check_waiting": lambda: check_waiting(context()),
+        "reconcile": lambda: reconcile(context()),
+        "refresh_versions": lambda: refresh_versions(context()),
         "ingest_result": ingest,
         "ingest_003": ingest_old,
-        "notify": tell,
+        "notify": deliver,
         "erase_document": erase,
     }
     for name, step in _JOB_STEPS.items():
-        shells[name] = _shell(services, step)
+        handlers[name] = _job_handler(context, step)
     for name, spec in ACTORS.items():
         declared = dramatiq.actor(
             actor_class=AgingActor,
             actor_name=name,
             queue_name=spec.queue,
-            priority=YIELDS_MS[name],
+            priority=PRIORITY_DELAY_MS[name],
             broker=broker,
             throws=ParsegateError,
             **_options(name, broker),
         )
-        declared(shells[name])
+        declared(handlers[name])
 
 
 def _options(name: str, broker: Broker) -> dict[str, Any]:
@@ -121,8 +121,8 @@ def _options(name: str, broker: Broker) -> dict[str, Any]:
     return {"rate_limit": RATE_LIMITS[name]} if limited else {}
 
 
-def _shell(services: Callable[[], Services], step: _JobStep) -> Callable[..., None]:
+def _job_handler(context: Callable[[], Context], step: _JobStep) -> Callable[..., None]:
     def run(**kwargs: Any) -> None:
-        step(services(), JobMessage.model_validate(kwargs).job_id)
+        step(context(), JobMessage.model_validate(kwargs).job_id)
 
     return run

@@ -17,11 +17,11 @@ from dramatiq import Broker, Middleware
 from dramatiq.worker import WorkerThread
 
 from actors.broker import RabbitBroker
-from actors.context import EventSink, Services, log
-from actors.middleware.limited_client import PacedClient
-from domain.config.servers import place
+from actors.context import Context, EventSink, log
+from actors.middleware.limited_client import LimitedClient
+from domain.config.servers import display_address
 from domain.errors import ParsegateError, StoreUnavailable
-from domain.ratelimit.policy import limits_of
+from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings, read_settings
 from domain.telemetry.logs import configure_logs
 from domain.telemetry.traces import configure_traces
@@ -29,18 +29,18 @@ from domain.wire.messages import Message
 from llamaparse.egress.transport import guarded_client
 from models.admin.runtime_settings import CachedMode, check_writable, configure_mode, instance_id
 from models.db.database import DatabaseClock, server_now
-from models.db.startup import configure_budget, open_shared_state, store_url, wait_for
+from models.db.startup import configure_budget, open_shared_database, store_url, wait_for
 from models.outbox.service_events import ServiceEvents
-from models.ratelimit.limiter import Pacer
+from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 
 
-def build_services(
+def build_context(
     settings: Settings,
     *,
     send: Callable[[Message], None],
     emit: EventSink | None,
-) -> Services:
+) -> Context:
     """Everything the actors work with. The database is open and its schema known.
 
     Raises:
@@ -50,12 +50,14 @@ def build_services(
     clock = DatabaseClock()
     configure_budget(settings, clock())
     instance = instance_id(clock())
-    provider, told = None, ServiceEvents(instance, exchange=emit is not None)
-    pacer = Pacer(limits_of(settings), server_now, slow_s=settings.slow_call_seconds, on_change=told.breaker_changed)
+    provider, events = None, ServiceEvents(instance, exchange=emit is not None)
+    pacer = RateLimiter(
+        configured_limits(settings), server_now, slow_s=settings.slow_call_seconds, on_change=events.breaker_changed
+    )
     if settings.api_key is not None:
-        provider = PacedClient(settings.base_url, settings.api_key.get_secret_value())
-        pacer.close_breakers(other_key_than=provider.key_id)
-    return Services(
+        provider = LimitedClient(settings.base_url, settings.api_key.get_secret_value())
+        pacer.close_breakers(unless_key=provider.key_id)
+    return Context(
         settings=settings,
         clock=clock,
         store=Store(store_url(settings)),
@@ -65,67 +67,67 @@ def build_services(
         emit=emit,
         http=guarded_client(settings.private_hosts, timeout=httpx.Timeout(30.0, connect=10.0)),
         instance=instance,
-        pacer=pacer,
+        limiter=pacer,
         random=Random(),  # noqa: S311 - scatters waits, guards nothing
     )
 
 
-def tell_mode(services: Services) -> None:
+def store_configured_mode(context: Context) -> None:
     """The settings of who does the work say which mode is configured, for every process.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    configure_mode(services.settings.effective_mode, now=services.clock())
+    configure_mode(context.settings.effective_mode, now=context.clock())
 
 
-def close_services(services: Services) -> None:
+def close_context(context: Context) -> None:
     """Close what the services hold open."""
-    services.http.close()
-    services.parsers.close()
-    if services.provider is not None:
-        services.provider.close()
+    context.http.close()
+    context.parsers.close()
+    if context.provider is not None:
+        context.provider.close()
 
 
-def probe(services: Services) -> None:
+def check_storage(context: Context) -> None:
     """Check that our own database and store can be used.
 
     Raises:
         StoreUnavailable: one can't.
     """
-    check_writable(services.clock())
-    services.store.write_bytes("probe", datetime.now(UTC).isoformat().encode())
+    check_writable(context.clock())
+    context.store.write_bytes("probe", datetime.now(UTC).isoformat().encode())
 
 
-class Boot(Middleware):
+class Startup(Middleware):
     """Wires the actors when a worker process boots, so that ``dramatiq actors`` is a plain Dramatiq worker."""
 
     def __init__(self) -> None:
-        self._services: Services | None = None
-        self._end_traces: Callable[[], None] = lambda: None
+        self._context: Context | None = None
+        self._shutdown_traces: Callable[[], None] = lambda: None
 
-    def services(self) -> Services:
+    def context(self) -> Context:
         """What the actors work with.
 
         Raises:
             StoreUnavailable: the process has not booted.
         """
-        if self._services is None:
+        if self._context is None:
             raise StoreUnavailable("The worker has not finished starting.")
-        return self._services
+        return self._context
 
-    def start(self, broker: RabbitBroker, settings: Settings) -> Services:
+    def start(self, broker: RabbitBroker, settings: Settings) -> Context:
         """Connect to RabbitMQ and the database, and wire the services.
 
         Raises:
             BadSetting, StoreUnavailable, WrongSchema: with one sentence that says what to do.
         """
-        open_shared_state(settings)
+        open_shared_database(settings)
         url = settings.amqp_url_with_vhost()
         broker.connect_to(url)
-        wait_for(f"RabbitMQ at {place(url)}", broker.declare_topology, settings.start_wait_seconds)
-        self._services = build_services(settings, send=broker.send, emit=broker.emit_event)
-        return self._services
+        wait_for(f"RabbitMQ at {display_address(url)}", broker.declare_topology, settings.start_wait_seconds)
+        self._context = build_context(settings, send=broker.send, emit=broker.emit_event)
+        return self._context
 
     def after_process_boot(self, broker: Broker) -> None:
         """Boot a process of Dramatiq's command line; a failed start ends it with one line.
@@ -135,32 +137,32 @@ class Boot(Middleware):
         assert isinstance(broker, RabbitBroker)
         configure_logs()
         try:
-            self._end_traces = configure_traces("worker")
-            services = self.start(broker, read_settings())
-            tell_mode(services)
-            mode = services.mode().value
+            self._shutdown_traces = configure_traces("worker")
+            context = self.start(broker, read_settings())
+            store_configured_mode(context)
+            mode = context.mode().value
         except ParsegateError as error:
             print(f"parsegate worker: {error}", file=sys.stderr, flush=True)
             sys.exit(1)
         except Exception as error:  # noqa: BLE001 - see above
             if os.environ.get("PARSEGATE_DEBUG"):
                 traceback.print_exc()
-            words = f"Unexpected {type(error).__name__}: {error} (set PARSEGATE_DEBUG=1 for a traceback)"
-            print(f"parsegate worker: {words}", file=sys.stderr, flush=True)
+            message = f"Unexpected {type(error).__name__}: {error} (set PARSEGATE_DEBUG=1 for a traceback)"
+            print(f"parsegate worker: {message}", file=sys.stderr, flush=True)
             sys.exit(1)
         log.info("worker ready", mode=mode)
 
     def before_worker_boot(self, broker: Broker, worker: Any) -> None:
         """Strangers' servers get a share of the threads that there are."""
-        if self._services is not None:
-            self._services.strangers.share(worker.worker_threads)
+        if self._context is not None:
+            self._context.bulkheads.resize(worker.worker_threads)
 
     def after_worker_shutdown(self, broker: Broker, worker: Any) -> None:
         """Close what was opened, unless a thread that was left behind works with it: it ends with the process.
 
         With its client closed under it, it would count a failure, and bury a message that goes back to its queue.
         """
-        is_used = any(isinstance(thread, WorkerThread) for thread in threading.enumerate())
-        if self._services is not None and not is_used:
-            close_services(self._services)
-        self._end_traces()
+        is_in_use = any(isinstance(thread, WorkerThread) for thread in threading.enumerate())
+        if self._context is not None and not is_in_use:
+            close_context(self._context)
+        self._shutdown_traces()

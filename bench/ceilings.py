@@ -29,7 +29,7 @@ from models.jobs.records import get_job
 from models.migrations import migrate
 from models.money.budgets import set_budget
 from models.money.ledger import reserve, settle
-from models.ratelimit.limiter import Pacer, Taken
+from models.ratelimit.limiter import Granted, RateLimiter
 from models.service_tables import Slot
 from tests.support.money import a_job
 from tests.support.system.servers import Postgres
@@ -38,7 +38,7 @@ from tests.support.world import World, world_of
 THREADS: Final = 8
 SHARDS: Final = 8
 WAITING: Final = 60
-"""Fewer than `actors.admission.admit.AHEAD`: nobody sends them here."""
+"""Fewer than `actors.admission.admit.MAX_UNSENT`: nobody sends them here."""
 ENOUGH: Final = Rate(1_000, 1)
 """A pace that nobody waits for."""
 COUNT_A_S: Final = 160
@@ -87,11 +87,11 @@ def admit(world: World) -> Mapping[str, float]:
     return {"rate": WAITING / done.seconds, "p50_ms": median(done.each_ms)}
 
 
-def take(pacer: Pacer, holder: UUID) -> None:
+def take(pacer: RateLimiter, holder: UUID) -> None:
     """A slot for a paid call, which ends at once."""
-    taken = pacer.take(Route.CREATE, holder)
-    assert isinstance(taken, Taken)
-    pacer.finish(taken.slot_id)
+    taken = pacer.acquire(Route.CREATE, holder)
+    assert isinstance(taken, Granted)
+    pacer.finish(taken.permit_id)
 
 
 def measure(work: Callable[[UUID], None], count: int) -> Mapping[str, float]:
@@ -118,8 +118,8 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         for key in (GLOBAL_DAY, *shards):
             set_budget(key, Millicredits(10**12), who="bench", now=datetime.now(UTC), zone=ZONE)
         # As with the provider's own limits: what it publishes is not tried with each call.
-        limits = Limits(dict.fromkeys(Route, (ENOUGH,)), told=frozenset(Route))
-        pacer = Pacer(limits, lambda: datetime.now(UTC), published=dict.fromkeys(Route, ENOUGH))
+        limits = Limits(dict.fromkeys(Route, (ENOUGH,)), explicit=frozenset(Route))
+        pacer = RateLimiter(limits, lambda: datetime.now(UTC), published=dict.fromkeys(Route, ENOUGH))
         count = max(THREADS, round(COUNT_A_S * seconds))
         subjects: dict[str, Callable[[], Mapping[str, float]]] = {
             "commits of one row": partial(measure, commit, count),

@@ -27,20 +27,20 @@ from bench.kit import Spread, Table, is_full, ratio
 from domain.job.states import JobState
 from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
-from domain.ratelimit.policy import limits_of
+from domain.ratelimit.policy import configured_limits
 from domain.wire.messages import EventMessage
-from gateway.dashboard.money import Writer, today
-from gateway.dashboard.timeline import story_of
+from gateway.dashboard.money import Formatter, load_overview
+from gateway.dashboard.timeline import load_timeline
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.admin import tokens
 from models.admin.tokens import Bearer
 from models.db.database import close_connection, database, open_database
-from models.jobs.listing import Place, Wanted, list_jobs
-from models.jobs.records import accept_order, get_job
+from models.jobs.listing import JobCursor, JobFilter, list_jobs
+from models.jobs.records import accept_submission, get_job
 from models.jobs.schedule import claim_due, next_due
 from models.migrations import migrate
-from models.money.budgets import balances_of, set_budget
-from models.ratelimit.status import view_limits, view_waiting
+from models.money.budgets import find_balances, set_budget
+from models.ratelimit.status import list_limits, list_waiting_jobs
 from models.tables import Job
 from tests.support.database import an_order
 from tests.support.system.servers import Postgres
@@ -112,22 +112,22 @@ def finish(world: World, job: Job) -> Job:
 def dashboard(world: World) -> Mapping[str, Callable[[], object]]:
     """What its pages ask for again every three seconds, beside the list."""
     settings, now = world.services.settings, world.now()
-    admin, [job] = Bearer(uuid4(), "admin", tokens.Scope.ADMIN, "default"), list_jobs(Wanted(), 1)
+    admin, [job] = Bearer(uuid4(), "admin", tokens.Scope.ADMIN, "default"), list_jobs(JobFilter(), 1)
     return {
-        f"{DASHBOARD}money": partial(today, admin, now, settings),
-        f"{DASHBOARD}rate limits": lambda: (view_limits(limits_of(settings), now), view_waiting(PAGE)),
-        f"{DASHBOARD}job timeline": partial(story_of, job.job_id, Writer.at(now, settings), is_admin=True),
+        f"{DASHBOARD}money": partial(load_overview, admin, now, settings),
+        f"{DASHBOARD}rate limits": lambda: (list_limits(configured_limits(settings), now), list_waiting_jobs(PAGE)),
+        f"{DASHBOARD}job timeline": partial(load_timeline, job.job_id, Formatter.at(now, settings), is_admin=True),
     }
 
 
 def questions(world: World, finished: int) -> Mapping[str, Callable[[], object]]:
     """What is read all the time, and changes nothing."""
-    now, rare, ours = world.now(), parse_one(world), Wanted(tenant="default")
+    now, rare, ours = world.now(), parse_one(world), JobFilter(tenant="default")
     return {
         "first page of the job list": lambda: list_jobs(ours, PAGE),
-        "middle page of the job list": lambda: list_jobs(ours, PAGE, Place(now - finished // 2 * APART, uuid4())),
-        "a search by a rare name": lambda: list_jobs(Wanted(tenant="default", text=rare), PAGE),
-        "a budget's balance": lambda: balances_of([GLOBAL_DAY], now, ZoneInfo("UTC")),
+        "middle page of the job list": lambda: list_jobs(ours, PAGE, JobCursor(now - finished // 2 * APART, uuid4())),
+        "a search by a rare name": lambda: list_jobs(JobFilter(tenant="default", text=rare), PAGE),
+        "a budget's balance": lambda: find_balances([GLOBAL_DAY], now, ZoneInfo("UTC")),
         "finding the next due job": next_due,
         **dashboard(world),
         NOTHING: lambda: database.execute_sql("SELECT 1").fetchall(),
@@ -150,7 +150,7 @@ def clockwork(world: World, jobs: Sequence[UUID]) -> Mapping[str, Trial]:
     change = f"UPDATE job SET due_at = %s WHERE job_id IN ({', '.join(['%s'] * len(jobs))})"
 
     def due_at(moment: datetime) -> int:
-        return int(database.ask(change, (moment, *jobs)).rowcount)
+        return int(database.run_sql(change, (moment, *jobs)).rowcount)
 
     def trial(work: Callable[[], int], meter: Meter) -> float:
         found = list[int]()
@@ -266,7 +266,7 @@ def new_database(postgres: Postgres, simulator: RunningSimulator, folder: Path, 
     close_connection()
     grow(grown.url, finished, waiting)
     now = world.now()
-    ordered = [accept_order(an_order(), who="bench", now=now, due_at=now + timedelta(days=1)) for _ in range(DUE)]
+    ordered = [accept_submission(an_order(), who="bench", now=now, due_at=now + timedelta(days=1)) for _ in range(DUE)]
     close_connection()
     return replace(grown, unfinished=[one.job.job_id for one in ordered])
 

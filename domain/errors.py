@@ -31,7 +31,7 @@ from __future__ import annotations
 
 from uuid import UUID
 
-EVIDENCE_LIMIT = 200
+MAX_EVIDENCE_CHARS = 200
 """How many characters of an odd answer are kept as evidence."""
 
 
@@ -94,7 +94,7 @@ class OddAnswer(Transient):
     reason = "odd_answer"
 
     def __init__(self, message: str, *, evidence: str = "") -> None:
-        self.evidence = evidence[:EVIDENCE_LIMIT]
+        self.evidence = evidence[:MAX_EVIDENCE_CHARS]
         super().__init__(f"{message}: {self.evidence!r}" if evidence else message)
 
 
@@ -241,7 +241,9 @@ def failure_reason(text: str | None) -> str:
     return "UNKNOWN"
 
 
-def refusal(status: int, detail: str, *, retry_after_s: float | None = None, paid_call: bool = False) -> ParsegateError:
+def error_for_status(
+    status: int, detail: str, *, retry_after_s: float | None = None, paid_call: bool = False
+) -> ParsegateError:
     """The error for an HTTP status of the provider.
 
     Args:
@@ -250,7 +252,7 @@ def refusal(status: int, detail: str, *, retry_after_s: float | None = None, pai
         retry_after_s: the `Retry-After` header in seconds, if there was one.
         paid_call: True for a call that makes a job; after a 5xx or a 408 or 409 of such a call it may have been made.
     """
-    text = f"the provider returned HTTP {status}: {detail[:EVIDENCE_LIMIT]}"
+    text = f"the provider returned HTTP {status}: {detail[:MAX_EVIDENCE_CHARS]}"
     if status == 401:
         text += " (check LLAMA_CLOUD_API_KEY, and that LLAMA_CLOUD_BASE_URL is its region)"
     if status in {401, 403}:

@@ -25,22 +25,22 @@ from pydantic import (
     ValidationError,
 )
 
-from domain.config.sources import fault, read_dotenv, read_secret, unknown_names
+from domain.config.sources import describe_invalid_setting, describe_unknown_names, read_dotenv, read_secret
 from domain.config.values import (
-    amqp_address,
-    comma_separated,
-    database_address,
-    dollars,
-    folders,
-    http_address,
-    keys_in_hex,
-    networks,
-    percents,
-    several_secrets,
-    time_zone,
+    parse_amqp_url,
+    parse_database_url,
+    parse_directories,
+    parse_dollars,
+    parse_hex_keys,
+    parse_http_url,
+    parse_networks,
+    parse_percentages,
+    parse_secrets,
+    parse_time_zone,
+    split_commas,
 )
 from domain.errors import BadSetting
-from domain.money.prices import Override, Prices, dollar_days, parse_prices, parse_usd_per_credit, prices_at
+from domain.money.prices import Override, Prices, parse_prices, parse_usd_per_credit, price_change_days, prices_at
 
 SIMULATOR_KEY: Final = "llx-simulator"
 """The API key behind `--simulator`; the real service knows no such key."""
@@ -99,12 +99,12 @@ def parse_rates(text: object) -> tuple[Rate, ...]:
     return tuple(parse_rate(part.strip()) for part in parts)
 
 
-HttpUrl = Annotated[str, BeforeValidator(http_address)]
+HttpUrl = Annotated[str, BeforeValidator(parse_http_url)]
 RateLimit = Annotated[tuple[Rate, ...], BeforeValidator(parse_rates)]
 Seconds = Annotated[int, Field(ge=1)]
 
 
-def _named(*names: str, default: Any = None, secret: bool = False) -> Any:
+def _setting(*names: str, default: Any = None, secret: bool = False) -> Any:
     return Field(default=default, validation_alias=AliasChoices(*names), json_schema_extra={"secret": secret})
 
 
@@ -114,145 +114,147 @@ class Settings(BaseModel):
     model_config = ConfigDict(frozen=True, extra="ignore", arbitrary_types_allowed=True, hide_input_in_errors=True)
     _files: tuple[Path, ...] = PrivateAttr(default=())
 
-    database_url: Annotated[SecretStr | None, BeforeValidator(database_address)] = _named(
+    database_url: Annotated[SecretStr | None, BeforeValidator(parse_database_url)] = _setting(
         "PARSEGATE_DATABASE_URL", secret=True
     )
     """`postgresql://user:password@host:port/name` or `sqlite:///file.db`. Unset: SQLite in the data directory."""
-    amqp_url: Annotated[SecretStr | None, BeforeValidator(amqp_address)] = _named("PARSEGATE_AMQP_URL", secret=True)
+    amqp_url: Annotated[SecretStr | None, BeforeValidator(parse_amqp_url)] = _setting("PARSEGATE_AMQP_URL", secret=True)
     """`amqp://user:password@host:port/vhost`. The vhost defaults to `parsegate`. Unset: in-process queues."""
-    data_dir: Path = _named("PARSEGATE_DATA_DIR", default=Path("parsegate-data"))
+    data_dir: Path = _setting("PARSEGATE_DATA_DIR", default=Path("parsegate-data"))
     """Directory for the embedded database, the store, the secret key and the admin token."""
-    results_url: str | None = _named("PARSEGATE_RESULTS_URL")
+    results_url: str | None = _setting("PARSEGATE_RESULTS_URL")
     """Any fsspec URL where uploaded files and results are stored. Must be the same location for every process. Unset:
     `store` in the data directory.
     """
-    source_roots: Annotated[tuple[Path, ...], BeforeValidator(folders)] = _named("PARSEGATE_SOURCE_ROOTS", default=())
+    source_roots: Annotated[tuple[Path, ...], BeforeValidator(parse_directories)] = _setting(
+        "PARSEGATE_SOURCE_ROOTS", default=()
+    )
     """Directories that `file://` sources may be read from, besides the data directory: comma-separated absolute paths
     that exist and that Parsegate's user can read. With containers, mount each one (`- /srv/files:/srv/files:ro` under
     `volumes` of `x-parsegate` in `docker-compose.yml`). With systemd they cannot be under `/home`. Unset: none.
     """
-    private_hosts: Annotated[tuple[str, ...], BeforeValidator(comma_separated)] = _named(
+    private_hosts: Annotated[tuple[str, ...], BeforeValidator(split_commas)] = _setting(
         "PARSEGATE_PRIVATE_HOSTS", default=()
     )
     """Private hosts, addresses and networks that source, callback and webhook URLs may point to, comma-separated.
     Unset: none.
     """
-    mode: Mode | None = _named("PARSEGATE_MODE", "SERVICE_MODE")
+    mode: Mode | None = _setting("PARSEGATE_MODE", "SERVICE_MODE")
     """`real`, `mock` or `hybrid`. Unset: `real` with an API key or `--simulator`, else `mock`."""
-    api_key: SecretStr | None = _named("LLAMA_CLOUD_API_KEY", "LLAMAPARSE_API_KEY", secret=True)
+    api_key: SecretStr | None = _setting("LLAMA_CLOUD_API_KEY", "LLAMAPARSE_API_KEY", secret=True)
     """The LlamaCloud API key. Unset: none."""
-    base_url: HttpUrl = _named("LLAMA_CLOUD_BASE_URL", "LLAMAPARSE_BASE_URL", default=DEFAULT_BASE_URL)
+    base_url: HttpUrl = _setting("LLAMA_CLOUD_BASE_URL", "LLAMAPARSE_BASE_URL", default=DEFAULT_BASE_URL)
     """The base URL of the LlamaCloud API. Unset: the provider's public API."""
-    public_url: HttpUrl | None = _named("PARSEGATE_PUBLIC_URL")
+    public_url: HttpUrl | None = _setting("PARSEGATE_PUBLIC_URL")
     """The gateway's public URL, to which the provider sends webhooks. Unset: none: results are polled."""
-    secret_key: Annotated[tuple[SecretStr, ...], BeforeValidator(keys_in_hex)] = _named(
+    secret_key: Annotated[tuple[SecretStr, ...], BeforeValidator(parse_hex_keys)] = _setting(
         "PARSEGATE_SECRET_KEY", default=(), secret=True
     )
     """64 hex digits. During rotation, several keys, comma-separated, newest first. Generate one with `python3 -c
     'import secrets; print(secrets.token_hex(32))'` and the next with `parsegate secrets rotate`. Unset: generated by
     `up` in the data directory.
     """
-    webhook_secrets_003: Annotated[tuple[SecretStr, ...], BeforeValidator(several_secrets)] = _named(
+    webhook_secrets_003: Annotated[tuple[SecretStr, ...], BeforeValidator(parse_secrets)] = _setting(
         "LLAMAPARSE_WEBHOOK_SECRET", default=(), secret=True
     )
     """The signing secret of "003" pipeline webhooks. During rotation, several, comma-separated, newest first. Unset:
     none.
     """
-    daily_budget_usd: Annotated[Decimal | None, BeforeValidator(dollars)] = _named("PARSEGATE_DAILY_BUDGET_USD")
+    daily_budget_usd: Annotated[Decimal | None, BeforeValidator(parse_dollars)] = _setting("PARSEGATE_DAILY_BUDGET_USD")
     """The global daily budget in dollars, or `unlimited`. Required in `real` and `hybrid` mode. Unset: none; 10 with
     `--simulator`.
     """
-    budget_timezone: Annotated[ZoneInfo, BeforeValidator(time_zone)] = _named(
+    budget_timezone: Annotated[ZoneInfo, BeforeValidator(parse_time_zone)] = _setting(
         "PARSEGATE_BUDGET_TIMEZONE", default=ZoneInfo("UTC")
     )
     """The time zone in which budget days and months begin, such as `Europe/Berlin`."""
-    on_budget_exhausted: OnExhausted = _named("PARSEGATE_ON_BUDGET_EXHAUSTED", default=OnExhausted.DEFER)
+    on_budget_exhausted: OnExhausted = _setting("PARSEGATE_ON_BUDGET_EXHAUSTED", default=OnExhausted.DEFER)
     """What happens to a job that does not fit the remaining budget: `defer`, `reject` or `mock`."""
-    thresholds: Annotated[tuple[int, ...], BeforeValidator(percents)] = _named(
+    thresholds: Annotated[tuple[int, ...], BeforeValidator(parse_percentages)] = _setting(
         "PARSEGATE_BUDGET_THRESHOLDS", default=(50, 80, 100)
     )
     """Percentages of a budget that are reported once per day or month, as a log line and, with RabbitMQ, a
     `budget.threshold` event. `none` turns this off.
     """
-    prices: Annotated[tuple[Override, ...], BeforeValidator(parse_prices)] = _named("PARSEGATE_PRICES", default=())
+    prices: Annotated[tuple[Override, ...], BeforeValidator(parse_prices)] = _setting("PARSEGATE_PRICES", default=())
     """Overrides of the list prices, in credits. Name only what differs. Per page:
     `fast=1,cost_effective=3,agentic=10,agentic_plus=45,high_confidence=5,forms=10`. For spreadsheets: `sheet` and
     `thousand_cells`, which default to the price of one page. Unset: the list prices.
     """
-    usd_per_credit: Annotated[tuple[Override, ...], BeforeValidator(parse_usd_per_credit)] = _named(
+    usd_per_credit: Annotated[tuple[Override, ...], BeforeValidator(parse_usd_per_credit)] = _setting(
         "PARSEGATE_USD_PER_CREDIT", default=()
     )
     """Dollars per credit. Unset: the provider's list price, 0.00125."""
-    parse_limit: RateLimit = _named("PARSEGATE_PARSE_LIMIT", default=(Rate(50, 10),))
+    parse_limit: RateLimit = _setting("PARSEGATE_PARSE_LIMIT", default=(Rate(50, 10),))
     """Rate limit for creating parse jobs, as COUNT/SECONDS. Combine windows with commas: `50/10,200/60`. `parsegate
     limits set` overrides it until `parsegate limits set parse default`.
     """
-    upload_limit: RateLimit = _named("PARSEGATE_UPLOAD_LIMIT", default=(Rate(50, 5),))
+    upload_limit: RateLimit = _setting("PARSEGATE_UPLOAD_LIMIT", default=(Rate(50, 5),))
     """Rate limit for file uploads to the provider."""
-    read_limit: RateLimit = _named("PARSEGATE_READ_LIMIT", default=(Rate(300, 10),))
+    read_limit: RateLimit = _setting("PARSEGATE_READ_LIMIT", default=(Rate(300, 10),))
     """Rate limit for all other provider calls, such as fetching a job's status or result."""
-    hourly_limit: RateLimit | None = _named("PARSEGATE_HOURLY_LIMIT")
+    hourly_limit: RateLimit | None = _setting("PARSEGATE_HOURLY_LIMIT")
     """Rate limit over all provider calls together. The window can have any length: `1000/3600`, or `20/60` for the free
     plan. Unset: none.
     """
-    max_in_flight: Annotated[int | None, Field(ge=1, le=1_000_000)] = _named("PARSEGATE_MAX_IN_FLIGHT")
+    max_in_flight: Annotated[int | None, Field(ge=1, le=1_000_000)] = _setting("PARSEGATE_MAX_IN_FLIGHT")
     """The maximum number of documents at the provider at once. Unset: none."""
-    doubt_seconds: Seconds = _named("PARSEGATE_DOUBT_SECONDS", default=900)
+    doubt_seconds: Seconds = _setting("PARSEGATE_DOUBT_SECONDS", default=900)
     """How long Parsegate looks for a provider job after the response to its create call was lost, before the document
     may be sent and billed again. Values below a few minutes are for tests.
     """
-    poll_after_seconds: Seconds = _named("PARSEGATE_POLL_AFTER_SECONDS", default=60)
+    poll_after_seconds: Seconds = _setting("PARSEGATE_POLL_AFTER_SECONDS", default=60)
     """How long to wait for a webhook before polling the job. Without `PARSEGATE_PUBLIC_URL`, polling always starts
     after two seconds.
     """
-    stuck_after_seconds: Seconds = _named("PARSEGATE_STUCK_AFTER_SECONDS", default=7200)
+    stuck_after_seconds: Seconds = _setting("PARSEGATE_STUCK_AFTER_SECONDS", default=7200)
     """How long a job may make no progress at the provider before it is cancelled and sent once more. For a pending job
     the time restarts whenever an earlier job runs or finishes. A running job gets this much from its start for every
     100 pages (at least once), or its `processing_control.timeouts` if those allow more.
     """
-    usage_wait_seconds: Seconds = _named("PARSEGATE_USAGE_WAIT_SECONDS", default=86400)
+    usage_wait_seconds: Seconds = _setting("PARSEGATE_USAGE_WAIT_SECONDS", default=86400)
     """How long a job whose cost the provider has not reported keeps its reservation. It is then settled at the reserved
     amount and marked as assumed, or at 0 if it failed before parsing (a protected, broken, unsupported or oversized
     file).
     """
-    slow_call_seconds: Seconds = _named("PARSEGATE_SLOW_CALL_SECONDS", default=20)
+    slow_call_seconds: Seconds = _setting("PARSEGATE_SLOW_CALL_SECONDS", default=20)
     """A provider call that takes longer counts as slow (an upload may take six times as long). When too many calls are
     slow or fail, the circuit breaker stops sending until a probe succeeds.
     """
-    credits_wait_seconds: Seconds = _named("PARSEGATE_CREDITS_WAIT_SECONDS", default=300)
+    credits_wait_seconds: Seconds = _setting("PARSEGATE_CREDITS_WAIT_SECONDS", default=300)
     """How long sending pauses after the provider reports that the account has no credits left. Raising a budget or
     `parsegate mode set real` ends the pause.
     """
-    reuse_seconds: Annotated[int, Field(ge=0)] = _named("PARSEGATE_REUSE_SECONDS", default=172_800)
+    reuse_seconds: Annotated[int, Field(ge=0)] = _setting("PARSEGATE_REUSE_SECONDS", default=172_800)
     """How long a result is reused, at no cost, for the same bytes with the same options. `0` turns reuse off. A request
     with `disable_cache` is always parsed again.
     """
-    reuse_across_tenants: bool = _named("PARSEGATE_REUSE_ACROSS_TENANTS", default=False)
+    reuse_across_tenants: bool = _setting("PARSEGATE_REUSE_ACROSS_TENANTS", default=False)
     """Whether one tenant's results are reused for another tenant. The provider's own 48-hour cache ignores tenants
     either way, so a file that another tenant sent may cost nothing.
     """
-    max_file_mb: Annotated[int, Field(ge=1, le=1_000_000)] = _named("PARSEGATE_MAX_FILE_MB", default=512)
+    max_file_mb: Annotated[int, Field(ge=1, le=1_000_000)] = _setting("PARSEGATE_MAX_FILE_MB", default=512)
     """The maximum document size in megabytes."""
-    token_rate: RateLimit = _named("PARSEGATE_TOKEN_RATE", default=(Rate(10_000, 10),))
+    token_rate: RateLimit = _setting("PARSEGATE_TOKEN_RATE", default=(Rate(10_000, 10),))
     """Rate limit for requests per token and gateway process. Excess requests get 429 with `Retry-After`."""
-    trusted_proxies: Annotated[tuple[str, ...], BeforeValidator(networks)] = _named(
+    trusted_proxies: Annotated[tuple[str, ...], BeforeValidator(parse_networks)] = _setting(
         "PARSEGATE_TRUSTED_PROXIES", default=()
     )
     """Addresses and networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` headers are trusted,
     comma-separated. Same as `--proxy-headers`. Unset: none.
     """
-    retention_days: Annotated[int | None, Field(ge=1)] = _named("PARSEGATE_RETENTION_DAYS")
+    retention_days: Annotated[int | None, Field(ge=1)] = _setting("PARSEGATE_RETENTION_DAYS")
     """Days to keep a document after its last job ends. Its file, result and webhook payloads are then deleted, at the
     provider too. Files uploaded through the LlamaCloud API, batch and service events, and the failure records of
     callback endpoints (kept for at least 30 days) expire by their own age. Unset: none: kept indefinitely.
     """
-    start_wait_seconds: Annotated[int, Field(ge=0)] = _named("PARSEGATE_START_WAIT_SECONDS", default=60)
+    start_wait_seconds: Annotated[int, Field(ge=0)] = _setting("PARSEGATE_START_WAIT_SECONDS", default=60)
     """How long a starting process waits for the database and RabbitMQ before it exits."""
-    client_url: Annotated[str | None, BeforeValidator(http_address)] = _named("PARSEGATE_URL")
+    client_url: Annotated[str | None, BeforeValidator(parse_http_url)] = _setting("PARSEGATE_URL")
     """The gateway URL that client commands use. Unset: the one recorded in the data directory, else
     `http://127.0.0.1:8080`.
     """
-    client_token: SecretStr | None = _named("PARSEGATE_TOKEN", secret=True)
+    client_token: SecretStr | None = _setting("PARSEGATE_TOKEN", secret=True)
     """The API token that client commands use. Unset: the admin token in the data directory."""
 
     @property
@@ -260,18 +262,18 @@ class Settings(BaseModel):
         """True if a daily budget was named, be it `unlimited`."""
         return "daily_budget_usd" in self.model_fields_set
 
-    def prices_at(self, moment: datetime) -> Prices:
+    def prices_at(self, at: datetime) -> Prices:
         """The prices in force at a moment."""
-        return self.prices_on(moment.astimezone(self.budget_timezone).date())
+        return self.prices_on(at.astimezone(self.budget_timezone).date())
 
     def prices_on(self, day: date) -> Prices:
         """The prices in force on a day of the budget's time zone."""
         return prices_at(day, (*self.prices, *self.usd_per_credit))
 
     @property
-    def dollar_days(self) -> list[date]:
+    def price_change_days(self) -> list[date]:
         """The days on which another price of a credit begins, oldest first."""
-        return dollar_days(self.usd_per_credit)
+        return price_change_days(self.usd_per_credit)
 
     @property
     def effective_mode(self) -> Mode:
@@ -331,59 +333,63 @@ def read_settings(environ: Mapping[str, str] | None = None, dotenv: Path | None 
     Raises:
         BadSetting: one clear line, without the value if it is a secret.
     """
-    settings, faults = examine_settings(environ, dotenv)
-    if faults:
-        more = f"; run 'parsegate doctor' to see {len(faults) - 1} more" if len(faults) > 1 else ""
-        raise BadSetting(f"{faults[0]}{more}")
+    settings, errors = validate_settings(environ, dotenv)
+    if errors:
+        more = f"; run 'parsegate doctor' to see {len(errors) - 1} more" if len(errors) > 1 else ""
+        raise BadSetting(f"{errors[0]}{more}")
     return settings
 
 
-def examine_settings(
+def validate_settings(
     environ: Mapping[str, str] | None = None, dotenv: Path | None = Path(".env")
 ) -> tuple[Settings, list[str]]:
     """The settings as `read_settings` reads them, those that can't be used left out, and a sentence about each."""
-    found, faults = _given(environ, dotenv)
+    variables, errors = _read_variables(environ, dotenv)
     values: dict[str, str] = {}
-    named: dict[str, str] = {}
+    given_names: dict[str, str] = {}
     files: list[Path] = []
     for field in Settings.model_fields:
         names = setting_names(field)
-        name = next((name for name in names if name in found or f"{name}_FILE" in found), None)
+        name = next((name for name in names if name in variables or f"{name}_FILE" in variables), None)
         if name is None:
             continue
-        if name not in found:
-            files.append(Path(found[f"{name}_FILE"]).absolute())
+        if name not in variables:
+            files.append(Path(variables[f"{name}_FILE"]).absolute())
         try:
-            values[names[0]] = found[name] if name in found else read_secret(name, found[f"{name}_FILE"])
-            named[names[0]] = name
+            values[names[0]] = variables[name] if name in variables else read_secret(name, variables[f"{name}_FILE"])
+            given_names[names[0]] = name
         except BadSetting as error:
-            faults.append(str(error))
+            errors.append(str(error))
     try:
         settings = Settings.model_validate(values)
     except ValidationError as error:
-        hidden = {setting_names(field)[0] for field in Settings.model_fields if is_secret(field)}
+        secret_names = {setting_names(field)[0] for field in Settings.model_fields if is_secret(field)}
         for problem in error.errors(include_url=False, include_input=False):
-            first = str(problem["loc"][0])
-            text, name = values.pop(first, None), named[first]
+            preferred = str(problem["loc"][0])
+            text, name = values.pop(preferred, None), given_names[preferred]
             if text is not None:
-                faults.append(fault(name, dict(problem), text if name in found and first not in hidden else None))
+                errors.append(
+                    describe_invalid_setting(
+                        name, dict(problem), text if name in variables and preferred not in secret_names else None
+                    )
+                )
         settings = Settings.model_validate(values)
     settings._files = tuple(files)
-    return settings, faults
+    return settings, errors
 
 
 def find_unknown_settings(environ: Mapping[str, str] | None = None, dotenv: Path | None = Path(".env")) -> list[str]:
     """What looks like a setting of Parsegate and is none, a sentence each."""
     known = (name for field in Settings.model_fields for name in setting_names(field))
-    return unknown_names(_given(environ, dotenv)[0], known)
+    return describe_unknown_names(_read_variables(environ, dotenv)[0], known)
 
 
-def _given(environ: Mapping[str, str] | None, dotenv: Path | None) -> tuple[dict[str, str], list[str]]:
+def _read_variables(environ: Mapping[str, str] | None, dotenv: Path | None) -> tuple[dict[str, str], list[str]]:
     """What is set, the environment over the file, and what is wrong with the file."""
-    found, faults = {}, []
+    variables, errors = {}, []
     try:
-        found = read_dotenv(dotenv) if dotenv is not None else {}
+        variables = read_dotenv(dotenv) if dotenv is not None else {}
     except BadSetting as error:
-        faults.append(str(error))
-    found.update({name: value for name, value in (os.environ if environ is None else environ).items() if value})
-    return found, faults
+        errors.append(str(error))
+    variables.update({name: value for name, value in (os.environ if environ is None else environ).items() if value})
+    return variables, errors

@@ -8,16 +8,16 @@ from typing import Any, Final
 import falcon.asgi
 
 from domain.wire.signatures import EVENT_ROUTE
-from gateway.dashboard.pages import pages
+from gateway.dashboard.pages import dashboard_routes
 from gateway.dashboard.session import Sessions
 from gateway.dependencies import Dependencies
-from gateway.http.auth import Authentication, Guarded
-from gateway.http.bodies import Allowance
+from gateway.http.auth import Authentication, Resource
+from gateway.http.bodies import ByteQuota
 from gateway.http.middleware import RequestLog
-from gateway.http.problems import install
-from gateway.llamacloud.create import Creation
+from gateway.http.problems import add_error_handlers
+from gateway.llamacloud.create import JobCreator
 from gateway.llamacloud.files import FileContent, FileItem, Files, FilesQuery
-from gateway.llamacloud.links import ArtifactDownloads, Downloads, Links
+from gateway.llamacloud.links import ArtifactDownloads, Downloads, LinkSigner
 from gateway.llamacloud.parse import ParseCancel, ParseJob, ParseJobs, ParseUpload
 from gateway.llamacloud.reader import reader_routes
 from gateway.llamacloud.versions import ParseVersions
@@ -36,28 +36,28 @@ from gateway.v1.documents.redo import Redo
 from gateway.v1.documents.resource import DocumentJob, Documents
 from gateway.v1.money.budget import BudgetResource
 from gateway.v1.money.drifts import DriftExplanation, Drifts
-from gateway.v1.money.page_counts import CountingDesk
+from gateway.v1.money.page_counts import PageCounter
 from gateway.v1.money.quote import Quotes
 from gateway.v1.money.usage import UsageResource
 from gateway.v1.results.artifacts import ArtifactContent, Artifacts
 from gateway.v1.results.resource import Result
-from gateway.webhooks.intake import Events
+from gateway.webhooks.intake import WebhookIntake
 from gateway.webhooks.llamaparse import LlamaParseWebhook
 from gateway.webhooks.pipeline_003 import Webhook003
-from gateway.webhooks.rejections import RejectedWebhooks, Rejections
+from gateway.webhooks.rejections import RejectedWebhooks, RejectionLog
 
 Event = dict[str, Any]
 Receive = Callable[[], Awaitable[Event]]
 Send = Callable[[Event], Awaitable[None]]
 Asgi = Callable[[Event, Receive, Send], Awaitable[None]]
 
-UNSIGNED_BYTES: Final = 64 * 1024 * 1024
+MAX_UNVERIFIED_BYTES: Final = 64 * 1024 * 1024
 """Bytes of webhooks' bodies that are in memory at most before their signatures were looked at, over all senders."""
 
 __all__ = ["Dependencies", "create_app"]
 
 
-class AtOnce:
+class EarlyRouting:
     """An ASGI application around another one, which then answers without waiting for the first byte of a body.
 
     Falcon waits for it before routing. What is refused by its headers alone (no token, too large) would be refused
@@ -69,17 +69,17 @@ class AtOnce:
 
     async def __call__(self, scope: Event, receive: Receive, send: Send) -> None:
         """One request."""
-        await self._app(scope, _beginning(receive) if scope["type"] == "http" else receive, send)
+        await self._app(scope, _with_empty_first_chunk(receive) if scope["type"] == "http" else receive, send)
 
 
-def _beginning(receive: Receive) -> Receive:
-    begun = False
+def _with_empty_first_chunk(receive: Receive) -> Receive:
+    started = False
 
     async def receive_more() -> Event:
-        nonlocal begun
-        if begun:
+        nonlocal started
+        if started:
             return await receive()
-        begun = True
+        started = True
         return {"type": "http.request", "body": b"", "more_body": True}
 
     return receive_more
@@ -99,20 +99,20 @@ def create_app(dependencies: Dependencies) -> Asgi:
         Authentication(dependencies.pool, dependencies.clock, dependencies.monotonic, settings.token_rate, sessions),
     ]
     app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware)
-    install(app, lambda job_id: dependencies.nudge("refetch_result", job_id=job_id))
+    add_error_handlers(app, lambda job_id: dependencies.nudge("refetch_result", job_id=job_id))
     for template, resource in routes(dependencies).items():
         app.add_route(template, resource)
-    return AtOnce(app)
+    return EarlyRouting(app)
 
 
-def events_of(dependencies: Dependencies) -> Events:
+def webhook_intake(dependencies: Dependencies) -> WebhookIntake:
     """What takes the provider's events in."""
-    return Events(dependencies.settings.secret_key_bytes, dependencies.publisher, dependencies.host_clock)
+    return WebhookIntake(dependencies.settings.secret_key_bytes, dependencies.publisher, dependencies.host_clock)
 
 
-def _llamacloud(dependencies: Dependencies, counting: CountingDesk) -> dict[str, Guarded]:
+def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dict[str, Resource]:
     """LlamaCloud's own interface."""
-    creation, links = Creation(dependencies, counting), Links(dependencies)
+    creation, links = JobCreator(dependencies, counting), LinkSigner(dependencies)
     return {
         "/api/v1/beta/files": Files(dependencies),
         "/api/v1/beta/files/query": FilesQuery(dependencies),
@@ -129,14 +129,14 @@ def _llamacloud(dependencies: Dependencies, counting: CountingDesk) -> dict[str,
     }
 
 
-def routes(dependencies: Dependencies) -> dict[str, Guarded]:
+def routes(dependencies: Dependencies) -> dict[str, Resource]:
     """Every route: template to resource."""
     keys, clock = dependencies.settings.secret_key_bytes, dependencies.host_clock
-    rejections, allowance = Rejections(dependencies.pool, clock), Allowance(UNSIGNED_BYTES)
+    rejections, allowance = RejectionLog(dependencies.pool, clock), ByteQuota(MAX_UNVERIFIED_BYTES)
     webhook_003 = Webhook003(dependencies, rejections, allowance)
-    counting = CountingDesk(dependencies.pool, dependencies.settings.max_file_bytes, dependencies.parsers)
-    table: dict[str, Guarded] = {
-        EVENT_ROUTE: LlamaParseWebhook(events_of(dependencies), rejections, allowance),
+    counting = PageCounter(dependencies.pool, dependencies.settings.max_file_bytes, dependencies.parsers)
+    table: dict[str, Resource] = {
+        EVENT_ROUTE: LlamaParseWebhook(webhook_intake(dependencies), rejections, allowance),
         "/api/v1/webhooks/llamaparse": webhook_003,
         "/webhook/llamaparse/{job_id}": webhook_003,
         "/v1/webhooks/rejected": RejectedWebhooks(dependencies, rejections),
@@ -168,8 +168,8 @@ def routes(dependencies: Dependencies) -> dict[str, Guarded]:
         "/v1/drifts/{drift_id:int(min=1,max=9223372036854775807)}/explain": DriftExplanation(dependencies),
         "/v1/limits": LimitsResource(dependencies),
         "/v1/mode": ModeResource(dependencies),
-        **_llamacloud(dependencies, counting),
-        **pages(dependencies, Sessions(keys, clock), rejections),
+        **_llamacloud_routes(dependencies, counting),
+        **dashboard_routes(dependencies, Sessions(keys, clock), rejections),
         "/healthz": Healthz(),
         "/readyz": Readyz(dependencies),
         "/metrics": Metrics(dependencies),

@@ -16,8 +16,8 @@ from domain.clock import Clock
 from domain.settings import Mode, Settings
 from domain.wire.messages import Message
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import json_of, read_json_body
-from gateway.http.bulkhead import Turns
+from gateway.http.bodies import parse_json_body, read_json_body
+from gateway.http.bulkhead import Bulkhead
 from gateway.http.problems import RETRY_AFTER_S, Problem
 from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import run_in
@@ -27,9 +27,9 @@ from models.jobs.correlation import labels_of, labels_of_job
 from models.storage.store import Store
 from models.tables import Job
 
-SMALL: Final = 4 * 1024
+MAX_INLINE_BYTES: Final = 4 * 1024
 """Bytes that take no longer to be read than a request takes anyway, whatever they say."""
-READ_WAIT_S: Final = 5.0
+PARSE_WAIT_S: Final = 5.0
 """How long a large request waits until others of its token are read: it is in memory meanwhile."""
 
 T = TypeVar("T")
@@ -66,10 +66,10 @@ class Dependencies:
     pool: ThreadPoolExecutor
     host_clock: Clock = host_now
     monotonic: Callable[[], float] = time.monotonic
-    # One more than a tenant's documents take (`gateway.v1.money.page_counts.PLACES`): it starts only when another tenant comes.
+    # One more than a tenant's documents take (`gateway.v1.money.page_counts.MAX_COUNTS_PER_TENANT`): it starts only when another tenant comes.
     parsers: ParserPool = field(default_factory=lambda: ParserPool(most=MOST_CHILDREN + 1))
     times: RequestTimes = field(default_factory=RequestTimes)
-    reading: Turns = field(default_factory=lambda: Turns(1))
+    reading: Bulkhead = field(default_factory=lambda: Bulkhead(1))
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """What `reader` makes of so many bytes, or characters, of a request.
@@ -80,25 +80,25 @@ class Dependencies:
         Raises:
             Problem: 503, others of this token take too long.
         """
-        if size <= SMALL:
+        if size <= MAX_INLINE_BYTES:
             return reader()
         token = str(bearer_of(req).token_id)
-        words = "Other requests with this token are still being read. Try again shortly."
-        busy = Problem(503, "reading_busy", words, headers={"Retry-After": str(RETRY_AFTER_S)})
-        async with self.reading.held(token, READ_WAIT_S, busy):
+        detail = "Other requests with this token are still being read. Try again shortly."
+        busy = Problem(503, "reading_busy", detail, headers={"Retry-After": str(RETRY_AFTER_S)})
+        async with self.reading.permit(token, PARSE_WAIT_S, busy):
             return await run_in(self.pool, reader)
 
     async def read_json(self, req: falcon.asgi.Request, max_bytes: int, usage: str) -> Any:
         """What a body says that may be large; see `gateway.http.bodies.read_json`."""
         body = await read_json_body(req, max_bytes, usage)
-        return await self.read(req, len(body), lambda: json_of(body))
+        return await self.read(req, len(body), lambda: parse_json_body(body))
 
     async def nudge_job(self, actor_name: str, job: Job) -> None:
         """Have an actor look at a job now. If that fails, the log says so: what is unfinished is due again."""
-        message = Message.nudge(actor_name, self.host_clock(), labels_of_job(job), job_id=job.job_id)
+        message = Message.for_actor(actor_name, self.host_clock(), labels_of_job(job), job_id=job.job_id)
         await self.publisher.nudge(message)
 
     async def nudge(self, actor_name: str, **ids: UUID) -> None:
         """The same for something else, or a job of which only the id is at hand."""
         labels = await run_in(self.pool, labels_of, ids)
-        await self.publisher.nudge(Message.nudge(actor_name, self.host_clock(), labels, **ids))
+        await self.publisher.nudge(Message.for_actor(actor_name, self.host_clock(), labels, **ids))

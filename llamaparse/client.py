@@ -21,7 +21,7 @@ from domain.errors import NotFound, OddAnswer, OrderRefused
 from llamaparse.downloads import Downloader
 from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.expansions import Expansions
-from llamaparse.responses import Answer
+from llamaparse.responses import JsonResponse
 from llamaparse.result_body import FullResult, read_full_result
 from llamaparse.schemas import (
     Created,
@@ -35,7 +35,7 @@ from llamaparse.schemas import (
     ParseResult,
     Versions,
 )
-from llamaparse.session import Call, Document, Exchange, Timeouts
+from llamaparse.session import Call, Session, Timeouts, UploadStream
 
 __all__ = ["LlamaParseClient", "Timeouts"]
 
@@ -43,9 +43,9 @@ FILES: Final = "/api/v1/beta/files"
 PARSE: Final = "/api/v2/parse"
 
 MIB: Final = 1024 * 1024
-LONGEST_ID: Final = 512
-SHORTEST_SECRET: Final = 8
-MOST_PAGES: Final = 10_000
+MAX_ID_LENGTH: Final = 512
+MIN_SECRET_LENGTH: Final = 8
+MAX_LIST_PAGES: Final = 10_000
 """A list of more pages than this isn't one: the provider goes in circles."""
 FULL_RESULT_FACTOR: Final = 4
 """A full result repeats its text in `markdown_full`, `text_full` and the items, so it may be this much larger."""
@@ -80,7 +80,7 @@ class LlamaParseClient:
         max_result_bytes: int = 256 * MIB,
         max_answer_bytes: int = 8 * MIB,
     ) -> None:
-        self._exchange = Exchange(base_url, api_key, timeouts=timeouts, transport=transport)
+        self._session = Session(base_url, api_key, timeouts=timeouts, transport=transport)
         self._timeouts = timeouts
         self._transport = transport
         self.expansions = Expansions()
@@ -90,12 +90,12 @@ class LlamaParseClient:
     @property
     def base_url(self) -> str:
         """Where the calls go, without a slash at the end: an attempt is settled only there."""
-        return self._exchange.base_url
+        return self._session.base_url
 
     @property
     def key_id(self) -> str:
         """Tells one key from another without telling the key: the first 12 hex digits of its SHA-256."""
-        return self._exchange.key_id
+        return self._session.key_id
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}(base_url={self.base_url!r})"
@@ -110,7 +110,7 @@ class LlamaParseClient:
 
     def close(self) -> None:
         """Close all connections."""
-        self._exchange.close()
+        self._session.close()
 
     # Files
 
@@ -132,18 +132,18 @@ class LlamaParseClient:
             method="POST",
             path=FILES,
             form=form,
-            document=Document(content, filename, content_type),
+            document=UploadStream(content, filename, content_type),
             deadline_s=self._timeouts.upload_deadline_s,
             limit_bytes=self._max_answer_bytes,
         )
-        answer = self._exchange.ask(call)
-        return answer.read(File, server_date=answer.reply.server_date)
+        response = self._session.request_json(call)
+        return response.parse(File, server_date=response.raw.server_date)
 
     def get_file(self, file_id: str) -> File:
         """What is known of an uploaded file."""
-        answer = self._ask("GET", f"{FILES}/{_segment(file_id, 'file')}")
-        file = answer.read(File, server_date=answer.reply.server_date)
-        _check_same(file.id, file_id, answer)
+        response = self._request("GET", f"{FILES}/{_path_segment(file_id, 'file')}")
+        file = response.parse(File, server_date=response.raw.server_date)
+        _check_id(file.id, file_id, response)
         return file
 
     def list_files(self, *, external_file_id: str) -> FilePage:
@@ -151,11 +151,11 @@ class LlamaParseClient:
 
         Look at each one's id: a server that does not know the filter shows everybody's.
         """
-        return self._ask("GET", FILES, params={"external_file_id": external_file_id}).read(FilePage)
+        return self._request("GET", FILES, params={"external_file_id": external_file_id}).parse(FilePage)
 
     def delete_file(self, file_id: str) -> None:
         """Delete an uploaded file."""
-        self._exchange.send(self._call("DELETE", f"{FILES}/{_segment(file_id, 'file')}"))
+        self._session.send(self._free_call("DELETE", f"{FILES}/{_path_segment(file_id, 'file')}"))
 
     # Jobs
 
@@ -174,15 +174,15 @@ class LlamaParseClient:
         call = Call(
             method="POST",
             path=PARSE,
-            body=_json(request),
+            body=_encode_request(request),
             paid=True,
             secrets=_secrets(request),
             deadline_s=self._timeouts.deadline_s,
             until=until,
             limit_bytes=self._max_answer_bytes,
         )
-        answer = self._exchange.ask(call)
-        return Created(answer.read(Job), answer.reply.server_date)
+        response = self._session.request_json(call)
+        return Created(response.parse(Job), response.raw.server_date)
 
     def upload_and_create(
         self, content: BinaryIO, filename: str, request: ParseRequest, *, content_type: str | None = None
@@ -200,41 +200,41 @@ class LlamaParseClient:
         call = Call(
             method="POST",
             path=f"{PARSE}/upload",
-            form={"configuration": _json(request).decode()},
-            document=Document(content, filename, content_type),
+            form={"configuration": _encode_request(request).decode()},
+            document=UploadStream(content, filename, content_type),
             paid=True,
             secrets=_secrets(request),
             deadline_s=self._timeouts.upload_deadline_s,
             limit_bytes=self._max_answer_bytes,
         )
-        answer = self._exchange.ask(call)
-        return Created(answer.read(Job), answer.reply.server_date)
+        response = self._session.request_json(call)
+        return Created(response.parse(Job), response.raw.server_date)
 
     def get_job(self, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
         """A job with the expansions asked for, such as ``markdown``, ``text``, ``items``, ``metadata``, ``usage``."""
         call = Call(
             method="GET",
-            path=f"{PARSE}/{_segment(job_id, 'job')}",
+            path=f"{PARSE}/{_path_segment(job_id, 'job')}",
             params={"expand": list(expand)} if expand else {},
             deadline_s=self._timeouts.result_deadline_s,
             limit_bytes=self._max_result_bytes,
         )
-        answer = self._exchange.ask(call)
-        result = answer.read(ParseResult, raw=answer.data, server_date=answer.reply.server_date)
-        _check_same(result.job.id, job_id, answer)
+        response = self._session.request_json(call)
+        result = response.parse(ParseResult, raw=response.data, server_date=response.raw.server_date)
+        _check_id(result.job.id, job_id, response)
         return result
 
     def get_result(self, job_id: str, expand: Sequence[str]) -> FullResult:
         """Like `get_job`, for storing a result: its parts are kept as the JSON text that the provider sent."""
         call = Call(
             method="GET",
-            path=f"{PARSE}/{_segment(job_id, 'job')}",
+            path=f"{PARSE}/{_path_segment(job_id, 'job')}",
             params={"expand": list(expand)},
             deadline_s=self._timeouts.result_deadline_s,
             limit_bytes=FULL_RESULT_FACTOR * self._max_result_bytes,
         )
-        result, answer = read_full_result(self._exchange.send(call), self._exchange.rules(call))
-        _check_same(result.job.id, job_id, answer)
+        result, response = read_full_result(self._session.send(call), self._session.policy(call))
+        _check_id(result.job.id, job_id, response)
         return result
 
     def downloader(self, guard: AddressGuard) -> AbstractContextManager[Downloader]:
@@ -252,16 +252,16 @@ class LlamaParseClient:
         page_token: str | None = None,
     ) -> JobPage:
         """One page of the project's jobs. Times are aware datetimes; None, or no job id, filters nothing."""
-        given: dict[str, str | Sequence[str] | None] = {
-            "created_at_on_or_after": _utc(created_on_or_after),
-            "created_at_on_or_before": _utc(created_on_or_before),
+        filters: dict[str, str | Sequence[str] | None] = {
+            "created_at_on_or_after": _format_time(created_on_or_after),
+            "created_at_on_or_before": _format_time(created_on_or_before),
             "status": None if status is None else status.value,
             "job_ids": list(job_ids or ()),
             "page_size": None if page_size is None else str(page_size),
             "page_token": page_token,
         }
-        answer = self._ask("GET", PARSE, params={name: value for name, value in given.items() if value})
-        return answer.read(JobPage, server_date=answer.reply.server_date)
+        response = self._request("GET", PARSE, params={name: value for name, value in filters.items() if value})
+        return response.parse(JobPage, server_date=response.raw.server_date)
 
     def iterate_jobs(
         self,
@@ -279,7 +279,7 @@ class LlamaParseClient:
         """
         token: str | None = None
         seen: set[str] = set()
-        for _ in range(MOST_PAGES):
+        for _ in range(MAX_LIST_PAGES):
             page = self.list_jobs(
                 created_on_or_after=created_on_or_after,
                 created_on_or_before=created_on_or_before,
@@ -295,27 +295,27 @@ class LlamaParseClient:
             if token in seen:
                 raise OddAnswer("the provider's job list returned the same page token twice")
             seen.add(token)
-        raise OddAnswer(f"the provider's job list has more than {MOST_PAGES:,} pages")
+        raise OddAnswer(f"the provider's job list has more than {MAX_LIST_PAGES:,} pages")
 
     def cancel_job(self, job_id: str) -> Job:
         """Cancel a job that has not ended."""
-        answer = self._ask("POST", f"{PARSE}/{_segment(job_id, 'job')}/cancel")
-        job = answer.read(Job)
-        _check_same(job.id, job_id, answer)
+        response = self._request("POST", f"{PARSE}/{_path_segment(job_id, 'job')}/cancel")
+        job = response.parse(Job)
+        _check_id(job.id, job_id, response)
         return job
 
     def delete_job(self, job_id: str) -> Deleted:
         """Delete a job that has ended."""
-        answer = self._ask("DELETE", f"{PARSE}/{_segment(job_id, 'job')}")
-        deleted = answer.read(Deleted)
-        _check_same(deleted.id, job_id, answer)
+        response = self._request("DELETE", f"{PARSE}/{_path_segment(job_id, 'job')}")
+        deleted = response.parse(Deleted)
+        _check_id(deleted.id, job_id, response)
         return deleted
 
     def versions(self) -> Versions:
         """The versions of each tier."""
-        return self._ask("GET", f"{PARSE}/versions").read(Versions)
+        return self._request("GET", f"{PARSE}/versions").parse(Versions)
 
-    def _call(self, method: str, path: str, params: Mapping[str, str | Sequence[str]] | None = None) -> Call:
+    def _free_call(self, method: str, path: str, params: Mapping[str, str | Sequence[str]] | None = None) -> Call:
         """A free call with the ordinary limits."""
         return Call(
             method=method,
@@ -325,25 +325,25 @@ class LlamaParseClient:
             limit_bytes=self._max_answer_bytes,
         )
 
-    def _ask(self, method: str, path: str, params: Mapping[str, str | Sequence[str]] | None = None) -> Answer:
-        return self._exchange.ask(self._call(method, path, params))
+    def _request(self, method: str, path: str, params: Mapping[str, str | Sequence[str]] | None = None) -> JsonResponse:
+        return self._session.request_json(self._free_call(method, path, params))
 
 
-def _segment(opaque_id: str, what: str) -> str:
+def _path_segment(opaque_id: str, kind: str) -> str:
     """An id as one segment of a path, whatever is in it.
 
     Raises:
         NotFound: nothing can have this id: empty it would name the list, and dots would name the folder above.
     """
-    if opaque_id.strip(".") and len(opaque_id) <= LONGEST_ID:
+    if opaque_id.strip(".") and len(opaque_id) <= MAX_ID_LENGTH:
         try:
             return quote(opaque_id, safe="")
         except UnicodeEncodeError:  # a lone surrogate
             pass
-    raise NotFound(f"there is no {what} with the id {opaque_id[:60]!r}")
+    raise NotFound(f"there is no {kind} with the id {opaque_id[:60]!r}")
 
 
-def _json(request: ParseRequest) -> bytes:
+def _encode_request(request: ParseRequest) -> bytes:
     """The request's body.
 
     Raises:
@@ -358,11 +358,11 @@ def _json(request: ParseRequest) -> bytes:
 def _secrets(request: ParseRequest) -> list[str | None]:
     """What the request carries that nobody may see, but for words too short to be a secret."""
     webhooks = request.webhook_configurations
-    headers = [value for webhook in webhooks for value in webhook.headers.values() if len(value) >= SHORTEST_SECRET]
+    headers = [value for webhook in webhooks for value in webhook.headers.values() if len(value) >= MIN_SECRET_LENGTH]
     return [*(webhook.signing_secret for webhook in webhooks), *headers]
 
 
-def _utc(moment: datetime | None) -> str | None:
+def _format_time(moment: datetime | None) -> str | None:
     if moment is None:
         return None
     if moment.tzinfo is None:
@@ -370,11 +370,11 @@ def _utc(moment: datetime | None) -> str | None:
     return format_utc(moment)
 
 
-def _check_same(got: str, wanted: str, answer: Answer) -> None:
+def _check_id(actual: str, expected: str, response: JsonResponse) -> None:
     """A cache or a proxy that mixes up its answers must not settle one job with another's.
 
     Raises:
         OddAnswer: the answer is about something else than was asked for.
     """
-    if got != wanted:
-        raise answer.odd("the response has a different id than the request")
+    if actual != expected:
+        raise response.invalid("the response has a different id than the request")

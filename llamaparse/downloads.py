@@ -89,11 +89,11 @@ class Downloader:
             DownloadFailed: the link is refused, can't be reached, or is not answered with 200.
         """
         with ExitStack() as stack:
-            with _failures():
+            with _translate_errors():
                 response = stack.enter_context(follow_redirects(self._client_for, url, self._extensions))
             if response.status_code != 200:
                 raise DownloadFailed(f"HTTP {response.status_code}", status=response.status_code)
-            yield Download(media_type(response.headers.get("Content-Type")), _body(response, expected_bytes))
+            yield Download(media_type(response.headers.get("Content-Type")), _iter_body(response, expected_bytes))
 
     def _client_for(self, url: httpx.URL) -> httpx.Client:
         return self._exempt if _origin(url) == self._origin and not url.userinfo else self._guarded
@@ -121,9 +121,9 @@ def _client(transport: httpx.BaseTransport, timeouts: Timeouts) -> httpx.Client:
     )
 
 
-def _body(response: httpx.Response, expected_bytes: int | None) -> Iterator[bytes]:
+def _iter_body(response: httpx.Response, expected_bytes: int | None) -> Iterator[bytes]:
     size = 0
-    with _failures():
+    with _translate_errors():
         for chunk in response.iter_bytes():
             size += len(chunk)
             if size > MAX_FILE_BYTES:
@@ -135,7 +135,7 @@ def _body(response: httpx.Response, expected_bytes: int | None) -> Iterator[byte
 
 
 @contextmanager
-def _failures() -> Iterator[None]:
+def _translate_errors() -> Iterator[None]:
     """Translate errors. Those of httpx can quote the link, so only their type is kept."""
     try:
         yield

@@ -130,7 +130,7 @@ class Expansions:
             self.forget(request)
         return bool(refused)
 
-    def keeps_failing(self, request: ResultRequest) -> bool:
+    def count_failure(self, request: ResultRequest) -> bool:
         """Count a server error. True every `FAILURES_BEFORE_NARROWING` times: then one part may be the cause."""
         with self._lock:
             if len(self._failures) > MAX_REMEMBERED:

@@ -11,11 +11,11 @@ from typing import Any, Final
 import msgspec
 from pydantic import Field, SkipValidation
 
-from llamaparse.responses import Answer, Reply, Rules, json_object
+from llamaparse.responses import JsonResponse, RawResponse, ResponsePolicy, json_object
 from llamaparse.schemas import ParseResult
 
 _DECODED: Final = ("job", "job_metadata", "markdown", "text")
-_SLICE: Final = 1024 * 1024
+_SLICE_BYTES: Final = 1024 * 1024
 _SPLIT: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
@@ -40,27 +40,27 @@ class FullResult(ParseResult):
         return json.loads(bytes(self.encoded(name)))
 
 
-def read_full_result(reply: Reply, rules: Rules) -> tuple[FullResult, Answer]:
+def read_full_result(raw: RawResponse, policy: ResponsePolicy) -> tuple[FullResult, JsonResponse]:
     """The result in a 2xx response.
 
     Raises:
         OddAnswer: the body is not a JSON object of the expected shape.
     """
-    encoded, decoded = _split(reply, rules)
-    answer = Answer(decoded, reply, rules)
+    encoded, decoded = _split(raw, policy)
+    response = JsonResponse(decoded, raw, policy)
     parts = {name: part for name, part in encoded.items() if name != "job" and memoryview(part) != memoryview(b"null")}
-    return answer.read(FullResult, raw=decoded, parts=parts, server_date=reply.server_date), answer
+    return response.parse(FullResult, raw=decoded, parts=parts, server_date=raw.server_date), response
 
 
-def _split(reply: Reply, rules: Rules) -> tuple[Mapping[str, bytes | msgspec.Raw], dict[str, object]]:
-    is_json = reply.headers.get("Content-Type", "json").partition(";")[0].strip().lower().endswith("json")
-    if is_json and not any(secret.encode() in reply.body for secret in rules.secrets):
+def _split(raw: RawResponse, policy: ResponsePolicy) -> tuple[Mapping[str, bytes | msgspec.Raw], dict[str, object]]:
+    is_json = raw.headers.get("Content-Type", "json").partition(";")[0].strip().lower().endswith("json")
+    if is_json and not any(secret.encode() in raw.body for secret in policy.secrets):
         with suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-            _check_utf8(reply.body)
-            parts = _SPLIT.decode(reply.body)
+            _check_utf8(raw.body)
+            parts = _SPLIT.decode(raw.body)
             return parts, {name: msgspec.json.decode(parts[name]) for name in _DECODED if name in parts}
     # The standard path hides echoed secrets, accepts lone surrogates, and explains what is wrong with a bad body.
-    data = json_object(reply, rules)
+    data = json_object(raw, policy)
     encoded = {name: json.dumps(value).encode() for name, value in data.items()}
     return encoded, {name: data[name] for name in _DECODED if name in data}
 
@@ -68,5 +68,5 @@ def _split(reply: Reply, rules: Rules) -> tuple[Mapping[str, bytes | msgspec.Raw
 def _check_utf8(body: bytes) -> None:
     """msgspec does not check the strings that it skips."""
     decoder = codecs.getincrementaldecoder("utf-8")()
-    for start in range(0, len(body), _SLICE):
-        decoder.decode(body[start : start + _SLICE])
+    for start in range(0, len(body), _SLICE_BYTES):
+        decoder.decode(body[start : start + _SLICE_BYTES])

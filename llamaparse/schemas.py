@@ -36,7 +36,7 @@ from domain.errors import (
 from domain.money.amounts import Millicredits, from_credits
 from domain.wire.strict_json import check_text
 
-MOST_CREDITS: Final = 10**9
+MAX_CREDITS: Final = 10**9
 """More than this for one job is no amount but a mistake."""
 MAX_FAILURE_TEXT: Final = 290
 """How many characters of a failed job's `error_message` are kept."""
@@ -47,7 +47,7 @@ Many = Annotated[tuple[Row, ...], FailFast()]
 """The first wrong one is enough: an answer has room for millions, and to collect what is wrong takes seconds."""
 
 
-def _moment(value: object) -> datetime:
+def _parse_timestamp(value: object) -> datetime:
     """RFC 3339 as aware UTC. Without an offset it is taken as UTC, which is what the provider's servers run on."""
     if not isinstance(value, str):
         raise ValueError("a timestamp must be a string")
@@ -61,13 +61,13 @@ def _millicredits(value: object) -> Millicredits | None:
         return None
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise ValueError("credits must be a number")
-    if not 0 <= value <= MOST_CREDITS:
+    if not 0 <= value <= MAX_CREDITS:
         raise ValueError("credits must be finite, not negative and within a plausible range")
     # A sum of floats at the provider's (0.1 + 0.2) must not round up to a millicredit of its own.
     return from_credits(round(Decimal(repr(value)), 9))
 
 
-def _clean(value: object) -> object:
+def _sanitize(value: object) -> object:
     """Text that can be stored: JSON can carry lone surrogates and NULs, which UTF-8 files and PostgreSQL can't."""
     if not isinstance(value, str):
         return value
@@ -79,16 +79,16 @@ def _clean(value: object) -> object:
     return value.replace("\0", "\ufffd")
 
 
-def _storable(value: str) -> str:
+def _check_storable(value: str) -> str:
     check_text(value)
     return value
 
 
-Text = Annotated[str, BeforeValidator(_clean)]
-Name = Annotated[str, AfterValidator(_storable)]
+Text = Annotated[str, BeforeValidator(_sanitize)]
+Name = Annotated[str, AfterValidator(_check_storable)]
 """What we store and give back to the provider as it is: one that can't be stored is refused, and never changed."""
 Id = Annotated[Name, Field(min_length=1)]
-Moment = Annotated[datetime, BeforeValidator(_moment)]
+Timestamp = Annotated[datetime, BeforeValidator(_parse_timestamp)]
 PageNumber = Annotated[int, Field(strict=True, ge=1)]
 
 
@@ -107,13 +107,13 @@ class JobStatus(StrEnum):
         return self in {JobStatus.COMPLETED, JobStatus.FAILED, JobStatus.CANCELLED}
 
 
-class Answered(BaseModel):
+class ResponseModel(BaseModel):
     """Part of an answer. Unknown fields are in `model_extra`."""
 
     model_config = ConfigDict(frozen=True, extra="allow")
 
 
-class File(Answered):
+class File(ResponseModel):
     """An uploaded file. `server_date` is the answer's own `Date`, an aware UTC datetime."""
 
     id: Id
@@ -124,27 +124,27 @@ class File(Answered):
     server_date: datetime | None = None
 
 
-class FilePage(Answered):
+class FilePage(ResponseModel):
     """One page of the list of files; `next_page_token` is None on the last one."""
 
     items: Many[File]
     next_page_token: Annotated[Name | None, BeforeValidator(lambda token: token or None)] = None
 
 
-class Usage(Answered):
+class Usage(ResponseModel):
     """What was billed; None until billing has recorded it, which can be after the result is there."""
 
     millicredits: Annotated[Millicredits | None, BeforeValidator(_millicredits)] = Field(default=None, alias="credits")
 
 
-class Job(Answered):
+class Job(ResponseModel):
     """A parse job. Times are aware UTC datetimes."""
 
     id: Id
     project_id: Name
     status: JobStatus
-    created_at: Moment | None = None
-    updated_at: Moment | None = None
+    created_at: Timestamp | None = None
+    updated_at: Timestamp | None = None
     error_message: Text | None = None
     name: Text | None = None
     tier: Text | None = None
@@ -157,7 +157,7 @@ class Job(Answered):
         return None if self.usage is None else self.usage.millicredits
 
 
-class MarkdownPage(Answered):
+class MarkdownPage(ResponseModel):
     """A page's Markdown (`success`), or why there is none (`error`)."""
 
     page_number: PageNumber
@@ -166,32 +166,32 @@ class MarkdownPage(Answered):
     error: Text | None = None
 
     @model_validator(mode="after")
-    def _has_its_content(self) -> MarkdownPage:
+    def _require_markdown(self) -> MarkdownPage:
         if self.success and self.markdown is None:
             raise ValueError("a successful page has no markdown")
         return self
 
 
-class TextPage(Answered):
+class TextPage(ResponseModel):
     """A page's plain text."""
 
     page_number: PageNumber
     text: Text
 
 
-class MarkdownPages(Answered):
+class MarkdownPages(ResponseModel):
     """The Markdown expansion."""
 
     pages: Many[MarkdownPage]
 
 
-class TextPages(Answered):
+class TextPages(ResponseModel):
     """The text expansion."""
 
     pages: Many[TextPage]
 
 
-class ParseResult(Answered):
+class ParseResult(ResponseModel):
     """A job with whatever expansions were asked for; the others (`items`, `metadata`, ...) are in `raw` as they came.
 
     `server_date` is the answer's own `Date`, an aware UTC datetime.
@@ -216,7 +216,7 @@ class ParseResult(Answered):
         return None if self.text is None else self.text.pages
 
 
-class JobPage(Answered):
+class JobPage(ResponseModel):
     """One page of the list of jobs; `next_page_token` is None on the last one. Rows may lack `usage`."""
 
     items: Many[Job]
@@ -224,14 +224,14 @@ class JobPage(Answered):
     server_date: datetime | None = None
 
 
-class Deleted(Answered):
+class Deleted(ResponseModel):
     """What was deleted."""
 
     id: Id
     project_id: Name
 
 
-class Versions(Answered):
+class Versions(ResponseModel):
     """The versions that each tier accepts, and what `latest` stands for in each."""
 
     latest: Mapping[Text, Text]
@@ -274,8 +274,8 @@ class WebhookConfiguration:
             "webhook_events": list(self.events) or None,
             "webhook_headers": dict(self.headers) or None,
         }
-        given = {name: value for name, value in optional.items() if value is not None}
-        return {"webhook_url": self.url, "webhook_output_format": self.output_format, **given}
+        present = {name: value for name, value in optional.items() if value is not None}
+        return {"webhook_url": self.url, "webhook_output_format": self.output_format, **present}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -311,8 +311,8 @@ class ParseRequest:
     options: Mapping[str, object] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        own = {"page_ranges", *self.__dataclass_fields__} - {"options"}
-        clashing = sorted(own & set(self.options))
+        reserved = {"page_ranges", *self.__dataclass_fields__} - {"options"}
+        clashing = sorted(reserved & set(self.options))
         if clashing:
             raise OrderRefused(f"the options must not set {', '.join(clashing)}")
         if self.max_pages is not None and self.max_pages < 1:
@@ -331,11 +331,11 @@ class ParseRequest:
             "webhook_configurations": [webhook.body() for webhook in self.webhook_configurations] or None,
             "disable_cache": self.disable_cache,
         }
-        given = {name: value for name, value in optional.items() if value is not None}
-        return {**self.options, "tier": self.tier, "version": self.version, **given}
+        present = {name: value for name, value in optional.items() if value is not None}
+        return {**self.options, "tier": self.tier, "version": self.version, **present}
 
 
-def failure(job: Job) -> ParsegateError | None:
+def failure_error(job: Job) -> ParsegateError | None:
     """Why a FAILED job failed, as the error that says what to do next; None for any other job.
 
     The rule is the provider's: all are permanent but TIMEOUT. An unknown reason is permanent too,

@@ -16,7 +16,15 @@ from opentelemetry.trace import SpanKind, Status, StatusCode
 from domain.errors import BadSetting, ParsegateError, StoreUnavailable
 from domain.telemetry.traces import tracer
 from llamaparse.egress.transport import DeadlineTransport, no_cookies
-from llamaparse.responses import Answer, Reply, Rules, json_object, judge, known_secrets, read_reply
+from llamaparse.responses import (
+    JsonResponse,
+    RawResponse,
+    ResponsePolicy,
+    json_object,
+    read_response,
+    sort_secrets,
+    status_error,
+)
 
 _ID: Final = re.compile(r"/[^/]*-[^/]*")
 _KEY: Final = re.compile(r"[\x21-\x7e]+")
@@ -46,7 +54,7 @@ class Timeouts:
     upload_deadline_s: float = 900.0
 
 
-class Document:
+class UploadStream:
     """A document's bytes as httpx's multipart form reads them: from the start, and exactly as many as it announced.
 
     Args:
@@ -90,13 +98,13 @@ class Document:
     def read(self, size: int = -1) -> bytes:
         """The next bytes."""
         try:
-            piece = self._content.read(size)
+            chunk = self._content.read(size)
         except OSError as error:
             raise StoreUnavailable(f"cannot read the document: {error}") from error
-        self._sent += len(piece)
-        if self._length is not None and (self._sent > self._length or (not piece and self._sent < self._length)):
+        self._sent += len(chunk)
+        if self._length is not None and (self._sent > self._length or (not chunk and self._sent < self._length)):
             raise StoreUnavailable("the document's size changed during the upload")
-        return piece
+        return chunk
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -125,12 +133,12 @@ class Call:
     params: Mapping[str, str | Sequence[str]] = field(default_factory=dict)
     body: bytes | None = field(default=None, repr=False)
     form: Mapping[str, str] = field(default_factory=dict, repr=False)
-    document: Document | None = None
+    document: UploadStream | None = None
     paid: bool = False
     secrets: Sequence[str | None] = field(default=(), repr=False)
 
 
-class Exchange:
+class Session:
     """Sends calls to one base URL with one key. Safe to share between threads.
 
     Raises:
@@ -175,28 +183,28 @@ class Exchange:
         self._http.close()
         self._paid_http.close()
 
-    def ask(self, call: Call) -> Answer:
+    def request_json(self, call: Call) -> JsonResponse:
         """Send the call once; the JSON object of a 2xx.
 
         Raises:
             ParsegateError: any other outcome, by the rules of `llamaparse.responses`.
         """
-        rules = self.rules(call)
-        reply = self.send(call)
-        return Answer(json_object(reply, rules), reply, rules)
+        policy = self.policy(call)
+        raw = self.send(call)
+        return JsonResponse(json_object(raw, policy), raw, policy)
 
-    def send(self, call: Call) -> Reply:
+    def send(self, call: Call) -> RawResponse:
         """Send the call once; a 2xx, whatever its body.
 
         Raises:
             ParsegateError: any other outcome, by the rules of `llamaparse.responses`.
         """
         name = f"{call.method} {_ID.sub('/{id}', call.path)}"
-        said = {"http.request.method": call.method, "server.address": self._host}
+        attributes = {"http.request.method": call.method, "server.address": self._host}
         with tracer.start_as_current_span(
-            name, kind=SpanKind.CLIENT, attributes=said, record_exception=False, set_status_on_exception=False
+            name, kind=SpanKind.CLIENT, attributes=attributes, record_exception=False, set_status_on_exception=False
         ) as span:
-            outcome = self._outcome(call, self.rules(call))
+            outcome = self._try_send(call, self.policy(call))
             if isinstance(outcome, ParsegateError):
                 # By its name alone: its words may be the provider's, about a document.
                 span.set_status(Status(StatusCode.ERROR, type(outcome).__name__))
@@ -205,16 +213,16 @@ class Exchange:
             raise outcome
         return outcome
 
-    def _outcome(self, call: Call, rules: Rules) -> Reply | ParsegateError:
+    def _try_send(self, call: Call, policy: ResponsePolicy) -> RawResponse | ParsegateError:
         try:
-            reply = self._transfer(call, rules)
+            raw = self._transfer(call, policy)
         except (httpx.TransportError, httpx.InvalidURL) as error:  # InvalidURL: of a redirect's location
-            return rules.lost(error)
+            return policy.transport_error(error)
         except StoreUnavailable as error:
-            return rules.lost(error) if call.paid else error
-        return judge(reply, rules) or reply
+            return policy.transport_error(error) if call.paid else error
+        return status_error(raw, policy) or raw
 
-    def _transfer(self, call: Call, rules: Rules) -> Reply:
+    def _transfer(self, call: Call, policy: ResponsePolicy) -> RawResponse:
         http = self._paid_http if call.paid else self._http
         files = None
         if call.document is not None:
@@ -232,13 +240,13 @@ class Exchange:
         )
         response = http.send(request, stream=True)
         try:
-            return read_reply(response, call.limit_bytes, rules)
+            return read_response(response, call.limit_bytes, policy)
         finally:
             response.close()
 
-    def rules(self, call: Call) -> Rules:
+    def policy(self, call: Call) -> ResponsePolicy:
         """How the answer to a call is judged."""
-        return Rules(paid=call.paid, secrets=known_secrets(self._key, *call.secrets))
+        return ResponsePolicy(paid=call.paid, secrets=sort_secrets(self._key, *call.secrets))
 
 
 def _checked_base_url(base_url: str) -> str:
@@ -251,8 +259,8 @@ def _checked_base_url(base_url: str) -> str:
         url = httpx.URL(base_url)
     except httpx.InvalidURL:  # its words could hold a part of a password
         raise BadSetting("LLAMA_CLOUD_BASE_URL is not a valid URL") from None
-    port_exists = url.port is None or 0 < url.port < 65536
-    if url.scheme not in {"http", "https"} or not url.host or not port_exists:
+    is_valid_port = url.port is None or 0 < url.port < 65536
+    if url.scheme not in {"http", "https"} or not url.host or not is_valid_port:
         raise BadSetting("LLAMA_CLOUD_BASE_URL must be an http or https URL with a host and a valid port")
     if url.userinfo or url.query or url.fragment:
         raise BadSetting("LLAMA_CLOUD_BASE_URL must not contain a user name, a password, a query or a fragment")

@@ -27,7 +27,7 @@ class Slot(Base):
 class PastCall(Base):
     """What is kept of a `Slot` for its job's story once no window counts it: the limiter's own table stays small.
 
-    Webhooks that told what was known already are here too (`models.ratelimit.call_log.keep_late`).
+    Webhooks that told what was known already are here too (`models.ratelimit.call_log.record_late_webhook`).
     """
 
     job_id = UUIDField()
@@ -42,7 +42,7 @@ class PastCall(Base):
 
 
 class PastMessage(Base):
-    """A job's messages to one actor that had the same `models.jobs.message_log.Fate`: how many, and when."""
+    """A job's messages to one actor that had the same `models.jobs.message_log.MessageOutcome`: how many, and when."""
 
     job_id = UUIDField()
     actor = TextField()

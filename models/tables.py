@@ -314,7 +314,7 @@ class Drift(Base):
     explained_by = TextField(null=True)
 
 
-EVERYBODY: Final = ""
+ALL_TENANTS: Final = ""
 """Stands for all tenants; a tenant's name is never empty."""
 
 

@@ -7,8 +7,8 @@ from datetime import datetime
 from typing import Final
 from uuid import UUID
 
-from domain.money.amounts import Millicredits, format_credits, name_credits
-from domain.money.budgets import BudgetKey, applicable
+from domain.money.amounts import Millicredits, format_credits, format_credits_with_unit
+from domain.money.budgets import BudgetKey, applicable_budgets
 from models.admin.runtime_settings import Exhausted
 from models.jobs.queue import Blocked
 from models.money.ledger import Refusal
@@ -29,30 +29,30 @@ class Shortage:
         waits_for: the budget's name, or `ACCOUNT`.
     """
 
-    words: str
+    message: str
     until: datetime
     waits_for: str
 
     @classmethod
-    def of(cls, job: Job, refusal: Refusal) -> Shortage:
+    def from_refusal(cls, job: Job, refusal: Refusal) -> Shortage:
         """A budget has no room for a job."""
-        needed = name_credits(job.estimate or 0)
+        needed = format_credits_with_unit(job.estimate or 0)
         if refusal.key.is_private:
             left = f"less than the {needed} that this job needs"
         else:
             free, limit = format_credits(refusal.free), format_credits(refusal.limit)
             left = f"{free} of {limit} credits left, and this job needs {needed}"
-        budget = refusal.key.words
+        budget = refusal.key.description
         return cls(f"{budget[:1].upper()}{budget[1:]} has {left}.", refusal.window.ends_at, str(refusal.key))
 
     @classmethod
-    def of_account(cls, account: Exhausted) -> Shortage:
+    def from_account(cls, account: Exhausted) -> Shortage:
         """The provider's account has no credits left."""
-        return cls(f"The provider account has no credits left ({account.said.rstrip('.')}).", account.until, ACCOUNT)
+        return cls(f"The provider account has no credits left ({account.message.rstrip('.')}).", account.until, ACCOUNT)
 
 
 @dataclass
-class Round:
+class AdmissionPass:
     """What became of one round of admissions.
 
     Args:
@@ -68,7 +68,7 @@ class Round:
     refusals: dict[BudgetKey, Refusal] = field(default_factory=dict)
     exhausted: dict[BudgetKey, Refusal] = field(default_factory=dict)
     account: Exhausted | None = None
-    too_dear: dict[BudgetKey, Refusal] = field(default_factory=dict)
+    oversized: dict[BudgetKey, Refusal] = field(default_factory=dict)
     blocked: Blocked = field(default_factory=Blocked)
     admitted: set[UUID] = field(default_factory=set)
     new_refusals: dict[BudgetKey, Millicredits] = field(default_factory=dict)
@@ -82,7 +82,7 @@ class Round:
     def refuse_again(self, job: Job, refusal: Refusal) -> None:
         """A budget that refused a job before still has no room for it."""
         if (job.estimate or 0) > refusal.limit:
-            self.set_aside(refusal)
+            self.skip_oversized(refusal)
         else:
             self.refuse(refusal)
 
@@ -93,27 +93,27 @@ class Round:
     def is_blocked(self, job: Job) -> bool:
         """True if a budget that refused somebody before has no room for a job either."""
         room = self.blocked.room
-        return any((job.estimate or 0) > room[key] for key in keys_of(job) if key in room)
+        return any((job.estimate or 0) > room[key] for key in budget_keys(job) if key in room)
 
     def shortage_for(self, job: Job) -> Shortage | None:
         """What holds a job up; what lasts longest if there are several."""
-        refusals = (self.refusals[key] for key in keys_of(job) if key in self.refusals)
-        found = [Shortage.of(job, one) for one in refusals if (job.estimate or 0) > one.free]
+        refusals = (self.refusals[key] for key in budget_keys(job) if key in self.refusals)
+        found = [Shortage.from_refusal(job, one) for one in refusals if (job.estimate or 0) > one.free]
         if self.account is not None:
-            found.append(Shortage.of_account(self.account))
+            found.append(Shortage.from_account(self.account))
         return max(found, key=lambda shortage: shortage.until, default=None)
 
-    def set_aside(self, refusal: Refusal) -> None:
+    def skip_oversized(self, refusal: Refusal) -> None:
         """Who needs more than a budget's whole limit stops nobody else."""
         room, key = self.blocked.room, refusal.key
-        self.too_dear[key], room[key] = refusal, min(refusal.limit, room.get(key, refusal.limit))
+        self.oversized[key], room[key] = refusal, min(refusal.limit, room.get(key, refusal.limit))
 
-    def too_dear_for(self, job: Job) -> Refusal | None:
+    def oversized_for(self, job: Job) -> Refusal | None:
         """The refusal of a budget whose whole limit a job is beyond, if one is known."""
-        found = (self.too_dear[key] for key in keys_of(job) if key in self.too_dear)
+        found = (self.oversized[key] for key in budget_keys(job) if key in self.oversized)
         return next((refusal for refusal in found if (job.estimate or 0) > refusal.limit), None)
 
 
-def keys_of(job: Job) -> tuple[BudgetKey, ...]:
+def budget_keys(job: Job) -> tuple[BudgetKey, ...]:
     """The budgets that limit a job, if they are set."""
-    return tuple(applicable(job.tenant, job.document.user_id, job.token))
+    return tuple(applicable_budgets(job.tenant, job.document.user_id, job.token))

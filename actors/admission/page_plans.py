@@ -2,27 +2,27 @@
 
 from __future__ import annotations
 
-from actors.context import Services
+from actors.context import Context
 from domain.errors import OrderRefused
 from domain.job.documents import PageCount
 from domain.money.amounts import Millicredits
-from domain.money.page_limits import PagePlan, plan_again
+from domain.money.page_limits import PagePlan, replan_pages
 from models.tables import Job
 
 
-def plan_of(services: Services, job: Job) -> PagePlan:
+def plan_of(context: Context, job: Job) -> PagePlan:
     """The plan of a job that was counted. One that can't be priced any more keeps its last price."""
-    pages, prices = job.pages or 1, services.settings.prices_at(services.clock())
+    pages, prices = job.pages or 1, context.settings.prices_at(context.clock())
     try:
-        return plan_again(pages, job.page_count, job.tier, job.options, prices)
+        return replan_pages(pages, job.page_count, job.tier, job.options, prices)
     except OrderRefused:
         return PagePlan(pages, pages, pages, job.estimate or 0, pages)
 
 
-def least_price(services: Services, job: Job) -> Millicredits:
+def min_reservation(context: Context, job: Job) -> Millicredits:
     """The smallest reservation that a job can start with. The queue compares this with what a budget has left."""
-    plan = plan_of(services, job)
-    return plan.amount(plan.least)
+    plan = plan_of(context, job)
+    return plan.amount(plan.minimum)
 
 
 def is_spreadsheet(job: Job) -> bool:

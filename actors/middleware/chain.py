@@ -6,18 +6,18 @@ from collections.abc import Callable
 
 from dramatiq import Middleware
 
-from actors.context import Services
+from actors.context import Context
 from actors.middleware.correlation import Correlation
-from actors.middleware.failures import Outcome
-from actors.middleware.message_log import Journal
+from actors.middleware.failures import FailureHandler
+from actors.middleware.message_log import MessageLog
 from actors.middleware.rate_limit import RateLimit
 from actors.middleware.tracing import Tracing
-from actors.recovery.poison import unexpected
-from actors.startup import probe
+from actors.recovery.poison import record_crash
+from actors.startup import check_storage
 from models.jobs.correlation import labels_of
 
 
-def around_actors(services: Callable[[], Services]) -> list[Middleware]:
+def build_middleware(context: Callable[[], Context]) -> list[Middleware]:
     """Outermost first: before an actor Dramatiq calls them in this order, and after it in the reverse one.
 
     Args:
@@ -25,8 +25,8 @@ def around_actors(services: Callable[[], Services]) -> list[Middleware]:
     """
     return [
         Correlation(labels_of),
-        Journal(lambda: services().clock()),
+        MessageLog(lambda: context().clock()),
         Tracing(),
-        Outcome(lambda: probe(services()), lambda said, error: unexpected(services(), said, error)),
-        RateLimit(services),
+        FailureHandler(lambda: check_storage(context()), lambda kwargs, error: record_crash(context(), kwargs, error)),
+        RateLimit(context),
     ]

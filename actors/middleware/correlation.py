@@ -18,18 +18,18 @@ class Correlation(Middleware):
         labels_of: what a message's kwargs don't say themselves of the order that they are about.
     """
 
-    def __init__(self, labels_of: Callable[[Mapping[str, Any]], Mapping[str, str]] = lambda said: {}) -> None:
+    def __init__(self, labels_of: Callable[[Mapping[str, Any]], Mapping[str, str]] = lambda kwargs: {}) -> None:
         self._labels_of = labels_of
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
         """Bind the ids."""
         clear_contextvars()
         ids = {name: message.kwargs[name] for name in IDS if name in message.kwargs}
-        said = {name: message.kwargs[name] for name in ("correlation_id", "tenant") if message.kwargs.get(name)}
-        found = {} if "correlation_id" in said else self._labels_of(message.kwargs)
+        given = {name: message.kwargs[name] for name in ("correlation_id", "tenant") if message.kwargs.get(name)}
+        found = {} if "correlation_id" in given else self._labels_of(message.kwargs)
         if message.actor_name == "submit_document" and "document_id" in message.kwargs:
             found = {"correlation_id": str(message.kwargs["document_id"]), **found}  # as its job will have it
-        bind_contextvars(actor=message.actor_name, message_id=message.message_id, **ids, **{**found, **said})
+        bind_contextvars(actor=message.actor_name, message_id=message.message_id, **ids, **{**found, **given})
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None

@@ -12,18 +12,18 @@ from dramatiq import Broker, MessageProxy, Middleware
 from dramatiq.middleware import SkipMessage
 from dramatiq.worker import Worker
 
-from actors.broker import Delivered
+from actors.broker import DeliveredMessage
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.wire.messages import DELIVERY_LIMIT
 
 FIRST_PAUSE_S: Final = 1.0
-MOST_PAUSE_S: Final = 60.0
-MOST_WAIT_S: Final = 25 * 60.0
+MAX_PAUSE_S: Final = 60.0
+MAX_WAIT_S: Final = 25 * 60.0
 """Below RabbitMQ's consumer timeout, which is 30 minutes where nobody has set another."""
-MOST_DELIVERIES: Final = DELIVERY_LIMIT - 10
+MAX_DELIVERIES: Final = DELIVERY_LIMIT - 10
 """How often a message about a job is handed out again. RabbitMQ would bury it later, but count nothing on its job, and
 the clock would send the next one."""
-MOST_ORDER_DELIVERIES: Final = DELIVERY_LIMIT - 3
+MAX_SUBMISSION_DELIVERIES: Final = DELIVERY_LIMIT - 3
 """An order is buried a little before RabbitMQ would do it: in 3.10 one message with a malformed `x-death` stops a
 quorum queue's own dead-lettering for good (`docs/rabbitmq.md`)."""
 
@@ -34,7 +34,7 @@ class NeverFinished(Exception):
     """A message was handed out again and again: each worker that took it ended before it was done."""
 
 
-class Outcome(Middleware):
+class FailureHandler(Middleware):
     """Keeps what could not be done now, and buries what never can.
 
     While our own database or store is away, the worker's threads wait here with what they hold, so nothing more is
@@ -51,12 +51,12 @@ class Outcome(Middleware):
     def __init__(
         self,
         probe: Callable[[], None],
-        count: Callable[[Mapping[str, Any], BaseException], None] = lambda said, error: None,
+        record_failure: Callable[[Mapping[str, Any], BaseException], None] = lambda kwargs, error: None,
         *,
         monotonic: Callable[[], float] = time.monotonic,
         pause: Callable[[float], bool] | None = None,
     ) -> None:
-        self._probe, self._count, self._monotonic = probe, count, monotonic
+        self._probe, self._record_failure, self._monotonic = probe, record_failure, monotonic
         self._stopping = threading.Event()
         self._pause = pause or self._stopping.wait
         self._pause_s = 0.0
@@ -75,11 +75,13 @@ class Outcome(Middleware):
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
         """Hand back what comes while the store is known to be away and the worker stops; bury what ends workers."""
         if self._pause_s and self._stopping.is_set():
-            self._give_back(message)
+            self._requeue(message)
             raise SkipMessage("worker is stopping")
-        times = _deliveries(message)
-        if times >= (MOST_ORDER_DELIVERIES if _is_order(message) else MOST_DELIVERIES):
-            self._bury(message, NeverFinished(f"The message was delivered {times} times, and no worker finished it."))
+        times = _delivery_count(message)
+        if times >= (MAX_SUBMISSION_DELIVERIES if _is_submission(message) else MAX_DELIVERIES):
+            self._fail_permanently(
+                message, NeverFinished(f"The message was delivered {times} times, and no worker finished it.")
+            )
             raise SkipMessage("delivery limit reached")
 
     def after_process_message(
@@ -90,43 +92,45 @@ class Outcome(Middleware):
             self._pause_s = 0.0
             return
         if isinstance(exception, StoreUnavailable):
-            least_s = self._back_off()
+            min_s = self._back_off()
             # First: whatever fails from here on must not acknowledge it.
-            if not _is_order(message) and _deliveries(message) + 1 >= MOST_DELIVERIES:
+            if not _is_submission(message) and _delivery_count(message) + 1 >= MAX_DELIVERIES:
                 # A disk may have room for a probe, and none for this. Its job stays due: to wait is no failure.
-                _to_dead_letters(message, exception)
+                _dead_letter(message, exception)
             else:
-                self._give_back(message)
+                self._requeue(message)
             log.warning("storage unavailable, work will be retried", actor=message.actor_name, error=str(exception))
-            self._wait(message, least_s)
+            self._wait_for_storage(message, min_s)
             return
-        self._bury(message, exception)
+        self._fail_permanently(message, exception)
 
     def _back_off(self) -> float:
         """Seconds to wait at least: twice the last pause, once that is over. Threads fail together, and count once."""
         now, pause_s = self._monotonic(), self._pause_s
         if not pause_s or now >= self._paused_at + pause_s:
-            pause_s = min(2 * pause_s or FIRST_PAUSE_S, MOST_PAUSE_S)
+            pause_s = min(2 * pause_s or FIRST_PAUSE_S, MAX_PAUSE_S)
             self._paused_at, self._pause_s = now, pause_s
         return pause_s
 
-    def _bury(self, message: MessageProxy, error: BaseException) -> None:
-        _to_dead_letters(message, error)
+    def _fail_permanently(self, message: MessageProxy, error: BaseException) -> None:
+        _dead_letter(message, error)
         try:
-            self._count(message.kwargs, error)
-        except StoreUnavailable as away:
-            log.warning("could not record failure", actor=message.actor_name, error=str(away))
+            self._record_failure(message.kwargs, error)
+        except StoreUnavailable as outage:
+            log.warning("could not record failure", actor=message.actor_name, error=str(outage))
 
-    def _give_back(self, message: MessageProxy) -> None:
-        if isinstance(message, Delivered):
+    def _requeue(self, message: MessageProxy) -> None:
+        if isinstance(message, DeliveredMessage):
             message.requeue = True
         message.fail()
 
-    def _wait(self, message: MessageProxy, least_s: float) -> None:
+    def _wait_for_storage(self, message: MessageProxy, min_s: float) -> None:
         # RabbitMQ's patience began when it handed the message out, and a probe of a dead database takes long too.
-        begun = message.taken_at if isinstance(message, Delivered) else self._monotonic()
-        pause_s = least_s
-        while (left_s := begun + MOST_WAIT_S - self._monotonic()) > 0 and not self._pause(min(pause_s, left_s)):
+        received_at = message.received_at if isinstance(message, DeliveredMessage) else self._monotonic()
+        pause_s = min_s
+        while (remaining_s := received_at + MAX_WAIT_S - self._monotonic()) > 0 and not self._pause(
+            min(pause_s, remaining_s)
+        ):
             pause_s = min(pause_s, 5.0)
             try:
                 self._probe()
@@ -136,19 +140,19 @@ class Outcome(Middleware):
                 return
 
 
-def _to_dead_letters(message: MessageProxy, error: BaseException) -> None:
+def _dead_letter(message: MessageProxy, error: BaseException) -> None:
     name = error.reason if isinstance(error, ParsegateError) else type(error).__name__
-    if isinstance(message, Delivered):
+    if isinstance(message, DeliveredMessage):
         message.reason = f"{name}: {error}"
     message.fail()
 
 
-def _is_order(message: MessageProxy) -> bool:
+def _is_submission(message: MessageProxy) -> bool:
     """An order may exist nowhere else: it is never buried while there is hope."""
     return bool(message.actor_name == "submit_document")
 
 
-def _deliveries(message: MessageProxy) -> int:
+def _delivery_count(message: MessageProxy) -> int:
     # RabbitMQ's own header, on what comes from a quorum queue for the second time or later.
-    said = (message.headers or {}).get("x-delivery-count") if isinstance(message, Delivered) else None
-    return said if isinstance(said, int) else 0
+    count = (message.headers or {}).get("x-delivery-count") if isinstance(message, DeliveredMessage) else None
+    return count if isinstance(count, int) else 0

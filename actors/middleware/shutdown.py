@@ -18,7 +18,7 @@ journal one at most, and a container is usually given ten for all."""
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
-class Stopping(Middleware):
+class FastShutdown(Middleware):
     """Waits a little for the threads that are at work when a worker stops, and then leaves them behind.
 
     Dramatiq's own command line would wait for ten minutes. A message that is left was not acknowledged, so RabbitMQ
@@ -37,9 +37,9 @@ class Stopping(Middleware):
             broker.stopping.set()
         for thread in worker.workers:
             thread.stop()
-        until = time.monotonic() + self._finish_s
+        deadline = time.monotonic() + self._finish_s
         for thread in worker.workers:
-            thread.join(max(0.0, until - time.monotonic()))
+            thread.join(max(0.0, deadline - time.monotonic()))
         busy = [thread for thread in worker.workers if thread.is_alive()]
         if busy:
             log.warning("stopping with work in progress, requeueing its messages", messages=len(busy))

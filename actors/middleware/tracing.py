@@ -13,40 +13,40 @@ from structlog.contextvars import get_contextvars
 from domain.telemetry.traces import begin_span
 
 
-class _Open(threading.local):
+class _CurrentSpan(threading.local):
     """The span of the message in this thread, and what the context was before it."""
 
     span: Span | None = None
-    before: Any = None
+    token: Any = None
 
 
 class Tracing(Middleware):
     """Comes after `Correlation`, which finds out what a message is about."""
 
     def __init__(self) -> None:
-        self._open = _Open()
+        self._current = _CurrentSpan()
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
         """Begin it."""
-        said = {
+        attributes = {
             "messaging.system": "rabbitmq",
             "messaging.operation.type": "process",
             "messaging.destination.name": message.queue_name,
             "messaging.message.id": message.message_id,
         }
-        about = get_contextvars()
-        ids = {f"parsegate.{name}": str(about[name]) for name in ("job_id", "tenant") if name in about}
-        span = begin_span(message.actor_name, about.get("correlation_id"), SpanKind.CONSUMER, said | ids)
-        self._open.span, self._open.before = span, context.attach(trace.set_span_in_context(span))
+        log_context = get_contextvars()
+        ids = {f"parsegate.{name}": str(log_context[name]) for name in ("job_id", "tenant") if name in log_context}
+        span = begin_span(message.actor_name, log_context.get("correlation_id"), SpanKind.CONSUMER, attributes | ids)
+        self._current.span, self._current.token = span, context.attach(trace.set_span_in_context(span))
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
     ) -> None:
         """End it."""
-        span, self._open.span = self._open.span, None
+        span, self._current.span = self._current.span, None
         if span is None:
             return
-        context.detach(self._open.before)
+        context.detach(self._current.token)
         if exception is not None:
             span.set_status(Status(StatusCode.ERROR, type(exception).__name__))
         span.end()

@@ -22,7 +22,7 @@ class Lease:
     def __init__(self, clock: Clock, *claims: Callable[[datetime], None]) -> None:
         self._clock, self._claims, self._renewed_at = clock, claims, clock()
 
-    def over(self, rows: Iterable[T]) -> Iterator[T]:
+    def renewing(self, rows: Iterable[T]) -> Iterator[T]:
         """The rows; while they come, the claims are renewed whenever a quarter of their time has passed."""
         for row in rows:
             now = self._clock()

@@ -10,16 +10,16 @@ from contextlib import suppress
 from typing import Final
 from uuid import UUID
 
-from actors.admission.admit import NoRoom, hold, page_price, price_now
-from actors.context import Services, log
-from actors.recovery.in_doubt import bind, record_surplus, stop
+from actors.admission.admit import NoRoom, page_price, price_now, reserve_estimate
+from actors.context import Context, log
+from actors.recovery.in_doubt import bind_provider_job, cancel_provider_job, record_surplus
 from actors.steps.reuse import work_key_of
 from domain.errors import NotFound
-from domain.job.duplicates import order_mark
+from domain.job.duplicates import submission_tag
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from llamaparse.schemas import Job as ProviderJob
-from models.admin.audit_log import What, is_on_record, record_change
+from models.admin.audit_log import ChangeKind, is_recorded, record_change
 from models.db.database import savepoint, transaction
 from models.jobs import attempts, records
 from models.storage.erasures import reopen_erasure
@@ -33,7 +33,7 @@ class _NotAdopted(Exception):
     """Rolls back what was begun: the job is as it was."""
 
 
-def look_at_stray(services: Services, made: ProviderJob) -> bool:
+def handle_orphan(services: Context, provider_job: ProviderJob) -> bool:
     """Adopt a job of the provider's that no attempt is known to have made, or stop it; either is put on record once.
 
     Returns:
@@ -42,42 +42,42 @@ def look_at_stray(services: Services, made: ProviderJob) -> bool:
     Raises:
         StoreUnavailable: our own database can't be used now.
     """
-    said = made.user_metadata or {}
+    metadata = provider_job.user_metadata or {}
     try:
-        attempt = attempts.get_attempt(UUID(said.get("parsegate_attempt", "")))
+        attempt = attempts.get_attempt(UUID(metadata.get("parsegate_attempt", "")))
     except (NotFound, ValueError):
-        job_id = _job_of(said)
-        if job_id is not None and adopt_unknown(services, job_id, made):
+        job_id = _find_job_id(metadata)
+        if job_id is not None and adopt_unknown(services, job_id, provider_job):
             return True
-        _report(services, made)
-        return made.status.is_final or stop(services.provider, made.id)
-    if attempt.provider_job_id == made.id:
+        _record_orphan(services, provider_job)
+        return provider_job.status.is_final or cancel_provider_job(services.provider, provider_job.id)
+    if attempt.provider_job_id == provider_job.id:
         return True
     if attempt.state == AttemptState.IN_DOUBT and attempt.provider_job_id is None:
-        bind(services, attempt.job_id, attempt.attempt_id, made)
-    elif not _adopt(services, attempt, made):
-        with records.owning(attempt.job_id):
-            record_surplus(services, attempt, made)
-        return made.status.is_final or stop(services.provider, made.id)
+        bind_provider_job(services, attempt.job_id, attempt.attempt_id, provider_job)
+    elif not _adopt(services, attempt, provider_job):
+        with records.lock_job(attempt.job_id):
+            record_surplus(services, attempt, provider_job)
+        return provider_job.status.is_final or cancel_provider_job(services.provider, provider_job.id)
     return True
 
 
-def _adopt(services: Services, attempt: Attempt, made: ProviderJob) -> bool:
+def _adopt(services: Context, attempt: Attempt, provider_job: ProviderJob) -> bool:
     """True if an attempt that was not sent, as far as we knew, is the one that the provider has made."""
     if attempt.provenance != Provenance.REAL:
         return False
-    with records.owning(attempt.job_id) as job:
-        if not _as_if_sent(services, job, attempt, made):
+    with records.lock_job(attempt.job_id) as job:
+        if not _mark_submitting(services, job, attempt, provider_job):
             return False
         # In the same transaction: who is half adopted would be looked for among jobs that are younger.
-        bind(services, attempt.job_id, attempt.attempt_id, made)
-    log.warning("existing provider job adopted", job_id=str(attempt.job_id), provider_job_id=made.id)
+        bind_provider_job(services, attempt.job_id, attempt.attempt_id, provider_job)
+    log.warning("existing provider job adopted", job_id=str(attempt.job_id), provider_job_id=provider_job.id)
     return True
 
 
-def _as_if_sent(services: Services, job: Job, attempt: Attempt, made: ProviderJob) -> bool:
+def _mark_submitting(services: Context, job: Job, attempt: Attempt, provider_job: ProviderJob) -> bool:
     """Take a reserved job and its attempt to where they are while the paid call is under way."""
-    now, why = services.clock(), f"adopted existing provider job {made.id}"
+    now, why = services.clock(), f"adopted existing provider job {provider_job.id}"
     if job.state != JobState.RESERVED or attempt.state != AttemptState.OPEN:
         return False
     with transaction():
@@ -95,33 +95,33 @@ def _as_if_sent(services: Services, job: Job, attempt: Attempt, made: ProviderJo
         )
 
 
-def adopt_unknown(services: Services, job_id: UUID, made: ProviderJob) -> bool:
+def adopt_unknown(services: Context, job_id: UUID, provider_job: ProviderJob) -> bool:
     """Give a job that was not paid, as far as we know, what an unknown attempt has made; False if that is not so."""
     try:
-        attempt_id = UUID((made.user_metadata or {}).get("parsegate_attempt", ""))
+        attempt_id = UUID((provider_job.user_metadata or {}).get("parsegate_attempt", ""))
     except ValueError:
         return False
     if attempts.by_ids([attempt_id]):
         return False
     try:
-        with records.owning(job_id) as job:
-            attempt = _opened(services, job, attempt_id, made)
-            if attempt is None or not _as_if_sent(services, records.get_job(job_id), attempt, made):
+        with records.lock_job(job_id) as job:
+            attempt = _recreate_attempt(services, job, attempt_id, provider_job)
+            if attempt is None or not _mark_submitting(services, records.get_job(job_id), attempt, provider_job):
                 raise _NotAdopted
-            bind(services, job_id, attempt.attempt_id, made)
+            bind_provider_job(services, job_id, attempt.attempt_id, provider_job)
     except _NotAdopted:
         return False
-    log.warning("existing provider job adopted", job_id=str(job_id), provider_job_id=made.id)
+    log.warning("existing provider job adopted", job_id=str(job_id), provider_job_id=provider_job.id)
     return True
 
 
-def _opened(services: Services, job: Job, attempt_id: UUID, made: ProviderJob) -> Attempt | None:
+def _recreate_attempt(services: Context, job: Job, attempt_id: UUID, provider_job: ProviderJob) -> Attempt | None:
     """The attempt that made a job of which we knew nothing, with a reservation, in place of one that was not sent."""
-    marks = {mark_of(job), (made.user_metadata or {}).get("parsegate_order")} - {None, ""}
-    if job.state not in _UNPAID or len(marks) > 1:  # a source that was fetched anew may have other bytes
+    fingerprints = {job_fingerprint(job), (provider_job.user_metadata or {}).get("parsegate_order")} - {None, ""}
+    if job.state not in _UNPAID or len(fingerprints) > 1:  # a source that was fetched anew may have other bytes
         return None
-    now, why = services.clock(), f"adopted existing provider job {made.id}"
-    unsent = attempts.attempt_under_way(job.job_id)
+    now, why = services.clock(), f"adopted existing provider job {provider_job.id}"
+    unsent = attempts.active_attempt(job.job_id)
     if unsent is not None and not attempts.never_made(unsent, AttemptState.OPEN, why=why, now=now):
         return None
     if job.state != JobState.RESERVED and not records.step(
@@ -149,52 +149,52 @@ def _opened(services: Services, job: Job, attempt_id: UUID, made: ProviderJob) -
                     attempt_id=attempt_id,
                 )
                 if attempt is not None:
-                    hold(services, attempt, job)
+                    reserve_estimate(services, attempt, job)
                 return attempt
         except NoRoom:
             continue
     return None
 
 
-def _job_of(said: Mapping[str, str]) -> UUID | None:
+def _find_job_id(metadata: Mapping[str, str]) -> UUID | None:
     """The job that was sent, or, if an older copy of the database has lost it, the one that its document has now.
 
     That must be the same order: the id of a lost document may have been given to another one.
     """
     try:
-        job_id, document_id = UUID(said.get("parsegate_job", "")), UUID(said.get("parsegate_document", ""))
+        job_id, document_id = UUID(metadata.get("parsegate_job", "")), UUID(metadata.get("parsegate_document", ""))
     except ValueError:
         return None
     if records.find_job(job_id) is not None:
         return job_id
-    found = records.latest_job_of(document_id)
-    if found is None or mark_of(found) != said.get("parsegate_order", ""):
+    found = records.latest_job(document_id)
+    if found is None or job_fingerprint(found) != metadata.get("parsegate_order", ""):
         return None
     return found.job_id
 
 
-def mark_of(job: Job) -> str | None:
-    """What a job's order is (`domain.job.duplicates.order_mark`); None while its document was not fetched."""
+def job_fingerprint(job: Job) -> str | None:
+    """What a job's order is (`domain.job.duplicates.submission_tag`); None while its document was not fetched."""
     document = job.document
     if document.raw_sha256 is None:
         return None
-    return order_mark(document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
+    return submission_tag(document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
 
 
-def _report(services: Services, made: ProviderJob) -> None:
+def _record_orphan(services: Context, provider_job: ProviderJob) -> None:
     """Nobody here waits for it: that is put on record once."""
     with transaction():
-        is_new = not is_on_record(What.STRAY_JOB, made.id)
+        is_new = not is_recorded(ChangeKind.ORPHAN_JOB, provider_job.id)
         if is_new:
             base_url = "" if services.provider is None else services.provider.base_url
-            said = {**(made.user_metadata or {}), "status": made.status.value, "base_url": base_url}
-            record_change(What.STRAY_JOB, made.id, who=WHO, now=services.clock(), after=said)
+            metadata = {**(provider_job.user_metadata or {}), "status": provider_job.status.value, "base_url": base_url}
+            record_change(ChangeKind.ORPHAN_JOB, provider_job.id, who=WHO, now=services.clock(), after=metadata)
             with suppress(ValueError):
                 # If its document was deleted meanwhile, this is to be removed as well.
-                reopen_erasure(UUID(said.get("parsegate_document", "")), services.clock())
+                reopen_erasure(UUID(metadata.get("parsegate_document", "")), services.clock())
     if is_new:
         log.error(
             "provider job of this installation is missing from the database",
-            provider_job_id=made.id,
-            status=made.status.value,
+            provider_job_id=provider_job.id,
+            status=provider_job.status.value,
         )

@@ -7,9 +7,9 @@ from types import TracebackType
 from typing import Any, Final
 from uuid import UUID
 
-from actors.context import Services, log
+from actors.context import Context, log
 from actors.steps.finish import fail_job
-from actors.steps.notify import MOST_WAIT_S
+from actors.steps.notify import MAX_WAIT_S
 from domain.errors import NotFound, ParsegateError, Permanent
 from domain.job.states import AttemptState
 from models.jobs import attempts, records
@@ -18,12 +18,12 @@ from models.money import drifts
 from models.outbox import deliveries
 from models.storage import erasures
 
-MOST_FAILURES: Final = 5
+MAX_FAILURES: Final = 5
 FIRST_WAIT_S: Final = 60.0
-MOST_PAUSE_S: Final = 3600.0
+MAX_BACKOFF_S: Final = 3600.0
 
 
-class AboutJob(Exception):
+class JobCrash(Exception):
     """An unexpected failure of a message that is about many jobs.
 
     Args:
@@ -36,7 +36,7 @@ class AboutJob(Exception):
         self.job_id, self.cause = job_id, cause
 
 
-class about:  # noqa: N801 - read as a statement: `with about(job_id):`
+class attribute_errors_to:  # noqa: N801 - read as a statement: `with about(job_id):`
     """What nobody expects in here counts on this job, not on nobody.
 
     Raises:
@@ -53,10 +53,10 @@ class about:  # noqa: N801 - read as a statement: `with about(job_id):`
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         if isinstance(error, Exception) and not isinstance(error, ParsegateError):
-            raise AboutJob(self._job_id, error) from error
+            raise JobCrash(self._job_id, error) from error
 
 
-def unexpected(services: Services, said: Mapping[str, Any], error: BaseException) -> None:
+def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseException) -> None:
     """Count an unexpected failure on the job or delivery of a message; the message itself is a dead letter anyway.
 
     A job fails with the fifth, unless it may have been paid for: then it is tried for as long as that is open, with
@@ -68,65 +68,65 @@ def unexpected(services: Services, said: Mapping[str, Any], error: BaseException
     Raises:
         StoreUnavailable: our own database can't be used now; the next failure counts.
     """
-    if isinstance(error, AboutJob):
-        said, error = {"job_id": error.job_id}, error.cause
-    words = " ".join(f"{type(error).__name__}: {error}".split())
-    if "delivery_id" in said:
-        _delivery_failed(services, UUID(str(said["delivery_id"])), words)
-    elif "job_id" in said:
-        job_id = UUID(str(said["job_id"]))
+    if isinstance(error, JobCrash):
+        kwargs, error = {"job_id": error.job_id}, error.cause
+    description = " ".join(f"{type(error).__name__}: {error}".split())
+    if "delivery_id" in kwargs:
+        _delivery_failed(context, UUID(str(kwargs["delivery_id"])), description)
+    elif "job_id" in kwargs:
+        job_id = UUID(str(kwargs["job_id"]))
         try:
-            with records.owning(job_id):
+            with records.lock_job(job_id):
                 # The text of an error may hold paths and values, and a job's history is its tenant's to read.
-                counted = count_failure(job_id, type(error).__name__, now=services.clock())
+                counted = count_failure(job_id, type(error).__name__, now=context.clock())
                 if counted is None:
-                    _ask_later(services, job_id)
+                    _postpone_settlement(context, job_id)
                 else:
-                    _judge(services, counted, type(error).__name__)
+                    _retry_or_fail(context, counted, type(error).__name__)
         except NotFound:
-            log.warning("unexpected error for an unknown job", job_id=str(job_id), error=words)
-    elif set(said) == {"document_id"}:  # an order names one too
-        _erasure_failed(services, UUID(str(said["document_id"])), words)
+            log.warning("unexpected error for an unknown job", job_id=str(job_id), error=description)
+    elif set(kwargs) == {"document_id"}:  # an order names one too
+        _erasure_failed(context, UUID(str(kwargs["document_id"])), description)
 
 
-def _judge(services: Services, counted: Counted, kind: str) -> None:
+def _retry_or_fail(context: Context, counted: Counted, kind: str) -> None:
     job, attempt, times = counted.job, counted.attempt, counted.failures
-    if counted.is_paid or times < MOST_FAILURES:
-        due_at = services.retry_at(times - 1, first_s=FIRST_WAIT_S, most_s=MOST_PAUSE_S)
+    if counted.is_paid or times < MAX_FAILURES:
+        due_at = context.retry_at(times - 1, first_s=FIRST_WAIT_S, max_s=MAX_BACKOFF_S)
         records.postpone(job, due_at, message=f"Internal error ({kind}), will retry. Failures: {times}.", counts=False)
-        if times >= MOST_FAILURES:
+        if times >= MAX_FAILURES:
             log.error("possibly billed job keeps failing", job_id=str(job.job_id), failures=times, error=kind)
         return
     why = f"The job failed {times} times with an internal error ({kind}). Search the worker logs for the job id."
     if attempt is not None:
-        attempts.never_made(attempt, AttemptState.OPEN, why=why, now=services.clock())
-    fail_job(services, job, Permanent(why, reason="internal_error"), who="parsegate")
+        attempts.never_made(attempt, AttemptState.OPEN, why=why, now=context.clock())
+    fail_job(context, job, Permanent(why, reason="internal_error"), who="parsegate")
 
 
-def _ask_later(services: Services, job_id: UUID) -> None:
+def _postpone_settlement(context: Context, job_id: UUID) -> None:
     """The job has ended; what may still be asked about its money is asked later, and later again."""
     for attempt in attempts.ended_unsettled(job_id):
-        due_at = services.retry_at(attempt.tries, first_s=FIRST_WAIT_S, most_s=MOST_PAUSE_S)
+        due_at = context.retry_at(attempt.tries, first_s=FIRST_WAIT_S, max_s=MAX_BACKOFF_S)
         attempts.set_attempt(attempt, due_at=due_at, tries=attempt.tries + 1)
-    for drift in drifts.to_be_asked(job_id):
-        drifts.ask_later(drift, now=services.clock(), answered=True)
+    for drift in drifts.find_pending_rechecks(job_id):
+        drifts.schedule_recheck(drift, now=context.clock(), answered=True)
 
 
-def _erasure_failed(services: Services, document_id: UUID, words: str) -> None:
+def _erasure_failed(context: Context, document_id: UUID, description: str) -> None:
     erasure = erasures.get_erasure(document_id)
     if erasure is not None and erasure.due_at is not None:
-        due_at = services.retry_at(erasure.tries, first_s=FIRST_WAIT_S, most_s=MOST_PAUSE_S)
-        erasures.postpone_erasure(document_id, due_at, why=words)
+        due_at = context.retry_at(erasure.tries, first_s=FIRST_WAIT_S, max_s=MAX_BACKOFF_S)
+        erasures.postpone_erasure(document_id, due_at, why=description)
 
 
-def _delivery_failed(services: Services, delivery_id: UUID, words: str) -> None:
+def _delivery_failed(context: Context, delivery_id: UUID, description: str) -> None:
     delivery = deliveries.find_open(delivery_id)
     if delivery is None:
         return
-    now = services.clock()
+    now = context.clock()
     due_at = (
         None
         if deliveries.is_given_up(delivery, now)
-        else services.retry_at(delivery.tries, first_s=FIRST_WAIT_S, most_s=MOST_WAIT_S)
+        else context.retry_at(delivery.tries, first_s=FIRST_WAIT_S, max_s=MAX_WAIT_S)
     )
-    deliveries.failed(delivery_id, words, now=now, due_at=due_at)
+    deliveries.mark_failed(delivery_id, description, now=now, due_at=due_at)

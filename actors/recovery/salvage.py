@@ -9,14 +9,14 @@ from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
 
-from actors.context import LEASE, Services
-from actors.recovery.orphans import WHO, adopt_unknown, look_at_stray, mark_of
-from actors.recovery.webhook_hints import find_told
+from actors.context import LEASE, Context
+from actors.recovery.orphans import WHO, adopt_unknown, handle_orphan, job_fingerprint
+from actors.recovery.webhook_hints import fetch_hinted_job
 from actors.results.deadlines import is_overdue
-from actors.results.fetch import collect_result, fetch_result, parsed_document
-from actors.results.settlement import bill_of, settle_or_wait
-from actors.results.truncation import is_cut_too_short, use_limit_of
-from actors.steps.finish import complete_job, tell_webhooks
+from actors.results.fetch import collect_result, fetch_result, to_parsed_document
+from actors.results.settlement import read_bill, settle_or_wait
+from actors.results.truncation import adopt_page_limit, is_cut_too_short
+from actors.steps.finish import complete_job, notify_webhooks
 from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable, Transient
 from domain.job.documents import ParsedDocument
 from domain.job.states import AttemptState, JobState, Provenance
@@ -25,33 +25,33 @@ from domain.money.settlement import Bill
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job as ProviderJob
 from llamaparse.schemas import JobStatus, ParseResult
-from models.admin.audit_log import Alike, find_strays
+from models.admin.audit_log import DuplicateFilter, find_orphans
 from models.jobs import attempts, records
 from models.money.ledger import release
 from models.tables import Attempt, Job
 
-MOST_IN_VAIN: Final = 10
+MAX_FAILED_FETCHES: Final = 10
 """How often an earlier result is asked for in vain before the document is paid for again: with the waits between, about
 ten minutes."""
 
 
 @dataclass
-class _Look:
+class _Salvage:
     """One look for one reserved job.
 
     Args:
         missed: why something that may have been paid for could not be had. The others are still asked for.
     """
 
-    services: Services
+    services: Context
     provider: LlamaParseClient
     job: Job
     attempt: Attempt
-    missed: list[Transient] = field(default_factory=list)
+    errors: list[Transient] = field(default_factory=list)
 
 
-def take_what_was_paid(
-    services: Services, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
+def salvage_paid_result(
+    services: Context, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
 ) -> bool:
     """Give a reserved job what the provider has made for its document, or for the same work, and nobody took in.
 
@@ -64,81 +64,87 @@ def take_what_was_paid(
     Raises:
         Transient, Misconfigured: the provider can't be asked now.
     """
-    look = _Look(services, provider, job, attempt)
-    own = attempts.of_document(job.document_id) if _is_not_the_first(job, attempt) else [attempt]
-    told = [one.attempt_id for one in (*own, *abandoned) if _was_told_truly(look, one)]
-    if told and records.get_job(job.job_id).state != JobState.RESERVED:
+    salvage = _Salvage(services, provider, job, attempt)
+    own = attempts.for_document(job.document_id) if _has_earlier_attempts(job, attempt) else [attempt]
+    confirmed = [other.attempt_id for other in (*own, *abandoned) if _confirm_hint(salvage, other)]
+    if confirmed and records.get_job(job.job_id).state != JobState.RESERVED:
         return True  # it was this very attempt's
-    if _adopt_stray(look) or any(_take_result(look, paid) for paid in _paid_before(look, abandoned, told)):
+    if _adopt_orphan(salvage) or any(
+        _take_result(salvage, paid) for paid in _paid_attempts(salvage, abandoned, confirmed)
+    ):
         return True
-    if look.missed and _is_asked_again(provider, attempt):
-        raise look.missed[0]
+    if salvage.errors and _count_failed_fetch(provider, attempt):
+        raise salvage.errors[0]
     return False
 
 
-def _is_not_the_first(job: Job, attempt: Attempt) -> bool:
+def _has_earlier_attempts(job: Job, attempt: Attempt) -> bool:
     return job.redoes is not None or attempt.number > 1
 
 
-def _was_told_truly(look: _Look, attempt: Attempt) -> bool:
+def _confirm_hint(salvage: _Salvage, attempt: Attempt) -> bool:
     """True if the job is there that an event has named for an attempt: it is adopted then, or put on record."""
     try:
-        made = find_told(look.provider, attempt, look.services.instance)
+        provider_job = fetch_hinted_job(salvage.provider, attempt, salvage.services.instance)
     except (ProviderUnavailable, OddAnswer) as error:
-        look.missed.append(error)
+        salvage.errors.append(error)
         return False
-    if made is not None:
-        look_at_stray(look.services, made)
-    return made is not None
+    if provider_job is not None:
+        handle_orphan(salvage.services, provider_job)
+    return provider_job is not None
 
 
-def _adopt_stray(look: _Look) -> bool:
+def _adopt_orphan(salvage: _Salvage) -> bool:
     """Adopt what nobody waited for when it was found: a restored copy did not know the order, or it had ended.
 
     A parse of the same document that failed counts as well, as it would have without the restore, but not for who
     orders it once more on purpose, or if another one may have been completed.
     """
-    services, job = look.services, look.job
-    mark = mark_of(job) if job.work_key else None
-    alike = None if mark is None else Alike(mark, services.after(-services.settings.reuse_seconds))
+    services, job = salvage.services, salvage.job
+    fingerprint = job_fingerprint(job) if job.work_key else None
+    duplicates = (
+        None if fingerprint is None else DuplicateFilter(fingerprint, services.after(-services.settings.reuse_seconds))
+    )
     failed, has_only_failed = list[ProviderJob](), job.redoes is None
-    for provider_job_id, said in find_strays(job.document_id, alike).items():
+    for provider_job_id, metadata in find_orphans(job.document_id, duplicates).items():
         try:
-            answer = _ended(services, look.provider, job, provider_job_id, since=job.created_at)
-            if answer.job.status is JobStatus.FAILED and said.get("parsegate_document") == str(job.document_id):
-                failed.append(answer.job)
-            if answer.job.status is not JobStatus.COMPLETED:
+            response = _fetch_when_ended(services, salvage.provider, job, provider_job_id, since=job.created_at)
+            if response.job.status is JobStatus.FAILED and metadata.get("parsegate_document") == str(job.document_id):
+                failed.append(response.job)
+            if response.job.status is not JobStatus.COMPLETED:
                 continue
             has_only_failed = False
-            parsed_document(answer, job.tier)
+            to_parsed_document(response, job.tier)
         except (CallRefused, NotFound):
             has_only_failed = False  # it is gone there, or another project's
         except (ProviderUnavailable, OddAnswer) as error:
             has_only_failed = False
-            look.missed.append(error)
+            salvage.errors.append(error)
         else:
-            if _adopt(services, job, answer.job):
+            if _adopt(services, job, response.job):
                 return True
-    return has_only_failed and any(_adopt(services, job, made) for made in failed)
+    return has_only_failed and any(_adopt(services, job, provider_job) for provider_job in failed)
 
 
-def _adopt(services: Services, job: Job, made: ProviderJob) -> bool:
+def _adopt(services: Context, job: Job, provider_job: ProviderJob) -> bool:
     # Not by the document's id alone: that of a lost document may have been given to another one.
-    said = made.user_metadata or {}
-    is_same = said.get("parsegate_job") == str(job.job_id) or said.get("parsegate_order") == mark_of(job)
-    return is_same and not _is_being_removed(said) and adopt_unknown(services, job.job_id, made)
+    metadata = provider_job.user_metadata or {}
+    is_same = metadata.get("parsegate_job") == str(job.job_id) or metadata.get("parsegate_order") == job_fingerprint(
+        job
+    )
+    return is_same and not _is_being_erased(metadata) and adopt_unknown(services, job.job_id, provider_job)
 
 
-def _is_being_removed(said: Mapping[str, str]) -> bool:
+def _is_being_erased(metadata: Mapping[str, str]) -> bool:
     """True if a stray was made for a job whose document is deleted here (`models.storage.erasures`)."""
     try:
-        found = records.find_job(UUID(said.get("parsegate_job", "")))
+        found = records.find_job(UUID(metadata.get("parsegate_job", "")))
     except ValueError:
         return False
     return found is not None and found.erased_at is not None
 
 
-def _paid_before(look: _Look, abandoned: Sequence[Attempt], told: Sequence[UUID]) -> Iterator[Attempt]:
+def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: Sequence[UUID]) -> Iterator[Attempt]:
     """The attempts that may have a job's result: its document's own, then those of abandoned orders of the same work.
 
     Args:
@@ -147,53 +153,57 @@ def _paid_before(look: _Look, abandoned: Sequence[Attempt], told: Sequence[UUID]
     Raises:
         ProviderBusy: it will soon be known whether one of them was made.
     """
-    if _is_not_the_first(look.job, look.attempt):
-        yield from attempts.paid_without_result(look.job.document_id)
+    if _has_earlier_attempts(salvage.job, salvage.attempt):
+        yield from attempts.paid_without_result(salvage.job.document_id)
     for other in abandoned:
         if other.borrowed:
             continue  # it paid nothing, and the provider's cache will answer again
-        if other.provider_job_id is not None or other.attempt_id in told:
+        if other.provider_job_id is not None or other.attempt_id in confirmed:
             yield other
         elif other.state == AttemptState.NEVER_MADE:
             continue
         # What was sent with another key may never be found: to cancel it is how a person lets its twins go on.
-        elif other.key_id == look.provider.key_id and not is_overdue(look.services, other):
+        elif other.key_id == salvage.provider.key_id and not is_overdue(salvage.services, other):
             raise ProviderBusy("Checking whether an earlier job already paid for this document.")
 
 
-def _take_result(look: _Look, paid: Attempt) -> bool:
+def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
     """Take the result of an earlier attempt, if it has one.
 
     It was completed when its job had ended already, or after a listing had shown that it was never made.
     """
-    services, job, made_id = look.services, look.job, paid.provider_job_id or paid.told_of
-    if paid.base_url != look.provider.base_url or made_id is None:
+    services, job, provider_job_id = salvage.services, salvage.job, paid.provider_job_id or paid.told_of
+    if paid.base_url != salvage.provider.base_url or provider_job_id is None:
         return False
     try:
-        answer = _ended(services, look.provider, job, made_id, since=paid.submitted_at or job.created_at)
-        if answer.job.status is not JobStatus.COMPLETED:
+        response = _fetch_when_ended(
+            services, salvage.provider, job, provider_job_id, since=paid.submitted_at or job.created_at
+        )
+        if response.job.status is not JobStatus.COMPLETED:
             return False
-        with collect_result(services, job, look.attempt, answer) as parsed:
-            _settle_surplus(services, paid.job_id, answer)
+        with collect_result(services, job, salvage.attempt, response) as parsed:
+            _settle_surplus(services, paid.job_id, response)
             if is_cut_too_short(job, paid, len(parsed.pages)):
                 return False
-            return _take(services, job, look.attempt, paid, parsed, why=f"provider job {made_id} was already paid for")
+            return _complete_from(
+                services, job, salvage.attempt, paid, parsed, why=f"provider job {provider_job_id} was already paid for"
+            )
     except (CallRefused, NotFound):
         return False  # it is gone there
     except (ProviderUnavailable, OddAnswer) as error:
-        look.missed.append(error)
+        salvage.errors.append(error)
         return False
 
 
-def _settle_surplus(services: Services, job_id: UUID, answer: ParseResult) -> None:
+def _settle_surplus(services: Context, job_id: UUID, response: ParseResult) -> None:
     """Book what a job cost that nothing is held for, before the hold of who takes its result is free for others."""
-    with records.owning(job_id):
+    with records.lock_job(job_id):
         for ended in attempts.ended_unsettled(job_id):
-            if ended.provider_job_id == answer.job.id and not ended.estimate:
-                settle_or_wait(services, ended, bill_of(answer, parsed_pages=None, price_varies=False))
+            if ended.provider_job_id == response.job.id and not ended.estimate:
+                settle_or_wait(services, ended, read_bill(response, parsed_pages=None, price_varies=False))
 
 
-def _is_asked_again(provider: LlamaParseClient, attempt: Attempt) -> bool:
+def _count_failed_fetch(provider: LlamaParseClient, attempt: Attempt) -> bool:
     """Count an earlier result that could not be had; False once that has happened too often.
 
     Its pages may be no more, or this one answer be what the provider can't give.
@@ -205,26 +215,28 @@ def _is_asked_again(provider: LlamaParseClient, attempt: Attempt) -> bool:
     with suppress(CallRefused):
         provider.get_file(attempt.file_id)
     attempts.set_attempt(attempt, asked_in_vain=attempt.asked_in_vain + 1)
-    return attempt.asked_in_vain + 1 < MOST_IN_VAIN
+    return attempt.asked_in_vain + 1 < MAX_FAILED_FETCHES
 
 
-def _take(services: Services, job: Job, attempt: Attempt, paid: Attempt, parsed: ParsedDocument, *, why: str) -> bool:
+def _complete_from(
+    services: Context, job: Job, attempt: Attempt, paid: Attempt, parsed: ParsedDocument, *, why: str
+) -> bool:
     now = services.clock()
-    with records.owning(job.job_id):
+    with records.lock_job(job.job_id):
         if not attempts.begin_ingest(attempt, JobState.RESERVED, who=WHO, why=why, now=now, due_at=now + LEASE):
             return True  # somebody else was faster
         # Whoever dies after this finds no source for the copy, and begins anew (`actors.steps.reuse`).
         attempts.set_attempt(attempt, provenance=Provenance.CACHED, estimate=0)
         release(attempt.attempt_id, now=now, why=why)
-        use_limit_of(paid, job)
-        tell_webhooks(services, records.get_job(job.job_id))
+        adopt_page_limit(paid, job)
+        notify_webhooks(services, records.get_job(job.job_id))
         job, attempt = records.get_job(job.job_id), attempts.get_attempt(attempt.attempt_id)
     complete_job(services, job, attempt, parsed, provenance=Provenance.CACHED, bill=Bill(ZERO, cached=True))
     return True
 
 
-def _ended(
-    services: Services, provider: LlamaParseClient, job: Job, provider_job_id: str, *, since: datetime
+def _fetch_when_ended(
+    services: Context, provider: LlamaParseClient, job: Job, provider_job_id: str, *, since: datetime
 ) -> ParseResult:
     """What the provider says of an earlier job for the same document, once that has ended, or never does.
 
@@ -234,8 +246,8 @@ def _ended(
     Raises:
         ProviderBusy: it has not ended yet.
     """
-    answer = fetch_result(provider, job, provider_job_id)
+    response = fetch_result(provider, job, provider_job_id)
     patience = timedelta(seconds=services.settings.stuck_after_seconds)
-    if not answer.job.status.is_final and services.clock() <= since + patience:
+    if not response.job.status.is_final and services.clock() <= since + patience:
         raise ProviderBusy(f"Waiting for this document's earlier provider job {provider_job_id} to be cancelled.")
-    return answer
+    return response

@@ -12,21 +12,21 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
-from actors.context import LEASE, Services
+from actors.context import LEASE, Context
 from models.jobs.schedule import Searcher, claim_list, release_list, renew_list
-from models.recovery.sent_attempts import were_sent_since
+from models.recovery.sent_attempts import count_sent_since
 
 LONG_LIST: Final = 200
 """Rows from which on a list is long: some pages."""
-AGAIN_S: Final = 2
-ASKING_AT_ONCE: Final = 50
+RETRY_INTERVAL_S: Final = 2
+JOBS_PER_INTERVAL: Final = 50
 """So many may ask for a turn every `AGAIN_S`."""
-OTHERS_AGAIN_S: Final = 60.0
+UNSHARED_RETRY_S: Final = 60.0
 """Who shares no listing asks for its turn again after so many seconds at most, and half of them at least."""
 
 
 @dataclass(frozen=True)
-class Turn:
+class SearchLease:
     """What comes of asking for a turn.
 
     Args:
@@ -43,7 +43,7 @@ class Turn:
 
 
 @contextmanager
-def turn_at_list(services: Services, searcher: Searcher, since: datetime | None) -> Iterator[Turn]:
+def search_lease(services: Context, searcher: Searcher, since: datetime | None) -> Iterator[SearchLease]:
     """Ask for a turn at the provider's list. It ends with the block, or after `LEASE` unless it is extended.
 
     Args:
@@ -52,29 +52,29 @@ def turn_at_list(services: Services, searcher: Searcher, since: datetime | None)
     Raises:
         StoreUnavailable: our own database can't be used now.
     """
-    if since is None or were_sent_since(since) < LONG_LIST:
-        yield Turn()
+    if since is None or count_sent_since(since) < LONG_LIST:
+        yield SearchLease()
     elif not claim_list(searcher, services.clock(), LEASE):
-        yield Turn(must_wait=True)
+        yield SearchLease(must_wait=True)
     else:
         try:
-            yield Turn(taken=searcher)
+            yield SearchLease(taken=searcher)
         finally:
             release_list(searcher, services.clock())
 
 
-def next_try(now: datetime, waiting: int = 1) -> datetime:
+def next_shared_retry(now: datetime, waiting: int = 1) -> datetime:
     """When to ask for a turn again: at a multiple of `AGAIN_S`, so that those who wait are due together.
 
     Args:
         waiting: for how many is asked at once. Each is read and written each time, so many ask seldom.
     """
-    steps = 1 + waiting // ASKING_AT_ONCE
-    return datetime.fromtimestamp((now.timestamp() // AGAIN_S + steps) * AGAIN_S, UTC)
+    steps = 1 + waiting // JOBS_PER_INTERVAL
+    return datetime.fromtimestamp((now.timestamp() // RETRY_INTERVAL_S + steps) * RETRY_INTERVAL_S, UTC)
 
 
-def next_try_alone(services: Services, searcher: Searcher) -> datetime:
+def next_single_retry(services: Context, searcher: Searcher) -> datetime:
     """When one attempt asks for a turn again. Those that share no listing are a message each: seldom, and scattered."""
     if searcher is Searcher.AWAITED:
-        return next_try(services.clock())
-    return services.retry_at(0, first_s=OTHERS_AGAIN_S)
+        return next_shared_retry(services.clock())
+    return services.retry_at(0, first_s=UNSHARED_RETRY_S)

@@ -11,7 +11,7 @@ from llamaparse.schemas import Job as ProviderJob
 from models.tables import Attempt
 
 
-def find_told(provider: LlamaParseClient, attempt: Attempt, instance: str) -> ProviderJob | None:
+def fetch_hinted_job(provider: LlamaParseClient, attempt: Attempt, instance: str) -> ProviderJob | None:
     """The job that was told of for an attempt; None unless it is there, and was made for the attempt's own job.
 
     Raises:
@@ -20,9 +20,9 @@ def find_told(provider: LlamaParseClient, attempt: Attempt, instance: str) -> Pr
     if attempt.told_of is None or attempt.provider_job_id is not None or attempt.base_url != provider.base_url:
         return None
     try:
-        made = provider.get_job(attempt.told_of).job
+        provider_job = provider.get_job(attempt.told_of).job
     except (CallRefused, NotFound):
         return None
-    said = made.user_metadata or {}
-    is_ours = said.get("parsegate_instance") == instance and said.get("parsegate_job") == str(attempt.job_id)
-    return made if is_ours else None
+    metadata = provider_job.user_metadata or {}
+    is_ours = metadata.get("parsegate_instance") == instance and metadata.get("parsegate_job") == str(attempt.job_id)
+    return provider_job if is_ours else None

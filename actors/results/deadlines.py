@@ -9,7 +9,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Final
 
-from actors.context import Services, log
+from actors.context import Context, log
 from actors.results.settlement import provider_for
 from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
 from llamaparse.schemas import Job as ProviderJob
@@ -30,17 +30,17 @@ OPERATOR_WAIT: Final = timedelta(days=30)
 """How long a job that may be paid for waits for an operator, for example to restore the key that it was sent with."""
 
 
-def deadline_of(services: Services, attempt: Attempt) -> datetime | None:
+def deadline_of(context: Context, attempt: Attempt) -> datetime | None:
     """When an attempt's job counts as stuck unless it makes progress; None if it was not sent."""
     if attempt.submitted_at is None:
         return None
-    return attempt.deadline_at or attempt.submitted_at + _period(services)
+    return attempt.deadline_at or attempt.submitted_at + _period(context)
 
 
-def is_overdue(services: Services, attempt: Attempt, further_s: float = 0.0) -> bool:
+def is_overdue(context: Context, attempt: Attempt, margin_s: float = 0.0) -> bool:
     """True if an attempt's deadline passed at least `further_s` seconds ago."""
-    deadline = deadline_of(services, attempt)
-    return deadline is not None and services.clock() >= deadline + timedelta(seconds=further_s)
+    deadline = deadline_of(context, attempt)
+    return deadline is not None and context.clock() >= deadline + timedelta(seconds=margin_s)
 
 
 def running_timeout_s(job: Job, stuck_after_s: int) -> float:
@@ -52,48 +52,48 @@ def running_timeout_s(job: Job, stuck_after_s: int) -> float:
     if not isinstance(timeouts, dict):
         return by_size
     # Jobs stored by earlier versions have options that were not validated.
-    given = {name: value for name, value in timeouts.items() if isinstance(value, int | float) and 0 <= value <= 86_400}
-    if not given:
+    valid = {name: value for name, value in timeouts.items() if isinstance(value, int | float) and 0 <= value <= 86_400}
+    if not valid:
         return by_size
-    base_s = given.get("base_in_seconds", DEFAULT_BASE_TIMEOUT_S)
-    return max(by_size, base_s + given.get("extra_time_per_page_in_seconds", 0) * pages + TIMEOUT_GRACE_S)
+    base_s = valid.get("base_in_seconds", DEFAULT_BASE_TIMEOUT_S)
+    return max(by_size, base_s + valid.get("extra_time_per_page_in_seconds", 0) * pages + TIMEOUT_GRACE_S)
 
 
-def start_timeout(services: Services, job: Job, attempt: Attempt, status: JobStatus) -> Attempt:
+def start_timeout(context: Context, job: Job, attempt: Attempt, status: JobStatus) -> Attempt:
     """Start a job's own timeout when it is first seen running. Returns the current attempt."""
     if status is not JobStatus.RUNNING or attempt.started_at is not None or attempt.cancel_requested_at is not None:
         return attempt
-    deadline = services.after(running_timeout_s(job, services.settings.stuck_after_seconds))
-    attempts.set_attempt(attempt, started_at=services.clock(), deadline_at=deadline)
+    deadline = context.after(running_timeout_s(job, context.settings.stuck_after_seconds))
+    attempts.set_attempt(attempt, started_at=context.clock(), deadline_at=deadline)
     return attempts.get_attempt(attempt.attempt_id)
 
 
-def extend_if_queued(services: Services, attempt: Attempt, made: ProviderJob) -> Attempt:
+def extend_if_queued(context: Context, attempt: Attempt, provider_job: ProviderJob) -> Attempt:
     """Extend an overdue pending job's deadline if jobs ahead of it are making progress. Returns the current attempt.
 
     Raises:
         ProviderBusy: a rate limit prevents the check now.
     """
-    is_pending = made.status is JobStatus.PENDING and attempt.cancel_requested_at is None
-    if not is_pending or not is_overdue(services, attempt):
+    is_pending = provider_job.status is JobStatus.PENDING and attempt.cancel_requested_at is None
+    if not is_pending or not is_overdue(context, attempt):
         return attempt
-    now, period = services.clock(), _period(services)
+    now, period = context.clock(), _period(context)
     progress_at = last_progress_before(attempt, since=now - period, now=now)
-    progress_at = progress_at or _listed_progress(services, attempt, made)
+    progress_at = progress_at or _listed_progress(context, attempt, provider_job)
     if progress_at is None or progress_at + period <= now:
         return attempt
     attempts.set_attempt(attempt, deadline_at=progress_at + period)
     return attempts.get_attempt(attempt.attempt_id)
 
 
-def _listed_progress(services: Services, attempt: Attempt, made: ProviderJob) -> datetime | None:
+def _listed_progress(context: Context, attempt: Attempt, provider_job: ProviderJob) -> datetime | None:
     """When an earlier job in the provider's list last made progress: other clients share the plan's queue."""
     assert attempt.submitted_at is not None, "it is overdue"
-    provider, now = provider_for(services, attempt), services.clock()
-    if provider is None or now >= attempt.submitted_at + MAX_PERIODS_BEHIND_OTHERS * _period(services):
+    provider, now = provider_for(context, attempt), context.clock()
+    if provider is None or now >= attempt.submitted_at + MAX_PERIODS_BEHIND_OTHERS * _period(context):
         return None
     try:
-        page = provider.list_jobs(status=JobStatus.RUNNING, created_on_or_before=made.created_at)
+        page = provider.list_jobs(status=JobStatus.RUNNING, created_on_or_before=provider_job.created_at)
     except ProviderBusy:
         raise
     except (Transient, Misconfigured, CallRefused) as error:
@@ -105,5 +105,5 @@ def _listed_progress(services: Services, attempt: Attempt, made: ProviderJob) ->
     return now - max((page.server_date or now) - max(times), timedelta())
 
 
-def _period(services: Services) -> timedelta:
-    return timedelta(seconds=services.settings.stuck_after_seconds)
+def _period(context: Context) -> timedelta:
+    return timedelta(seconds=context.settings.stuck_after_seconds)

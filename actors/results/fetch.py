@@ -9,7 +9,7 @@ from datetime import timedelta
 from http import HTTPStatus
 from typing import Final
 
-from actors.context import LEASE, Services, log
+from actors.context import LEASE, Context, log
 from actors.results.linked_files import stage_archive
 from domain.errors import CallRefused, OddAnswer, ProviderBusy, ProviderUnavailable
 from domain.job.documents import ParsedDocument, ParsedPage, StagedArchive
@@ -44,7 +44,7 @@ def fetch_result(provider: LlamaParseClient, job: Job, provider_job_id: str) -> 
             # One broken part must not cost the whole result, and an outage must not cost any part. So narrow only if
             # the request fails again right after a minimal one has succeeded.
             if not provider_is_up:
-                provider_is_up = expansions.keeps_failing(request) and _has_text(provider, provider_job_id)
+                provider_is_up = expansions.count_failure(request) and _has_text(provider, provider_job_id)
                 if not provider_is_up:
                     raise
             elif not expansions.narrow(request, expand, ""):
@@ -59,7 +59,7 @@ def _has_text(provider: LlamaParseClient, provider_job_id: str) -> bool:
 
 
 @contextmanager
-def collect_result(services: Services, job: Job, attempt: Attempt, answer: ParseResult) -> Iterator[ParsedDocument]:
+def collect_result(context: Context, job: Job, attempt: Attempt, result: ParseResult) -> Iterator[ParsedDocument]:
     """The result of a completed provider job, ready for `actors.steps.finish.complete_job` inside the block.
 
     Args:
@@ -70,62 +70,62 @@ def collect_result(services: Services, job: Job, attempt: Attempt, answer: Parse
         OddAnswer: the answer holds no usable result.
         ProviderBusy: a linked file could not be downloaded; fetch the result again after `retry_after_s`.
     """
-    parsed, failures = parsed_document(answer, job.tier), attempt.download_failures
-    assert isinstance(answer, FullResult), "only `fetch_result` asks for pages"
-    assert services.provider is not None, "the answer came from it"
+    parsed, failures = to_parsed_document(result, job.tier), attempt.download_failures
+    assert isinstance(result, FullResult), "only `fetch_result` asks for pages"
+    assert context.provider is not None, "the answer came from it"
     try:
         archive = stage_archive(
-            services,
-            services.provider,
+            context,
+            context.provider,
             job,
-            answer,
+            result,
             allow_missing=failures >= MAX_DOWNLOAD_FAILURES,
-            on_progress=_keeping_lease(services, job),
+            on_progress=_lease_renewer(context, job),
         )
     except DownloadFailed as error:
         attempts.set_attempt(attempt, download_failures=failures + 1)
         log.warning("could not download result file", job_id=str(job.job_id), error=str(error))
-        wait_s = (services.retry_at(failures) - services.clock()).total_seconds()
+        wait_s = (context.retry_at(failures) - context.clock()).total_seconds()
         raise ProviderBusy(f"A result file could not be downloaded: {error}", retry_after_s=wait_s) from None
-    with with_archive(services, parsed, archive) as complete:
+    with with_archive(context, parsed, archive) as complete:
         yield complete
 
 
 @contextmanager
-def with_archive(services: Services, parsed: ParsedDocument, archive: StagedArchive) -> Iterator[ParsedDocument]:
+def with_archive(context: Context, parsed: ParsedDocument, archive: StagedArchive) -> Iterator[ParsedDocument]:
     """The pages together with their archive, which is deleted afterwards unless the block has put it in place."""
     try:
         yield replace(parsed, archive=archive, warnings=archive.warnings)
     finally:
-        services.store.delete(archive.path)
+        context.store.delete(archive.path)
 
 
-def _keeping_lease(services: Services, job: Job) -> Callable[[], None]:
+def _lease_renewer(context: Context, job: Job) -> Callable[[], None]:
     """A callback that keeps the scheduler from starting a second download while this one makes progress."""
-    renew_at = services.clock() + FIRST_RENEWAL
+    renew_at = context.clock() + FIRST_RENEWAL
 
     def renew() -> None:
         nonlocal renew_at
-        if (now := services.clock()) >= renew_at:
+        if (now := context.clock()) >= renew_at:
             records.postpone(job, now + LEASE, counts=False)
             renew_at = now + LEASE / 4
 
     return renew
 
 
-def parsed_document(answer: ParseResult, tier: str) -> ParsedDocument:
+def to_parsed_document(result: ParseResult, tier: str) -> ParsedDocument:
     """The provider's pages in our own form.
 
     Raises:
         OddAnswer: a completed job without pages, the same page twice, or text or Markdown that was asked for missing.
     """
-    marked, plain = answer.markdown_pages, answer.text_pages
-    if plain is None or (marked is None and tier != "fast"):
+    markdown_pages, text_pages = result.markdown_pages, result.text_pages
+    if text_pages is None or (markdown_pages is None and tier != "fast"):
         raise OddAnswer("The provider job completed, but part of its result is missing.")
-    texts = {page.page_number: page.text for page in plain}
-    if not texts and not marked:
+    texts = {page.page_number: page.text for page in text_pages}
+    if not texts and not markdown_pages:
         raise OddAnswer("The provider job completed, but its result has no pages.")
-    if marked is None:
+    if markdown_pages is None:
         pages = {number: ParsedPage(number, text=text) for number, text in texts.items()}
     else:
         pages = {
@@ -136,8 +136,8 @@ def parsed_document(answer: ParseResult, tier: str) -> ParsedDocument:
                 success=page.success,
                 error=page.error,
             )
-            for page in marked
+            for page in markdown_pages
         }
-    if len(pages) != len(plain if marked is None else marked):
+    if len(pages) != len(text_pages if markdown_pages is None else markdown_pages):
         raise OddAnswer("The provider's result contains the same page twice.")
     return ParsedDocument(tuple(pages[number] for number in sorted(pages)))

@@ -6,25 +6,25 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from actors.admission.admit import admit_after
-from actors.context import Services, log
-from actors.recovery.in_doubt import bind, cancel_at_provider, is_ours, next_poll
+from actors.context import Context, log
+from actors.recovery.in_doubt import bind_provider_job, cancel_at_provider, is_job_of_attempt, next_poll_at
 from actors.results.deadlines import OPERATOR_WAIT, extend_if_queued, is_overdue, start_timeout
 from actors.results.fetch import collect_result, fetch_result
-from actors.results.late_events import keep_event, keep_late, was_sent
+from actors.results.late_events import record_late_event, record_rejected_event, was_sent
 from actors.results.ownership import confirm_origin
 from actors.results.settlement import (
-    MONEY,
-    ask_about_drifts,
-    bill_of,
+    COST_EXPANSIONS,
     price_varies,
     provider_for,
+    read_bill,
+    recheck_drifts,
     settle_late,
     settle_or_wait,
     with_cache_hit,
 )
 from actors.steps.finish import complete_job, fail_job
-from actors.steps.parse_locally import finish_here
-from actors.steps.retry import try_again
+from actors.steps.parse_locally import finish_local_parse
+from actors.steps.retry import retry_job
 from actors.steps.reuse import finish_reuse
 from domain.errors import (
     CallRefused,
@@ -41,26 +41,26 @@ from domain.errors import (
 from domain.job.states import ATTEMPT_FINAL, FINAL, AttemptState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
-from domain.wire.messages import MOST_TEXT, EventMessage
+from domain.wire.messages import MAX_EVENT_FIELD_CHARS, EventMessage
 from domain.wire.signatures import EVENT_ROUTE
 from llamaparse.schemas import Job as ProviderJob
-from llamaparse.schemas import JobStatus, ParseResult, failure, failure_text
+from llamaparse.schemas import JobStatus, ParseResult, failure_error, failure_text
 from models.jobs import attempts, records
-from models.recovery.webhook_hints import remember
+from models.recovery.webhook_hints import record_hint
 from models.tables import Attempt, Job
 
-CANCEL_S: Final = 600.0
+CANCEL_TIMEOUT_S: Final = 600.0
 """How long the provider has to cancel what is stuck, in seconds. Only its word lets the document be sent again."""
-ABANDON_S: Final = 86_400.0
+ABANDON_AFTER_S: Final = 86_400.0
 """How long after its deadline a job that the provider does not end keeps its reservation at least, in seconds."""
-CLOSED_BY: Final = {
+ATTEMPT_STATE_FOR: Final = {
     JobStatus.COMPLETED: AttemptState.COMPLETED,
     JobStatus.FAILED: AttemptState.FAILED,
     JobStatus.CANCELLED: AttemptState.CANCELLED,
 }
 
 
-def ingest_result(services: Services, event: EventMessage) -> None:
+def ingest_result(context: Context, event: EventMessage) -> None:
     """Ask the provider how a job's attempt stands, and take the result in if there is one. Repeating it is harmless.
 
     Raises:
@@ -69,111 +69,111 @@ def ingest_result(services: Services, event: EventMessage) -> None:
     job = records.find_job(event.job_id)
     if job is None:
         log.warning("event for an unknown job", job_id=str(event.job_id), event_id=event.event_id)
-        keep_event(services, event, EVENT_ROUTE, "unknown_job")
+        record_rejected_event(context, event, EVENT_ROUTE, "unknown_job")
         return
-    known = attempts.attempts_of(job.job_id)
-    remember(known, event.provider_job_id)
-    attempt = next((attempt for attempt in known if attempt.state not in ATTEMPT_FINAL), None)
+    job_attempts = attempts.for_job(job.job_id)
+    record_hint(job_attempts, event.provider_job_id)
+    attempt = next((attempt for attempt in job_attempts if attempt.state not in ATTEMPT_FINAL), None)
     if attempt is not None:
-        _look(services, job, attempt, event)
-        _end_if_abandoned(services, job, attempt)
+        _poll_attempt(context, job, attempt, event)
+        _end_if_abandoned(context, job, attempt)
     else:
-        _keep_unheeded(services, event)
-    if ended := [one.attempt_id for one in known if one.state in ATTEMPT_FINAL]:
+        _record_ignored(context, event)
+    if ended := [other.attempt_id for other in job_attempts if other.state in ATTEMPT_FINAL]:
         # After the result: only a message's first call is sure of a slot.
-        settle_late(services, records.get_job(job.job_id), ended)
-        ask_about_drifts(services, job)
-    admit_after(services, job)
+        settle_late(context, records.get_job(job.job_id), ended)
+        recheck_drifts(context, job)
+    admit_after(context, job)
 
 
-def _end_if_abandoned(services: Services, job: Job, attempt: Attempt) -> None:
+def _end_if_abandoned(context: Context, job: Job, attempt: Attempt) -> None:
     """Stop waiting for the provider to end the attempt of a job that ended long ago, so that it can be settled."""
-    wait_s = max(ABANDON_S, services.settings.usage_wait_seconds)
-    if job.state in FINAL and attempt.state == AttemptState.SENT and is_overdue(services, attempt, wait_s):
-        _end_unheard(services, attempt, DocumentRefused("The provider never finished the job.", reason="stuck"))
+    wait_s = max(ABANDON_AFTER_S, context.settings.usage_wait_seconds)
+    if job.state in FINAL and attempt.state == AttemptState.SENT and is_overdue(context, attempt, wait_s):
+        _abandon(context, attempt, DocumentRefused("The provider never finished the job.", reason="stuck"))
 
 
-def _keep_unheeded(services: Services, event: EventMessage) -> None:
+def _record_ignored(context: Context, event: EventMessage) -> None:
     """Keep an event that is late, or that names a job at the provider which is none of ours."""
     if was_sent(event.job_id, event.provider_job_id):
-        keep_late(services, event, event.event_type)
+        record_late_event(context, event, event.event_type)
     elif event.provider_job_id is not None:
-        keep_event(services, event, EVENT_ROUTE, "no_such_parse")
+        record_rejected_event(context, event, EVENT_ROUTE, "no_such_parse")
 
 
-def _look(services: Services, job: Job, attempt: Attempt, event: EventMessage) -> None:
+def _poll_attempt(context: Context, job: Job, attempt: Attempt, event: EventMessage) -> None:
     if attempt.state == AttemptState.OPEN and job.state not in FINAL:
         # Of a job that has ended, the paid call may have been under way: then the event may be true.
-        _keep_unheeded(services, event)
+        _record_ignored(context, event)
     if attempt.provenance == Provenance.MOCK:
-        finish_here(services, job.job_id)
+        finish_local_parse(context, job.job_id)
         return
     if attempt.provenance == Provenance.CACHED:
-        finish_reuse(services, job.job_id)
+        finish_reuse(context, job.job_id)
         return
     if attempt.provider_job_id is not None and event.provider_job_id not in (None, attempt.provider_job_id):
-        keep_event(services, event, EVENT_ROUTE, "other_provider_job")
+        record_rejected_event(context, event, EVENT_ROUTE, "other_provider_job")
     provider_job_id = attempt.provider_job_id or event.provider_job_id
     if provider_job_id is None or attempt.state == AttemptState.OPEN:
         if job.state in FINAL:
             # It was cancelled while the paid call was under way: what that made is looked for, and stopped.
-            services.nudge("search_in_doubt", job_id=job.job_id)
+            context.enqueue("search_in_doubt", job_id=job.job_id)
         return
-    answer = _ask(services, job, attempt, provider_job_id, event)
-    if answer is None:
+    result = _fetch(context, job, attempt, provider_job_id, event)
+    if result is None:
         return
     if attempt.state != AttemptState.SENT:
-        bind(services, job.job_id, attempt.attempt_id, answer.job)
+        bind_provider_job(context, job.job_id, attempt.attempt_id, result.job)
         job, attempt = records.get_job(job.job_id), attempts.get_attempt(attempt.attempt_id)
-    if attempt.state == AttemptState.SENT and attempt.provider_job_id == answer.job.id:
-        _take_in(services, job, confirm_origin(services, attempt, answer.job), answer, event.event_id)
+    if attempt.state == AttemptState.SENT and attempt.provider_job_id == result.job.id:
+        _handle_status(context, job, confirm_origin(context, attempt, result.job), result, event.event_id)
 
 
-def _ask(
-    services: Services, job: Job, attempt: Attempt, provider_job_id: str, event: EventMessage
+def _fetch(
+    context: Context, job: Job, attempt: Attempt, provider_job_id: str, event: EventMessage
 ) -> ParseResult | None:
     """The provider's word, or None if it can't be had or isn't about this attempt; then the job is due later."""
-    provider = provider_for(services, attempt)
+    provider = provider_for(context, attempt)
     if provider is None:
-        words = f"The job was sent to {attempt.base_url}, but this worker is not configured for that provider."
+        message = f"The job was sent to {attempt.base_url}, but this worker is not configured for that provider."
         wait_s = 0.0 if job.state in FINAL else OPERATOR_WAIT.total_seconds()
-        if is_overdue(services, attempt, wait_s) and attempt.state == AttemptState.SENT:
-            _end_unheard(services, attempt, DocumentRefused(words, reason="sent_elsewhere"))
+        if is_overdue(context, attempt, wait_s) and attempt.state == AttemptState.SENT:
+            _abandon(context, attempt, DocumentRefused(message, reason="sent_elsewhere"))
         else:
             # The address may be put back: what was paid for there is not given up.
-            ask_later(services, job, attempt, words)
+            schedule_poll(context, job, attempt, message)
         return None
     try:
         # Nobody waits for the result of a job that has ended: it may be the very part that can't be read.
         if job.state in FINAL:
-            answer = provider.get_job(provider_job_id, expand=MONEY)
+            result = provider.get_job(provider_job_id, expand=COST_EXPANSIONS)
         else:
-            answer = fetch_result(provider, job, provider_job_id)
+            result = fetch_result(provider, job, provider_job_id)
     except (OddAnswer, CallRefused, NotFound) as error:
         # Its own words, or nobody's: if that does not change, no result will ever come.
         log.warning("could not fetch result", job_id=str(job.job_id), error=_describe(attempt, error))
-        _ask_later_or_give_up(services, job, attempt, error)
+        _retry_or_give_up(context, job, attempt, error)
         return None
     except (Transient, Misconfigured) as error:
         log.warning("could not poll the provider", job_id=str(job.job_id), error=str(error))
-        _retry_unreachable(services, job, attempt, error)
+        _retry_unreachable(context, job, attempt, error)
         return None
     if attempt.unreachable_since is not None:
         attempts.set_attempt(attempt, unreachable_since=None)
     # An id that is on record was verified when it was bound, and a GET need not repeat the metadata.
-    if attempt.provider_job_id is None and not is_ours(services, attempt, answer.job):
+    if attempt.provider_job_id is None and not is_job_of_attempt(context, attempt, result.job):
         # A signed event may name any job of the provider's; only its own metadata binds it to an attempt.
         log.error(
             "provider job does not belong to this attempt", job_id=str(job.job_id), provider_job_id=provider_job_id
         )
-        told = event.model_copy(update={"provider_job_id": provider_job_id[:MOST_TEXT]})
-        keep_event(services, told, EVENT_ROUTE, "not_this_attempts_job")
+        bounded = event.model_copy(update={"provider_job_id": provider_job_id[:MAX_EVENT_FIELD_CHARS]})
+        record_rejected_event(context, bounded, EVENT_ROUTE, "not_this_attempts_job")
         return None
-    return answer
+    return result
 
 
-def ask_later(
-    services: Services, job: Job, attempt: Attempt, message: str | None, *, due_at: datetime | None = None
+def schedule_poll(
+    context: Context, job: Job, attempt: Attempt, message: str | None, *, due_at: datetime | None = None
 ) -> None:
     """The provider is asked about an attempt again, after a wait that grows.
 
@@ -184,9 +184,9 @@ def ask_later(
         # An event asked about it; what is in doubt is looked for at its own time.
         return
     if job.due_at is not None:
-        records.postpone(job, due_at or next_poll(services, attempt, job.tries + 1), message=message)
+        records.postpone(job, due_at or next_poll_at(context, attempt, job.tries + 1), message=message)
     elif attempt.due_at is not None:
-        attempts.set_attempt(attempt, due_at=services.retry_at(attempt.tries), tries=attempt.tries + 1)
+        attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
 
 
 def _describe(attempt: Attempt, error: ParsegateError) -> str:
@@ -194,194 +194,197 @@ def _describe(attempt: Attempt, error: ParsegateError) -> str:
     return f"Could not read the provider's cached result ({error.reason})." if attempt.borrowed else str(error)
 
 
-def _retry_unreachable(services: Services, job: Job, attempt: Attempt, error: ParsegateError) -> None:
+def _retry_unreachable(context: Context, job: Job, attempt: Attempt, error: ParsegateError) -> None:
     """Retry a request that failed for a temporary reason, unless every request has failed for too long."""
-    settings, now = services.settings, services.clock()
-    patience = OPERATOR_WAIT
+    settings, now = context.settings, context.clock()
+    max_wait = OPERATOR_WAIT
     if isinstance(error, ProviderUnavailable):
-        patience = timedelta(seconds=settings.stuck_after_seconds + settings.usage_wait_seconds)
+        max_wait = timedelta(seconds=settings.stuck_after_seconds + settings.usage_wait_seconds)
     if attempt.state == AttemptState.SENT and job.state not in FINAL:
         if attempt.unreachable_since is None:
             attempts.set_attempt(attempt, unreachable_since=now)
-        elif now >= attempt.unreachable_since + patience:
+        elif now >= attempt.unreachable_since + max_wait:
             # The attempt stays recoverable: a retry asks for its result before it pays again.
-            words = f"Could not fetch the result: {_describe(attempt, error)}"
-            _end_unheard(services, attempt, DocumentRefused(words, reason="no_result"))
+            message = f"Could not fetch the result: {_describe(attempt, error)}"
+            _abandon(context, attempt, DocumentRefused(message, reason="no_result"))
             return
     # An event may have said that the result is there: that is not left to the next poll, minutes from now.
-    ask_later(
-        services, job, attempt, f"Will poll again: {_describe(attempt, error)}", due_at=services.retry_at(job.tries)
+    schedule_poll(
+        context, job, attempt, f"Will poll again: {_describe(attempt, error)}", due_at=context.retry_at(job.tries)
     )
 
 
-def _ask_later_or_give_up(services: Services, job: Job, attempt: Attempt, error: ParsegateError) -> None:
-    if attempt.borrowed and (isinstance(error, Permanent) or job.state in FINAL or is_overdue(services, attempt)):
-        _stop_borrowing(services, job, attempt, _describe(attempt, error))
+def _retry_or_give_up(context: Context, job: Job, attempt: Attempt, error: ParsegateError) -> None:
+    if attempt.borrowed and (isinstance(error, Permanent) or job.state in FINAL or is_overdue(context, attempt)):
+        _stop_borrowing(context, job, attempt, _describe(attempt, error))
         return
-    if not is_overdue(services, attempt) or attempt.state != AttemptState.SENT:
-        ask_later(services, job, attempt, f"Will poll again: {_describe(attempt, error)}")
+    if not is_overdue(context, attempt) or attempt.state != AttemptState.SENT:
+        schedule_poll(context, job, attempt, f"Will poll again: {_describe(attempt, error)}")
         return
     if error.reason == "http_404":
         gone = DocumentRefused(f"The provider no longer has the job: {error}", reason="gone_at_provider")
-        _end_unheard(services, attempt, gone)
+        _abandon(context, attempt, gone)
         return
-    _give_up(services, job, attempt, DocumentRefused(f"Could not fetch the result: {error}", reason="no_result"))
+    _give_up(context, job, attempt, DocumentRefused(f"Could not fetch the result: {error}", reason="no_result"))
 
 
-def _stop_borrowing(services: Services, job: Job, attempt: Attempt, why: str) -> None:
+def _stop_borrowing(context: Context, job: Job, attempt: Attempt, why: str) -> None:
     """Leave a borrowed job that gives no result, at no cost. The document is sent once more, bypassing the cache."""
     if attempts.has_borrowed_before(attempt):
-        _end_unheard(services, attempt, DocumentRefused(f"Could not fetch the result: {why}", reason="no_result"))
+        _abandon(context, attempt, DocumentRefused(f"Could not fetch the result: {why}", reason="no_result"))
     else:
-        try_again(services, job, attempt, AttemptState.CANCELLED, Bill(ZERO), why=why)
+        retry_job(context, job, attempt, AttemptState.CANCELLED, Bill(ZERO), why=why)
 
 
-def _end_unheard(services: Services, attempt: Attempt, error: Permanent) -> None:
+def _abandon(context: Context, attempt: Attempt, error: Permanent) -> None:
     """End an attempt that the provider made and will not tell of any more: its cost is assumed in the end."""
-    now = services.clock()
-    with records.owning(attempt.job_id) as job:
+    now = context.clock()
+    with records.lock_job(attempt.job_id) as job:
         if attempts.step_attempt(attempt, AttemptState.SENT, AttemptState.CANCELLED, why=str(error), now=now):
             attempts.set_attempt(attempt, due_at=now)
-            _fail(services, job, error)
+            _fail(context, job, error)
 
 
-def _give_up(services: Services, job: Job, attempt: Attempt, error: Permanent) -> None:
+def _give_up(context: Context, job: Job, attempt: Attempt, error: Permanent) -> None:
     """End a job whose result never comes. Its attempt stays, and with it the money, until the provider has ended it."""
-    with records.owning(job.job_id) as owned:
-        if not attempts.is_under_way(attempt):
+    with records.lock_job(job.job_id) as locked:
+        if not attempts.is_active(attempt):
             return
-        _fail(services, owned, error)
-        attempts.set_attempt(attempt, due_at=services.retry_at(attempt.tries, first_s=60.0), tries=attempt.tries + 1)
+        _fail(context, locked, error)
+        attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries, first_s=60.0), tries=attempt.tries + 1)
     if attempt.provider_job_id is not None:
-        cancel_at_provider(services, attempt, attempt.provider_job_id)
+        cancel_at_provider(context, attempt, attempt.provider_job_id)
 
 
-def _fail(services: Services, job: Job, error: ParsegateError) -> None:
+def _fail(context: Context, job: Job, error: ParsegateError) -> None:
     if job.state not in FINAL:
-        fail_job(services, job, error, who="ingest_result")
+        fail_job(context, job, error, who="ingest_result")
 
 
-def _take_in(services: Services, job: Job, attempt: Attempt, answer: ParseResult, told_by: str | None) -> None:
-    status = answer.job.status
+def _handle_status(context: Context, job: Job, attempt: Attempt, result: ParseResult, event_id: str | None) -> None:
+    status = result.job.status
     if attempt.borrowed and status is not JobStatus.COMPLETED and (status.is_final or job.state in FINAL):
-        _stop_borrowing(services, job, attempt, f"The job from the provider's cache has status {status.value}.")
+        _stop_borrowing(context, job, attempt, f"The job from the provider's cache has status {status.value}.")
     elif not status.is_final:
-        _still_running(services, job, attempt, answer.job)
+        _handle_unfinished(context, job, attempt, result.job)
     elif job.state in FINAL:
-        _close(services, job, attempt, answer, None)
+        _close(context, job, attempt, result, None)
     elif status is JobStatus.COMPLETED:
-        _completed(services, job, attempt, answer, told_by)
+        _handle_completed(context, job, attempt, result, event_id)
     elif status is JobStatus.FAILED:
-        _failed(services, job, attempt, answer, _failure(answer.job))
+        _handle_failed(context, job, attempt, result, _failure_error(result.job))
     else:
-        _cancelled(services, job, attempt, answer)
+        _handle_cancelled(context, job, attempt, result)
 
 
-def _failure(made: ProviderJob) -> ParsegateError:
+def _failure_error(provider_job: ProviderJob) -> ParsegateError:
     """Why a job failed, in the provider's own words where it gave more than a reason code."""
-    error, text = failure(made) or DocumentRefused("The provider could not parse the document."), failure_text(made)
+    error, text = (
+        failure_error(provider_job) or DocumentRefused("The provider could not parse the document."),
+        failure_text(provider_job),
+    )
     return error if text in {"", error.reason} else type(error)(text, reason=error.reason)
 
 
-def _still_running(services: Services, job: Job, attempt: Attempt, made: ProviderJob) -> None:
+def _handle_unfinished(context: Context, job: Job, attempt: Attempt, provider_job: ProviderJob) -> None:
     if job.state in FINAL:
         if attempt.provider_job_id is not None:
             # Nobody waits for it: what it has done so far is billed, and no more.
-            cancel_at_provider(services, attempt, attempt.provider_job_id)
-        ask_later(services, job, attempt, None)
+            cancel_at_provider(context, attempt, attempt.provider_job_id)
+        schedule_poll(context, job, attempt, None)
         return
     try:
-        attempt = extend_if_queued(services, start_timeout(services, job, attempt, made.status), made)
+        attempt = extend_if_queued(context, start_timeout(context, job, attempt, provider_job.status), provider_job)
     except ProviderBusy as error:
-        ask_later(services, job, attempt, f"Will poll again: {error}", due_at=services.retry_at(job.tries))
+        schedule_poll(context, job, attempt, f"Will poll again: {error}", due_at=context.retry_at(job.tries))
         return
-    if is_overdue(services, attempt):
-        _stuck(services, job, attempt, made)
+    if is_overdue(context, attempt):
+        _handle_stuck(context, job, attempt, provider_job)
         return
-    with records.owning(job.job_id) as owned:
+    with records.lock_job(job.job_id) as locked:
         # An event that was put off for this very question has moved the time, and may be newer than the answer.
-        if owned.due_at == job.due_at:
-            ask_later(services, job, attempt, None)
+        if locked.due_at == job.due_at:
+            schedule_poll(context, job, attempt, None)
 
 
-def _stuck(services: Services, job: Job, attempt: Attempt, made: ProviderJob) -> None:
+def _handle_stuck(context: Context, job: Job, attempt: Attempt, provider_job: ProviderJob) -> None:
     """Cancel a stuck job so that it can be sent once more, or fail it if that was tried or cannot be done."""
     assert attempt.submitted_at is not None, "it is overdue"
-    now = services.clock()
+    now = context.clock()
     hours = (now - attempt.submitted_at).total_seconds() / 3600
-    words = f"The provider job is still {made.status.value} after {hours:.1f} hours."
+    message = f"The provider job is still {provider_job.status.value} after {hours:.1f} hours."
     cancelling_s = (now - (attempt.cancel_requested_at or now)).total_seconds()
     if attempt.borrowed:
-        _stop_borrowing(services, job, attempt, words)
-    elif attempts.was_made_before(attempt) or cancelling_s >= CANCEL_S:
-        _give_up(services, job, attempt, DocumentRefused(words, reason="stuck"))
+        _stop_borrowing(context, job, attempt, message)
+    elif attempts.was_made_before(attempt) or cancelling_s >= CANCEL_TIMEOUT_S:
+        _give_up(context, job, attempt, DocumentRefused(message, reason="stuck"))
     else:
         if attempt.cancel_requested_at is None:
             # From now on the deadline stays, so the cancellation is recognized as ours when it shows.
             attempts.set_attempt(attempt, cancel_requested_at=now)
-        cancel_at_provider(services, attempt, made.id)
-        due_at = services.after(min(max(cancelling_s, 5.0), 120.0))
+        cancel_at_provider(context, attempt, provider_job.id)
+        due_at = context.after(min(max(cancelling_s, 5.0), 120.0))
         records.postpone(job, due_at, message="The provider job is stuck. It will be cancelled and sent once more.")
 
 
-def _completed(services: Services, job: Job, attempt: Attempt, answer: ParseResult, told_by: str | None) -> None:
+def _handle_completed(context: Context, job: Job, attempt: Attempt, result: ParseResult, event_id: str | None) -> None:
     try:
-        with collect_result(services, job, attempt, answer) as parsed:
-            bill = bill_of(answer, parsed_pages=len(parsed.pages), price_varies=price_varies(job))
+        with collect_result(context, job, attempt, result) as parsed:
+            bill = read_bill(result, parsed_pages=len(parsed.pages), price_varies=price_varies(job))
             bill = with_cache_hit(attempt, bill)
             provenance = Provenance.CACHED if bill.cached else Provenance.REAL
             # Whatever state `job` was read in: the answer to the paid call may have been taken in since.
-            complete_job(services, job, attempt, parsed, provenance=provenance, bill=bill, told_by=told_by)
+            complete_job(context, job, attempt, parsed, provenance=provenance, bill=bill, webhook_event=event_id)
     except ProviderBusy as error:
-        ask_later(services, job, attempt, str(error), due_at=services.after(error.retry_after_s or 1.0))
+        schedule_poll(context, job, attempt, str(error), due_at=context.after(error.retry_after_s or 1.0))
     except OddAnswer as error:
         if attempt.borrowed:
-            _ask_later_or_give_up(services, job, attempt, error)
-        elif is_overdue(services, attempt):
+            _retry_or_give_up(context, job, attempt, error)
+        elif is_overdue(context, attempt):
             _close(
-                services,
+                context,
                 job,
                 attempt,
-                answer,
+                result,
                 DocumentRefused(f"Could not fetch the result: {error}", reason="no_result"),
             )
         else:
-            ask_later(services, job, attempt, f"Will poll again: {error}")
+            schedule_poll(context, job, attempt, f"Will poll again: {error}")
 
 
-def _failed(services: Services, job: Job, attempt: Attempt, answer: ParseResult, error: ParsegateError) -> None:
+def _handle_failed(context: Context, job: Job, attempt: Attempt, result: ParseResult, error: ParsegateError) -> None:
     if isinstance(error, Transient) and not attempts.was_made_before(attempt):
-        _send_again(services, job, attempt, answer, why=str(error))
+        _send_again(context, job, attempt, result, why=str(error))
     else:
-        _close(services, job, attempt, answer, error)
+        _close(context, job, attempt, result, error)
 
 
-def _cancelled(services: Services, job: Job, attempt: Attempt, answer: ParseResult) -> None:
-    if is_overdue(services, attempt) and not attempts.was_made_before(attempt):
-        _send_again(services, job, attempt, answer, why="stuck provider job cancelled")
+def _handle_cancelled(context: Context, job: Job, attempt: Attempt, result: ParseResult) -> None:
+    if is_overdue(context, attempt) and not attempts.was_made_before(attempt):
+        _send_again(context, job, attempt, result, why="stuck provider job cancelled")
     else:
         error = DocumentRefused("The job was cancelled at the provider.", reason="cancelled_at_provider")
-        _close(services, job, attempt, answer, error)
+        _close(context, job, attempt, result, error)
 
 
-def _send_again(services: Services, job: Job, attempt: Attempt, answer: ParseResult, *, why: str) -> None:
+def _send_again(context: Context, job: Job, attempt: Attempt, result: ParseResult, *, why: str) -> None:
     """Once: a document gets two attempts that the provider makes, each with a reservation of its own."""
-    bill = bill_of(answer, parsed_pages=None, price_varies=False)
-    try_again(services, job, attempt, CLOSED_BY[answer.job.status], bill, why=why)
+    bill = read_bill(result, parsed_pages=None, price_varies=False)
+    retry_job(context, job, attempt, ATTEMPT_STATE_FOR[result.job.status], bill, why=why)
 
 
-def _close(services: Services, job: Job, attempt: Attempt, answer: ParseResult, error: ParsegateError | None) -> None:
+def _close(context: Context, job: Job, attempt: Attempt, result: ParseResult, error: ParsegateError | None) -> None:
     """The provider's word ends the attempt without a result; its job fails, and what was billed is settled.
 
     Args:
         error: why the job fails; None if it has ended before.
     """
-    ended = CLOSED_BY[answer.job.status]
-    with records.owning(job.job_id) as owned:
-        why = str(error or f"provider job {answer.job.id} is {answer.job.status.value}")
-        if not attempts.step_attempt(attempt, AttemptState.SENT, ended, why=why, now=services.clock()):
+    ended = ATTEMPT_STATE_FOR[result.job.status]
+    with records.lock_job(job.job_id) as locked:
+        why = str(error or f"provider job {result.job.id} is {result.job.status.value}")
+        if not attempts.step_attempt(attempt, AttemptState.SENT, ended, why=why, now=context.clock()):
             return
-        bill = bill_of(answer, parsed_pages=None, price_varies=False)
-        settle_or_wait(services, attempts.get_attempt(attempt.attempt_id), bill)
+        bill = read_bill(result, parsed_pages=None, price_varies=False)
+        settle_or_wait(context, attempts.get_attempt(attempt.attempt_id), bill)
         if error is not None:
-            _fail(services, owned, error)
+            _fail(context, locked, error)

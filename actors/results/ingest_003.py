@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from actors.context import LEASE, Services, log
-from actors.results.late_events import keep_event, keep_late, was_sent
+from actors.context import LEASE, Context, log
+from actors.results.late_events import record_late_event, record_rejected_event, was_sent
 from actors.steps.finish import complete_job, fail_job
 from domain.errors import DocumentRefused, NotFound
 from domain.job.results import decode_pages
@@ -14,60 +14,60 @@ from domain.money.settlement import Bill
 from domain.wire.messages import Event003Message
 from domain.wire.webhook_003 import Status003
 from models.jobs import attempts, records
-from models.recovery.webhook_hints import remember
+from models.recovery.webhook_hints import record_hint
 from models.tables import Attempt, Job
 
 ROUTE: Final = "003"
 
 
-def ingest_003(services: Services, event: Event003Message) -> None:
+def ingest_003(context: Context, event: Event003Message) -> None:
     """Take a result or a failure in; whatever does not belong changes nothing and is kept as evidence.
 
     Raises:
         StoreUnavailable: our own store or database can't be used now.
     """
-    known = attempts.attempts_of(event.job_id)
-    if not any(one.told_of for one in known):  # the provider's own word is worth more
-        remember(known, event.parse_job_id)
-    job, attempt = records.find_job(event.job_id), attempts.attempt_under_way(event.job_id)
+    job_attempts = attempts.for_job(event.job_id)
+    if not any(other.told_of for other in job_attempts):  # the provider's own word is worth more
+        record_hint(job_attempts, event.parse_job_id)
+    job, attempt = records.find_job(event.job_id), attempts.active_attempt(event.job_id)
     if job is None or attempt is None or job.state in FINAL:
         if was_sent(event.job_id, event.parse_job_id):
             # It was told before, or the provider's own word was faster.
             log.info("a late event", job_id=str(event.job_id), status=event.status)
-            keep_late(services, event, event.status)
+            record_late_event(context, event, event.status)
         else:
-            keep_event(services, event, ROUTE, "no_such_parse")
+            record_rejected_event(context, event, ROUTE, "no_such_parse")
     elif attempt.state != AttemptState.SENT or event.parse_job_id != attempt.provider_job_id:
-        keep_event(services, event, ROUTE, "other_parse_job")
-        services.nudge("ingest_result", job_id=job.job_id)
+        record_rejected_event(context, event, ROUTE, "other_parse_job")
+        context.enqueue("ingest_result", job_id=job.job_id)
     elif event.status is Status003.FAILED:
-        _fail(services, job, attempt, event)
+        _fail(context, job, attempt, event)
     elif event.status is Status003.PARSED and event.result_path is not None:
-        _complete(services, job, attempt, event.result_path)
+        _complete(context, job, attempt, event.result_path)
     else:
-        services.nudge("ingest_result", job_id=job.job_id)
+        context.enqueue("ingest_result", job_id=job.job_id)
     if event.result_path is not None:
-        services.store.delete(event.result_path)
+        context.store.delete(event.result_path)
 
 
-def _fail(services: Services, job: Job, attempt: Attempt, event: Event003Message) -> None:
+def _fail(context: Context, job: Job, attempt: Attempt, event: Event003Message) -> None:
     """The job fails; its money stays with the attempt until the provider tells what it cost."""
     error = DocumentRefused(event.error or "the parse failed", reason="failed_003")
-    with records.owning(job.job_id) as owned:
-        if owned.state not in FINAL and attempts.is_under_way(attempt):
-            fail_job(services, owned, error, who="ingest_003")
-            attempts.set_attempt(attempt, due_at=services.clock())
+    with records.lock_job(job.job_id) as locked:
+        if locked.state not in FINAL and attempts.is_active(attempt):
+            fail_job(context, locked, error, who="ingest_003")
+            attempts.set_attempt(attempt, due_at=context.clock())
 
 
-def _complete(services: Services, job: Job, attempt: Attempt, path: str) -> None:
+def _complete(context: Context, job: Job, attempt: Attempt, path: str) -> None:
     try:
-        parsed = decode_pages(services.store.read(path))
+        parsed = decode_pages(context.store.read(path))
     except NotFound:
         # The message came twice.
         return
-    now, why = services.clock(), "result received in a signed 003 event"
+    now, why = context.clock(), "result received in a signed 003 event"
     attempts.begin_ingest(attempt, JobState.PARSING, who="ingest_003", why=why, now=now, due_at=now + LEASE)
     job = records.get_job(job.job_id)
     if job.state == JobState.INGESTING:
         is_paged = len(parsed.pages) > 1
-        complete_job(services, job, attempt, parsed, provenance=Provenance.REAL, bill=Bill(None), is_paged=is_paged)
+        complete_job(context, job, attempt, parsed, provenance=Provenance.REAL, bill=Bill(None), is_paged=is_paged)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from http import HTTPStatus
 from typing import Final
 
-from actors.context import Services, log
+from actors.context import Context, log
 from domain.errors import CallRefused, Misconfigured, Transient
 from domain.job.artifacts import LINK_FIELD, Artifact, describe, find_links, has_links
 from domain.job.documents import StagedArchive
@@ -28,7 +28,7 @@ _ECHOES_REQUEST: Final = frozenset({"job_metadata", "raw_parameters"})
 
 
 def stage_archive(
-    services: Services,
+    context: Context,
     provider: LlamaParseClient,
     job: Job,
     result: FullResult,
@@ -48,18 +48,18 @@ def stage_archive(
         DownloadFailed: a file failed for a reason that may pass.
         StoreUnavailable: the store can't be written now.
     """
-    path, guard = staged_path(job.job_id), AddressGuard(services.settings.private_hosts)
+    path, guard = staged_path(job.job_id), AddressGuard(context.settings.private_hosts)
     with (
         provider.downloader(guard) as downloader,
-        services.store.writing(path) as writer,
+        context.store.writing(path) as writer,
         write_archive(writer) as archive,
     ):
         for name in result.parts:
-            archive.add_part(name, _storable(result, name))
-        files = _Files(downloader, archive, _Links(provider, result), on_progress)
+            archive.add_part(name, _without_credentials(result, name))
+        files = _FileCollector(downloader, archive, _Links(provider, result), on_progress)
         for artifact in files.links.artifacts:
-            if earlier is not None and (kept := earlier.artifacts.get(artifact.name)) and kept.is_stored:
-                archive.add_artifact(replace(kept, pointer=artifact.pointer), earlier.iter_artifact(kept.name))
+            if earlier is not None and (stored := earlier.artifacts.get(artifact.name)) and stored.is_stored:
+                archive.add_artifact(replace(stored, pointer=artifact.pointer), earlier.iter_artifact(stored.name))
             else:
                 files.add(artifact, allow_missing=allow_missing)
     missing = [artifact for artifact in archive.artifacts if not artifact.is_stored]
@@ -73,7 +73,7 @@ class _Links:
 
     def __init__(self, provider: LlamaParseClient, result: FullResult) -> None:
         self._provider, self._result = provider, result
-        self.artifacts, self.urls = links_of(result)
+        self.artifacts, self.urls = linked_files(result)
         self.may_renew = True
 
     def renew(self) -> None:
@@ -83,12 +83,12 @@ class _Links:
         self.may_renew = False
         expand = [name for name in self._result.expand if has_links(name)]
         try:
-            self.urls |= links_of(self._provider.get_result(self._result.job.id, expand))[1]
+            self.urls |= linked_files(self._provider.get_result(self._result.job.id, expand))[1]
         except (Transient, Misconfigured, CallRefused) as error:
             log.warning("could not renew download links", error=str(error))
 
 
-class _Files:
+class _FileCollector:
     """Downloads files into an archive."""
 
     def __init__(
@@ -130,15 +130,17 @@ class _Files:
         url = self.links.urls[artifact.name]
         with self._downloader.open(url, expected_bytes=size if isinstance(size, int) else None) as download:
             content_type = download.content_type or media_type(announced_type) or artifact.content_type
-            self._archive.add_artifact(replace(artifact, content_type=content_type), self._reporting(download.chunks))
+            self._archive.add_artifact(
+                replace(artifact, content_type=content_type), self._with_progress(download.chunks)
+            )
 
-    def _reporting(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+    def _with_progress(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         for chunk in chunks:
             self._on_progress()
             yield chunk
 
 
-def links_of(result: FullResult) -> tuple[list[Artifact], dict[str, str]]:
+def linked_files(result: FullResult) -> tuple[list[Artifact], dict[str, str]]:
     """The files that a result links to, and their URLs by name."""
     artifacts, urls, used_names = [], {}, set[str]()
     for name in sorted(filter(has_links, result.parts)):
@@ -149,7 +151,7 @@ def links_of(result: FullResult) -> tuple[list[Artifact], dict[str, str]]:
     return artifacts, urls
 
 
-def _storable(result: FullResult, name: str) -> bytes | memoryview:
+def _without_credentials(result: FullResult, name: str) -> bytes | memoryview:
     """A part without credentials: links, and our webhook settings and ids where the provider echoes the request."""
     if has_links(name):
         part = result.decoded(name)

@@ -13,8 +13,8 @@ from enum import Enum, auto
 from typing import Final
 from uuid import UUID
 
-from actors.context import Services
-from actors.recovery.in_doubt import is_ours
+from actors.context import Context
+from actors.recovery.in_doubt import is_job_of_attempt
 from domain.errors import NotFound
 from llamaparse.schemas import Created
 from llamaparse.schemas import Job as ProviderJob
@@ -36,22 +36,22 @@ class Origin(Enum):
     """It cannot be a cache hit for this document, so responses were mixed up and the call's outcome is unknown."""
 
 
-def classify_created(services: Services, attempt: Attempt, created: Created) -> Origin:
+def classify_created(context: Context, attempt: Attempt, created: Created) -> Origin:
     """Classify the job that the provider returned from an attempt's create call."""
-    made = created.job
-    creator = attempts.creator_of(made.id, besides=attempt)
-    if creator is None and is_ours(services, attempt, made):
+    provider_job = created.job
+    creator = attempts.creator_of(provider_job.id, besides=attempt)
+    if creator is None and is_job_of_attempt(context, attempt, provider_job):
         return Origin.CREATED
-    metadata, is_foreign = made.user_metadata or {}, _is_foreign(services, attempt, made)
-    if creator is None and is_foreign and metadata.get("parsegate_instance") == services.instance:
+    metadata, is_foreign = provider_job.user_metadata or {}, _is_foreign(context, attempt, provider_job)
+    if creator is None and is_foreign and metadata.get("parsegate_instance") == context.instance:
         creator = _find_attempt(metadata.get("parsegate_attempt", ""))
-        if creator is None and not made.status.is_final:
+        if creator is None and not provider_job.status.is_final:
             # A restored database has lost that attempt. The reconciler adopts or cancels its job.
             return Origin.UNRELATED
     if creator is not None:
-        return Origin.BORROWED if _sha256_of(creator) == _sha256_of(attempt) else Origin.UNRELATED
+        return Origin.BORROWED if _document_sha256(creator) == _document_sha256(attempt) else Origin.UNRELATED
     assert attempt.submitted_at is not None, "it has just been sent"
-    if is_foreign or predates_call(created, began=attempt.submitted_at, ended=services.clock()):
+    if is_foreign or predates_call(created, began=attempt.submitted_at, ended=context.clock()):
         return Origin.BORROWED
     return Origin.CREATED
 
@@ -74,22 +74,26 @@ def predates_call(created: Created, *, began: datetime, ended: datetime) -> bool
     return created_at < earliest.replace(microsecond=0)
 
 
-def confirm_origin(services: Services, attempt: Attempt, made: ProviderJob) -> Attempt:
+def confirm_origin(context: Context, attempt: Attempt, provider_job: ProviderJob) -> Attempt:
     """Return a sent attempt, with `borrowed` corrected if a GET shows metadata that the create response lacked."""
-    is_wrong = is_ours(services, attempt, made) if attempt.borrowed else _is_foreign(services, attempt, made)
+    is_wrong = (
+        is_job_of_attempt(context, attempt, provider_job)
+        if attempt.borrowed
+        else _is_foreign(context, attempt, provider_job)
+    )
     if not is_wrong or attempts.is_shared(attempt):
         return attempt
     attempts.set_attempt(attempt, borrowed=not attempt.borrowed)
     return attempts.get_attempt(attempt.attempt_id)
 
 
-def _is_foreign(services: Services, attempt: Attempt, made: ProviderJob) -> bool:
+def _is_foreign(context: Context, attempt: Attempt, provider_job: ProviderJob) -> bool:
     """True if a job's metadata shows that another request created it. Missing entries show nothing."""
-    metadata = made.user_metadata or {}
+    metadata = provider_job.user_metadata or {}
     if not any(key.startswith("parsegate_") for key in metadata):
         return bool(metadata)
     # Not the job's id: after a restore, an adopted attempt belongs to another job than it was sent for.
-    sent = {"parsegate_instance": services.instance, "parsegate_attempt": str(attempt.attempt_id)}
+    sent = {"parsegate_instance": context.instance, "parsegate_attempt": str(attempt.attempt_id)}
     return any(metadata.get(key, value) != value for key, value in sent.items())
 
 
@@ -100,6 +104,6 @@ def _find_attempt(attempt_id: str) -> Attempt | None:
         return None
 
 
-def _sha256_of(attempt: Attempt) -> str | None:
+def _document_sha256(attempt: Attempt) -> str | None:
     sha256: str | None = records.get_job(attempt.job_id).document.raw_sha256
     return sha256

@@ -8,9 +8,9 @@ from datetime import timedelta
 from hashlib import sha256
 from uuid import UUID
 
-from actors.context import Services, log
-from actors.results.fetch import fetch_result, parsed_document, with_archive
-from actors.results.linked_files import links_of, stage_archive
+from actors.context import Context, log
+from actors.results.fetch import fetch_result, to_parsed_document, with_archive
+from actors.results.linked_files import linked_files, stage_archive
 from actors.results.settlement import CACHE_HOURS, provider_for
 from actors.steps.finish import replace_files
 from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
@@ -18,13 +18,13 @@ from domain.job.documents import ParsedDocument
 from domain.job.states import AttemptState, JobState
 from llamaparse.result_body import FullResult
 from models.jobs import attempts, duplicates, records
-from models.jobs.redo import with_result
+from models.jobs.redo import job_with_result
 from models.storage.result_archive import ResultArchive, open_archive
-from models.storage.results import is_whole
+from models.storage.results import is_intact
 from models.tables import Attempt, Job
 
 
-def refetch_result(services: Services, job_id: UUID) -> None:
+def refetch_result(context: Context, job_id: UUID) -> None:
     """Store a completed job's result again, if the provider still has it with the same checksum.
 
     A request that finds something missing sends the message, so what can't be done now is left to the next request.
@@ -32,17 +32,17 @@ def refetch_result(services: Services, job_id: UUID) -> None:
     Raises:
         StoreUnavailable: our own store or database can't be used now.
     """
-    asked = records.find_job(job_id)
-    if asked is None:
+    requested = records.find_job(job_id)
+    if requested is None:
         return
-    job = with_result(asked)
-    made = origin_of(job)
-    provider = None if made is None else provider_for(services, made)
-    if made is None or provider is None or (not job.warnings and is_whole(services.store, job)):
+    job = job_with_result(requested)
+    source = find_source_attempt(job)
+    provider = None if source is None else provider_for(context, source)
+    if source is None or provider is None or (not job.warnings and is_intact(context.store, job)):
         return
     try:
-        result = fetch_result(provider, job, str(made.provider_job_id))
-        parsed = _as_stored(job, parsed_document(result, job.tier))
+        result = fetch_result(provider, job, str(source.provider_job_id))
+        parsed = _as_stored(job, to_parsed_document(result, job.tier))
     except StoreUnavailable:
         raise
     except (Transient, Misconfigured, CallRefused, NotFound) as error:
@@ -54,15 +54,15 @@ def refetch_result(services: Services, job_id: UUID) -> None:
     with ExitStack() as stack:
         earlier = None
         with suppress(ResultLost):
-            if (stored := stack.enter_context(open_archive(services.store, job))) is not None:
+            if (stored := stack.enter_context(open_archive(context.store, job))) is not None:
                 stored.verify()
                 earlier = stored
         if earlier is not None and not (job.warnings and _covers(result, earlier)):
             # Only the Markdown or the pages were lost, or the provider has less now than the archive.
-            replace_files(services, job, parsed)
+            replace_files(context, job, parsed)
         else:
-            archive = stage_archive(services, provider, job, result, allow_missing=True, earlier=earlier)
-            replace_files(services, job, stack.enter_context(with_archive(services, parsed, archive)))
+            archive = stage_archive(context, provider, job, result, allow_missing=True, earlier=earlier)
+            replace_files(context, job, stack.enter_context(with_archive(context, parsed, archive)))
     log.warning("lost result fetched again", job_id=str(job_id))
 
 
@@ -75,19 +75,21 @@ def _as_stored(job: Job, parsed: ParsedDocument) -> ParsedDocument | None:
 
 def _covers(result: FullResult, earlier: ResultArchive) -> bool:
     """True if the provider still offers every part and file of an archive."""
-    offered = {artifact.name for artifact in links_of(result)[0]}
+    offered = {artifact.name for artifact in linked_files(result)[0]}
     return set(earlier.parts) <= set(result.parts) and set(earlier.artifacts) <= offered
 
 
-def origin_of(job: Job) -> Attempt | None:
+def find_source_attempt(job: Job) -> Attempt | None:
     """The attempt whose job at the provider made a job's result, or what that is a copy of; None if none did."""
     if job.state != JobState.COMPLETED or job.document.deleted_at is not None:
         return None
-    first = job if job.reused_from is None else records.get_job(job.reused_from)
-    known = [
-        *attempts.attempts_of(first.job_id),
+    original = job if job.reused_from is None else records.get_job(job.reused_from)
+    candidates = [
+        *attempts.for_job(original.job_id),
         # It may have taken what was paid for a job that ended too soon (`actors.recovery.orphans.take_paid_result`).
-        *attempts.paid_without_result(first.document_id),
-        *duplicates.abandoned_attempts(first, first.created_at - timedelta(hours=CACHE_HOURS)),
+        *attempts.paid_without_result(original.document_id),
+        *duplicates.abandoned_attempts(original, original.created_at - timedelta(hours=CACHE_HOURS)),
     ]
-    return next((one for one in known if one.state == AttemptState.COMPLETED and one.provider_job_id), None)
+    return next(
+        (attempt for attempt in candidates if attempt.state == AttemptState.COMPLETED and attempt.provider_job_id), None
+    )

@@ -8,33 +8,33 @@ from datetime import timedelta
 from typing import Final
 from uuid import UUID
 
-from actors.context import Services, log
+from actors.context import Context, log
 from domain.errors import FAILURES_BEFORE_PARSING, CallRefused, Misconfigured, ProviderBusy, Transient
 from domain.job.states import AttemptState
-from domain.money.amounts import ZERO, Millicredits, name_credits
+from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.pricing import has_mixed_prices
-from domain.money.settlement import Bill, DriftKind, judge_bill
+from domain.money.settlement import Bill, DriftKind, decide_settlement
 from llamaparse.client import LlamaParseClient
-from llamaparse.schemas import ParseResult, failure
+from llamaparse.schemas import ParseResult, failure_error
 from models.jobs import attempts, records
 from models.money import drifts
 from models.tables import Attempt, Job
 
-MONEY: Final = ("usage", "job_metadata")
+COST_EXPANSIONS: Final = ("usage", "job_metadata")
 """Expansions that say what was billed, and whether the provider took it from its cache."""
 CACHE_HOURS: Final = 48
 """How long the provider serves the same file with the same options without billing, as it documents."""
-STOP_ASKING_AFTER: Final = timedelta(days=30)
+STOP_POLLING_AFTER: Final = timedelta(days=30)
 """After this, requests that fail count towards a drift's limit too: its job may be gone for good."""
 
 
-def bill_of(answer: ParseResult, *, parsed_pages: int | None, price_varies: bool) -> Bill:
+def read_bill(result: ParseResult, *, parsed_pages: int | None, price_varies: bool) -> Bill:
     """What the provider's answer says of the cost."""
-    metadata = answer.raw.get("job_metadata")
+    metadata = result.raw.get("job_metadata")
     cached = isinstance(metadata, dict) and metadata.get("job_is_cache_hit") is True
-    error = failure(answer.job)
+    error = failure_error(result.job)
     return Bill(
-        answer.job.millicredits,
+        result.job.millicredits,
         cached=cached,
         parsed_pages=parsed_pages,
         price_varies=price_varies,
@@ -49,7 +49,7 @@ def with_cache_hit(attempt: Attempt, bill: Bill) -> Bill:
     """
     if attempt.borrowed:
         return Bill(ZERO, cached=True)
-    if bill.told == ZERO and bill.parsed_pages and not bill.cached and _may_be_cached(attempt):
+    if bill.reported == ZERO and bill.parsed_pages and not bill.cached and _may_be_cached(attempt):
         return replace(bill, cached=True)
     return bill
 
@@ -58,74 +58,80 @@ def _may_be_cached(attempt: Attempt) -> bool:
     return attempts.was_sent_before(attempt, timedelta(hours=CACHE_HOURS))
 
 
-def settle_or_wait(services: Services, attempt: Attempt, bill: Bill) -> None:
+def settle_or_wait(context: Context, attempt: Attempt, bill: Bill) -> None:
     """Settle an attempt that has ended, or ask again later if the provider has not told what it cost.
 
     Call it in a transaction that owns the job.
     """
-    now, bill = services.clock(), with_cache_hit(attempt, bill)
+    now, bill = context.clock(), with_cache_hit(attempt, bill)
     since = attempt.submitted_at or attempt.created_at
-    prices = services.settings.prices_at(since)
-    settled = judge_bill(
+    prices = context.settings.prices_at(since)
+    settled = decide_settlement(
         bill,
         reserved=Millicredits(attempt.estimate),
         page_price=None if attempt.page_price is None else Millicredits(attempt.page_price),
-        overdue=now >= since + timedelta(seconds=services.settings.usage_wait_seconds),
-        tier_prices=[amount + more for amount in prices.tiers.values() for more in (0, prices.high_confidence)],
+        overdue=now >= since + timedelta(seconds=context.settings.usage_wait_seconds),
+        tier_prices=[
+            amount + surcharge for amount in prices.tiers.values() for surcharge in (0, prices.high_confidence)
+        ],
     )
     if settled is None:
-        due_at = services.retry_at(attempt.tries, first_s=1.0)
+        due_at = context.retry_at(attempt.tries, first_s=1.0)
         attempts.set_attempt(attempt, due_at=due_at, tries=attempt.tries + 1)
         return
     why = f"assumed: {settled.drift}" if settled.assumed and settled.drift else "billed by the provider"
-    if bill.cached and bill.told == ZERO:
+    if bill.cached and bill.reported == ZERO:
         why = "cached result"
     if (
         attempts.settle(attempt, settled.amount, now=now, why=why, assumed=settled.assumed)
         and settled.drift is not None
     ):
-        services.events.report_drift(attempt, settled.drift, bill.told, now=now)
+        context.events.report_drift(attempt, settled.drift, bill.reported, now=now)
 
 
-def settle_late(services: Services, job: Job, attempt_ids: Collection[UUID]) -> None:
+def settle_late(context: Context, job: Job, attempt_ids: Collection[UUID]) -> None:
     """Ask what these closed attempts of a job cost, where the provider had not told when they ended."""
     for attempt in attempts.ended_unsettled(job.job_id):
         if attempt.attempt_id not in attempt_ids:
             continue
         try:
-            answer = _ask(services, attempt)
+            result = _fetch_cost(context, attempt)
         except ProviderBusy:
             # It was not asked, so nothing is assumed of its silence.
-            attempts.set_attempt(attempt, due_at=services.retry_at(attempt.tries), tries=attempt.tries + 1)
+            attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
             continue
         bill = (
             Bill(None, failed_before_parsing=job.reason in FAILURES_BEFORE_PARSING)
-            if answer is None
-            else bill_of(answer, parsed_pages=_pages(job, attempt), price_varies=price_varies(job))
+            if result is None
+            else read_bill(result, parsed_pages=_parsed_pages(job, attempt), price_varies=price_varies(job))
         )
-        with records.owning(job.job_id):
-            settle_or_wait(services, attempts.get_attempt(attempt.attempt_id), bill)
+        with records.lock_job(job.job_id):
+            settle_or_wait(context, attempts.get_attempt(attempt.attempt_id), bill)
 
 
-def ask_about_drifts(services: Services, job: Job) -> None:
+def recheck_drifts(context: Context, job: Job) -> None:
     """Ask again what an attempt cost that was settled at its estimate, and correct it if the provider tells now."""
-    now = services.clock()
-    for drift in drifts.to_be_asked(job.job_id):
+    now = context.clock()
+    for drift in drifts.find_pending_rechecks(job.job_id):
         attempt = attempts.get_attempt(drift.attempt_id)
         try:
-            answer = _ask(services, attempt)
+            result = _fetch_cost(context, attempt)
         except ProviderBusy:
-            answer = None
-        told = None if answer is None else answer.job.millicredits
-        if told == ZERO and attempt.state == AttemptState.COMPLETED and not _may_be_cached(attempt):
-            told = None  # parsed pages are not free
-        with records.owning(job.job_id):
-            if told is not None and attempts.correct(attempt, told, now=now, why="cost reported by the provider"):
-                drifts.explain(drift, f"the provider later reported {name_credits(told)}", now=now)
-                if told > attempt.estimate:
-                    services.events.report_drift(attempt, DriftKind.OVER_RESERVATION, told, now=now)
+            result = None
+        reported = None if result is None else result.job.millicredits
+        if reported == ZERO and attempt.state == AttemptState.COMPLETED and not _may_be_cached(attempt):
+            reported = None  # parsed pages are not free
+        with records.lock_job(job.job_id):
+            if reported is not None and attempts.correct(
+                attempt, reported, now=now, why="cost reported by the provider"
+            ):
+                drifts.explain(drift, f"the provider later reported {format_credits_with_unit(reported)}", now=now)
+                if reported > attempt.estimate:
+                    context.events.report_drift(attempt, DriftKind.OVER_RESERVATION, reported, now=now)
             else:
-                drifts.ask_later(drift, now=now, answered=answer is not None or now >= drift.at + STOP_ASKING_AFTER)
+                drifts.schedule_recheck(
+                    drift, now=now, answered=result is not None or now >= drift.at + STOP_POLLING_AFTER
+                )
 
 
 def price_varies(job: Job) -> bool:
@@ -133,21 +139,21 @@ def price_varies(job: Job) -> bool:
     return has_mixed_prices(job.options)
 
 
-def _pages(job: Job, attempt: Attempt) -> int | None:
+def _parsed_pages(job: Job, attempt: Attempt) -> int | None:
     return job.parsed_pages if attempt.state == AttemptState.COMPLETED else None
 
 
-def _ask(services: Services, attempt: Attempt) -> ParseResult | None:
+def _fetch_cost(context: Context, attempt: Attempt) -> ParseResult | None:
     """What the provider says of the cost; None if that can't be had.
 
     Raises:
         ProviderBusy: its pace, or our own, lets nobody ask now.
     """
-    provider = provider_for(services, attempt)
+    provider = provider_for(context, attempt)
     if provider is None or attempt.provider_job_id is None:
         return None
     try:
-        return provider.get_job(attempt.provider_job_id, expand=MONEY)
+        return provider.get_job(attempt.provider_job_id, expand=COST_EXPANSIONS)
     except ProviderBusy:
         raise
     except (Transient, Misconfigured, CallRefused) as error:
@@ -155,7 +161,7 @@ def _ask(services: Services, attempt: Attempt) -> ParseResult | None:
         return None
 
 
-def provider_for(services: Services, attempt: Attempt) -> LlamaParseClient | None:
+def provider_for(context: Context, attempt: Attempt) -> LlamaParseClient | None:
     """The provider's client, if it is the one that an attempt went to."""
-    provider = services.provider
+    provider = context.provider
     return provider if provider is not None and provider.base_url == attempt.base_url else None

@@ -11,7 +11,7 @@ from domain.job.documents import ParsedDocument
 from domain.job.results import page_chunks
 from domain.job.states import Provenance
 from domain.job.submission import archive_path, pages_path
-from models.jobs.records import Content
+from models.jobs.records import StoredFile
 from models.storage.store import Store, staged_path
 from models.tables import Document, Job
 
@@ -23,7 +23,7 @@ class StagedResult:
     store: Store
     parsed: ParsedDocument
     truncated: bool
-    markdown: Content
+    markdown: StoredFile
     markdown_staged: str
     pages_staged: str
     in_place: bool = False
@@ -34,7 +34,7 @@ class StagedResult:
         archive = self.parsed.archive
         return {"archive_bytes": None if archive is None else archive.size, "warnings": list(self.parsed.warnings)}
 
-    def put_in_place(self, document: Document, markdown_path: str) -> dict[str, Any]:
+    def move_into_place(self, document: Document, markdown_path: str) -> dict[str, Any]:
         """Move the files, and the archive if there is one, to their paths. Returns the columns of the result's row."""
         pages = pages_path(document.user_id, document.document_id)
         if self.parsed.archive is not None:
@@ -77,7 +77,7 @@ def markdown_chunks(parsed: ParsedDocument, *, is_paged: bool) -> Iterator[bytes
     return (piece.encode() for piece in pieces)
 
 
-def _write(store: Store, path: str, chunks: Iterable[bytes]) -> Content:
+def _write(store: Store, path: str, chunks: Iterable[bytes]) -> StoredFile:
     with store.writing(path, allow_empty=True) as writer:
         for chunk in chunks:
             writer.write(chunk)

@@ -25,17 +25,17 @@ def is_truncated(job: Job, parsed_pages: int) -> bool:
     return parsed_pages == job.pages and (requested is None or requested > job.pages)
 
 
-def _limit_of(attempt: Attempt) -> int | None:
+def _page_limit(attempt: Attempt) -> int | None:
     """The page limit that an attempt sent to the provider."""
     return attempt.page_limit or records.get_job(attempt.job_id).pages
 
 
 def is_cut_too_short(job: Job, earlier: Attempt, parsed_pages: int) -> bool:
     """True if an earlier attempt's result ends at a lower page limit than the one that `job` has reserved."""
-    return job.pages_guessed and parsed_pages == _limit_of(earlier) and parsed_pages < (job.pages or 0)
+    return job.pages_guessed and parsed_pages == _page_limit(earlier) and parsed_pages < (job.pages or 0)
 
 
-def use_limit_of(earlier: Attempt, job: Job) -> None:
+def adopt_page_limit(earlier: Attempt, job: Job) -> None:
     """Give a job the page limit under which the result that it takes over was made. Call it in its transaction."""
-    if job.pages_guessed and (limit := _limit_of(earlier)) is not None:
+    if job.pages_guessed and (limit := _page_limit(earlier)) is not None:
         queue.set_page_limit(job, limit)

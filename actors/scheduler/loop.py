@@ -7,35 +7,35 @@ from datetime import UTC, datetime, timedelta
 from threading import Event
 from typing import Final
 
-from actors.admission.budget_alerts import tell_thresholds
-from actors.context import LEASE, Services, log
-from actors.scheduler.retention import apply_retention, tidy_store
+from actors.admission.budget_alerts import report_thresholds
+from actors.context import LEASE, Context, log
+from actors.scheduler.retention import apply_retention, remove_leftover_files
 from actors.steps.batches import finish_batches
 from domain.errors import StoreUnavailable
 from domain.job.states import JobState
-from llamaparse.router import Way
-from models.jobs.idempotency import forget_keys
+from llamaparse.router import Engine
+from models.jobs.idempotency import delete_expired_keys
 from models.jobs.queue import wake_deferred, wake_next
-from models.jobs.repeated_calls import forget_calls
-from models.jobs.schedule import are_asking, claim_asking_nudge, claim_due, claim_waiting_nudge, next_due, wake_all
+from models.jobs.repeated_calls import delete_expired_calls
+from models.jobs.schedule import claim_due, claim_poll_message, claim_waiting_message, has_due_polls, next_due, wake_all
 from models.money.budgets import reprice
-from models.recovery.checkpoint import next_round
+from models.recovery.checkpoint import next_scan
 
 BATCH: Final = 200
 IDLE_S: Final = 0.5
 """The most seconds between sweeps that found nothing; less if something is due before."""
-AHEAD: Final = timedelta(milliseconds=150)
+LOOKAHEAD: Final = timedelta(milliseconds=150)
 """Whose slot comes so soon is nudged already: a nudge takes a moment, and the slot is waited for in the worker."""
-LEAST_PAUSE_S: Final = 0.01
-TOGETHER: Final = 4
+MIN_PAUSE_S: Final = 0.01
+BATCH_POLL_THRESHOLD: Final = 4
 """About so many jobs or more the provider is asked together (`actors.recovery.reconcile`)."""
-AGE_S: Final = 60.0
+CLEANUP_INTERVAL_S: Final = 60.0
 """Seconds between two looks for what is kept no longer, or was cut off."""
-SET_BACK: Final = timedelta(seconds=5)
+CLOCK_JUMP: Final = timedelta(seconds=5)
 """By less than that a clock is corrected all the time."""
-_EVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
-_NUDGES: Final[Mapping[str, str]] = {
+_ACTOR_BY_STATE: Final[Mapping[str, str]] = {
     JobState.DEFERRED: "check_budget",
     JobState.SUBMITTING: "search_in_doubt",
     JobState.IN_DOUBT: "search_in_doubt",
@@ -44,7 +44,7 @@ _NUDGES: Final[Mapping[str, str]] = {
 }
 
 
-def sweep(services: Services, limit: int = BATCH, *, ahead: timedelta = timedelta(), waiting: bool = True) -> int:
+def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(), waiting: bool = True) -> int:
     """Claim what is due, who is about to be sent `ahead` of its time, and nudge it; answers how much that was.
 
     Args:
@@ -53,41 +53,41 @@ def sweep(services: Services, limit: int = BATCH, *, ahead: timedelta = timedelt
     Raises:
         StoreUnavailable: the database is away.
     """
-    now = services.clock()
-    together = are_asking(now, TOGETHER)
-    if together and claim_asking_nudge(now, LEASE):
-        services.nudge("reconcile")
-    due = claim_due(now, now + LEASE, limit, ahead=ahead, asking=not together)
+    now = context.clock()
+    poll_in_batch = has_due_polls(now, BATCH_POLL_THRESHOLD)
+    if poll_in_batch and claim_poll_message(now, LEASE):
+        context.enqueue("reconcile")
+    due = claim_due(now, now + LEASE, limit, ahead=ahead, include_polls=not poll_in_batch)
     for job_id, state, has_file in due.jobs:
         if state == JobState.RECEIVED:
-            services.nudge("check_budget" if has_file else "fetch_source", job_id=job_id)
+            context.enqueue("check_budget" if has_file else "fetch_source", job_id=job_id)
         elif state == JobState.RESERVED:
-            services.nudge("start_parse" if has_file else "upload_file", job_id=job_id)
+            context.enqueue("start_parse" if has_file else "upload_file", job_id=job_id)
         else:
-            services.nudge(_NUDGES[state], job_id=job_id)
+            context.enqueue(_ACTOR_BY_STATE[state], job_id=job_id)
     for job_id in due.settlements:
-        services.nudge("ingest_result", job_id=job_id)
+        context.enqueue("ingest_result", job_id=job_id)
     for delivery_id in due.deliveries:
-        services.nudge("notify", delivery_id=delivery_id)
+        context.enqueue("notify", delivery_id=delivery_id)
     for document_id in due.erasures:
-        services.nudge("erase_document", document_id=document_id)
-    if waiting and claim_waiting_nudge(now, LEASE):
-        services.nudge("check_waiting")
+        context.enqueue("erase_document", document_id=document_id)
+    if waiting and claim_waiting_message(now, LEASE):
+        context.enqueue("check_waiting")
     return len(due)
 
 
-def reprice_budgets(services: Services) -> None:
+def reprice_budgets(context: Context) -> None:
     """Give limits that were written in dollars the price of today; what waits is looked at if they buy more now.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    now, settings = services.clock(), services.settings
+    now, settings = context.clock(), context.settings
     if reprice(settings.prices_at(now).usd_per_credit, now=now, zone=settings.budget_timezone):
         wake_deferred(now)
 
 
-def look_round(services: Services) -> datetime | None:
+def schedule_reconciliation(context: Context) -> datetime | None:
     """Have the provider's list compared with what is on record, if it is time for that.
 
     Returns:
@@ -96,59 +96,59 @@ def look_round(services: Services) -> datetime | None:
     Raises:
         StoreUnavailable: the database is away.
     """
-    now = services.clock()
-    coming = next_round(now, timedelta(seconds=services.settings.doubt_seconds))
-    if coming is not None and now < coming.at:
-        return coming.at
-    if coming is not None and claim_asking_nudge(now, LEASE):
-        services.nudge("reconcile")
+    now = context.clock()
+    upcoming = next_scan(now, timedelta(seconds=context.settings.doubt_seconds))
+    if upcoming is not None and now < upcoming.at:
+        return upcoming.at
+    if upcoming is not None and claim_poll_message(now, LEASE):
+        context.enqueue("reconcile")
     return None
 
 
-def run_clock(services: Services, stop: Event) -> None:
+def run_scheduler(context: Context, stop: Event) -> None:
     """Sweep until `stop` is set; a database that is away is waited for."""
-    trouble, tidy_at, age_at, keep_at, seen = 0, _EVER, _EVER, _EVER, _EVER
+    failures, upkeep_at, cleanup_at, retention_at, last_time = 0, _EPOCH, _EPOCH, _EPOCH, _EPOCH
     while not stop.is_set():
         try:
-            if services.clock() < seen - SET_BACK:
+            if context.clock() < last_time - CLOCK_JUMP:
                 # Whatever was to be done soon would be done that much later.
-                woken = wake_all(services.clock())
+                woken = wake_all(context.clock())
                 log.warning("system time moved backwards, rescheduling all pending work", woken=woken)
-                tidy_at = age_at = keep_at = _EVER
-            seen = services.clock()
-            is_time = services.clock() >= tidy_at
-            found = sweep(services, ahead=AHEAD, waiting=is_time)
-            if is_time:
-                services.pacer.tidy(local=services.route() is Way.LOCAL)
-                reprice_budgets(services)
-                tell_thresholds(services)
-                finish_batches(services)
-                forget_calls(services.clock())
-                forget_keys(services.clock())
-                tidy_at = services.after(IDLE_S)
-            if services.clock() >= keep_at:
-                keep_at = services.after(IDLE_S if apply_retention(services) else AGE_S)
-            if services.clock() >= age_at:
-                age_at = services.after(AGE_S)
-                tidy_store(services)
+                upkeep_at = cleanup_at = retention_at = _EPOCH
+            last_time = context.clock()
+            is_upkeep_due = context.clock() >= upkeep_at
+            found = sweep(context, ahead=LOOKAHEAD, waiting=is_upkeep_due)
+            if is_upkeep_due:
+                context.limiter.maintain(local=context.route() is Engine.LOCAL)
+                reprice_budgets(context)
+                report_thresholds(context)
+                finish_batches(context)
+                delete_expired_calls(context.clock())
+                delete_expired_keys(context.clock())
+                upkeep_at = context.after(IDLE_S)
+            if context.clock() >= retention_at:
+                retention_at = context.after(IDLE_S if apply_retention(context) else CLEANUP_INTERVAL_S)
+            if context.clock() >= cleanup_at:
+                cleanup_at = context.after(CLEANUP_INTERVAL_S)
+                remove_leftover_files(context)
                 # After a restore everybody waits for it.
-                age_at = min(age_at, look_round(services) or age_at)
+                cleanup_at = min(cleanup_at, schedule_reconciliation(context) or cleanup_at)
                 # Whoever made money free, or raised a limit, may have died before it woke those who wait for it.
-                wake_next(services.clock())
-            pause_s = 0.0 if found else _idle_s(services)
+                wake_next(context.clock())
+            pause_s = 0.0 if found else _idle_s(context)
         except StoreUnavailable as error:
-            trouble += 1
+            failures += 1
             log.warning("scheduler waiting for the database", error=str(error))
-            stop.wait(min(0.5 * 2.0 ** min(trouble, 5), 10.0))
+            stop.wait(min(0.5 * 2.0 ** min(failures, 5), 10.0))
             continue
-        trouble = 0
+        failures = 0
         stop.wait(pause_s)
 
 
-def _idle_s(services: Services) -> float:
+def _idle_s(context: Context) -> float:
     """How long nothing is due, in seconds."""
     due_at = next_due()
-    left_s = IDLE_S if due_at is None else (due_at - AHEAD - services.clock()).total_seconds()
-    if left_s < -IDLE_S:
+    remaining_s = IDLE_S if due_at is None else (due_at - LOOKAHEAD - context.clock()).total_seconds()
+    if remaining_s < -IDLE_S:
         return IDLE_S  # somebody was nudged about it, and has not come yet
-    return min(max(left_s, LEAST_PAUSE_S), IDLE_S)
+    return min(max(remaining_s, MIN_PAUSE_S), IDLE_S)

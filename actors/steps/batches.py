@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from typing import Final
 
-from actors.context import LEASE, Services, log
+from actors.context import LEASE, Context, log
 from models.db.database import transaction
 from models.jobs import batches
 
-MOST_AT_ONCE: Final = 50
+MAX_BATCHES: Final = 50
 
 
-def finish_batches(services: Services) -> None:
+def finish_batches(context: Context) -> None:
     """Tell of batches that have ended.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    now, has_exchange = services.clock(), services.emit is not None
+    now, has_exchange = context.clock(), context.emit is not None
     with transaction():
-        for batch in batches.claim_ended(MOST_AT_ONCE):
-            made = batches.finish_batch(
-                batch, now, instance=services.instance, exchange=has_exchange, due_at=now + LEASE
+        for batch in batches.claim_finished_batches(MAX_BATCHES):
+            delivery_ids = batches.finish_batch(
+                batch, now, instance=context.instance, exchange=has_exchange, due_at=now + LEASE
             )
-            for delivery_id in made:
-                services.nudge("notify", delivery_id=delivery_id)
+            for delivery_id in delivery_ids:
+                context.enqueue("notify", delivery_id=delivery_id)
             log.info("batch completed", batch_id=str(batch.batch_id), documents=batch.total)

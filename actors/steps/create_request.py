@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any, Final
 from uuid import UUID
 
-from actors.context import Services
-from actors.recovery.orphans import mark_of
+from actors.context import Context
+from actors.recovery.orphans import job_fingerprint
 from domain.job.page_ranges import take_target_pages
 from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.schemas import ParseRequest, WebhookConfiguration
@@ -15,36 +15,36 @@ from models.tables import Attempt, Job
 WEBHOOK_EVENTS: Final = ("parse.success", "parse.error", "parse.partial_success", "parse.cancelled")
 
 
-def parse_request(services: Services, job: Job, attempt: Attempt) -> ParseRequest:
+def build_parse_request(context: Context, job: Job, attempt: Attempt) -> ParseRequest:
     """What the provider is asked to do: never more pages than were reserved, and our own ids to find it by."""
     assert job.pages is not None, "only what was counted is sent"
     options: dict[str, Any] = dict(job.options)
     ranges = options.pop("page_ranges", None) or {}
-    target, ceiling = ranges.get("target_pages"), attempt.page_limit or job.pages
+    target, page_limit = ranges.get("target_pages"), attempt.page_limit or job.pages
     disable_cache = options.pop("disable_cache", None)
     if target is not None:
-        target = take_target_pages(target, ceiling)
+        target = take_target_pages(target, page_limit)
     return ParseRequest(
         tier=job.tier,
         version=str(options.pop("version", None) or "latest"),
         file_id=attempt.file_id,
         user_metadata={
-            "parsegate_instance": services.instance,
+            "parsegate_instance": context.instance,
             "parsegate_job": str(job.job_id),
             "parsegate_attempt": str(attempt.attempt_id),
             "parsegate_document": str(job.document_id),
-            "parsegate_order": mark_of(job) or "",
+            "parsegate_order": job_fingerprint(job) or "",
         },
         target_pages=target,
-        max_pages=ceiling if target is None else None,
-        webhook_configurations=_webhooks(services, job.job_id),
+        max_pages=page_limit if target is None else None,
+        webhook_configurations=_webhooks(context, job.job_id),
         disable_cache=disable_cache,
         options=options,
     )
 
 
-def _webhooks(services: Services, job_id: UUID) -> tuple[WebhookConfiguration, ...]:
-    settings = services.settings
+def _webhooks(context: Context, job_id: UUID) -> tuple[WebhookConfiguration, ...]:
+    settings = context.settings
     if settings.public_url is None or not settings.secret_key:
         return ()
     return (

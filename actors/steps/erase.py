@@ -6,24 +6,24 @@ from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
 
-from actors.context import Services, log
+from actors.context import Context, log
 from domain.errors import CallRefused, Misconfigured, NotFound, OddAnswer, ParsegateError, Transient
 from llamaparse.client import LlamaParseClient
 from models.storage import erasures
-from models.storage.erasures import AtProvider, Removal, Thing
+from models.storage.erasures import ProviderResource, Removal, ResourceKind
 from models.tables import Erasure
 
 GIVE_UP_AFTER: Final = timedelta(days=30)
 """What could not be removed at the provider for so long is put on record as given up, for a person to see."""
-MOST_WAIT_S: Final = 3600.0
-UPLOAD_ENDS: Final = timedelta(minutes=20)
+MAX_RETRY_DELAY_S: Final = 3600.0
+MAX_UPLOAD_DURATION: Final = timedelta(minutes=20)
 """After so long no upload that was under way goes on: above the client's own deadline, and a while for the list."""
-NO_SUCH_LIST: Final = frozenset({"http_404", "http_405", "http_422"})
-MOST_ROUNDS: Final = 20
+LIST_UNSUPPORTED: Final = frozenset({"http_404", "http_405", "http_422"})
+MAX_LIST_CALLS: Final = 20
 """How often a list of uploads is asked for until it is empty."""
 
 
-def erase_document(services: Services, document_id: UUID) -> None:
+def erase_document(services: Context, document_id: UUID) -> None:
     """Remove what is left of a deleted document, and put each thing on record; what can't go yet is due later.
 
     Raises:
@@ -33,59 +33,59 @@ def erase_document(services: Services, document_id: UUID) -> None:
     if erasure is None or erasure.due_at is None:
         return
     erasures.remove_stored(services.store, erasure.document, services.clock())
-    waits_for = _remove_at_provider(services, erasure) or _blank_payloads(document_id, services.clock())
-    if waits_for is None and not erasures.finish_erasure(document_id, services.clock()):
-        waits_for = "More data for this document arrived during the deletion and will be removed next."
-    if waits_for is None:
+    blocker = _remove_at_provider(services, erasure) or _blank_payloads(document_id, services.clock())
+    if blocker is None and not erasures.finish_erasure(document_id, services.clock()):
+        blocker = "More data for this document arrived during the deletion and will be removed next."
+    if blocker is None:
         log.info("document deleted", document_id=str(document_id), why=erasure.why)
     else:
-        due_at = services.retry_at(erasure.tries, most_s=MOST_WAIT_S)
-        erasures.postpone_erasure(document_id, due_at, why=waits_for)
+        due_at = services.retry_at(erasure.tries, max_s=MAX_RETRY_DELAY_S)
+        erasures.postpone_erasure(document_id, due_at, why=blocker)
 
 
-def may_be_removed_there(services: Services, document_id: UUID) -> bool:
+def needs_provider_call(services: Context, document_id: UUID) -> bool:
     """True if a call to the provider would be made for a deleted document now."""
     erasure = erasures.get_erasure(document_id)
     if erasure is None or erasure.due_at is None or services.provider is None:
         return False
     base_url = services.provider.base_url
-    left = [thing for thing in erasures.left_at_provider(document_id) if thing.base_url == base_url]
-    return bool(left) and not erasures.money_is_open(document_id)
+    remaining = [resource for resource in erasures.remaining_at_provider(document_id) if resource.base_url == base_url]
+    return bool(remaining) and not erasures.has_unsettled_attempts(document_id)
 
 
-def _remove_at_provider(services: Services, erasure: Erasure) -> str | None:
+def _remove_at_provider(services: Context, erasure: Erasure) -> str | None:
     """Remove what is there; answers why something can't be removed yet."""
     document_id = erasure.document_id
-    if erasures.money_is_open(document_id):
+    if erasures.has_unsettled_attempts(document_id):
         return "Waiting for the provider to report the outcome and cost of the document's attempts."
-    waits_for = None
-    for thing in erasures.left_at_provider(document_id):
-        if thing.may_still_come and services.clock() < erasure.asked_at + UPLOAD_ENDS:
-            waits_for = f"{thing.place}: an upload may still be in progress."
+    blocker = None
+    for resource in erasures.remaining_at_provider(document_id):
+        if resource.may_be_uploading and services.clock() < erasure.asked_at + MAX_UPLOAD_DURATION:
+            blocker = f"{resource.url}: an upload may still be in progress."
             continue
         try:
-            outcome = _remove(services, thing)
+            outcome = _remove(services, resource)
         except (Transient, Misconfigured, CallRefused) as error:
             if services.clock() < erasure.asked_at + GIVE_UP_AFTER:
-                waits_for = f"{thing.place}: {error}"
+                blocker = f"{resource.url}: {error}"
                 continue
-            log.error("gave up deleting at the provider", place=thing.place, error=str(error))
+            log.error("gave up deleting at the provider", place=resource.url, error=str(error))
             outcome = Removal.GIVEN_UP
-        erasures.record_removal(document_id, thing.what, thing.place, outcome, services.clock())
-    return waits_for
+        erasures.record_removal(document_id, resource.kind, resource.url, outcome, services.clock())
+    return blocker
 
 
-def _remove(services: Services, thing: AtProvider) -> Removal:
+def _remove(services: Context, resource: ProviderResource) -> Removal:
     provider = services.provider
-    if provider is None or provider.base_url != thing.base_url:
-        raise Misconfigured(f"This worker is not configured for the provider at {thing.base_url}.")
+    if provider is None or provider.base_url != resource.base_url:
+        raise Misconfigured(f"This worker is not configured for the provider at {resource.base_url}.")
     try:
-        if thing.is_sought:
-            return _remove_uploads(provider, thing.thing_id)
-        if thing.what is Thing.PROVIDER_JOB:
-            provider.delete_job(thing.thing_id)
+        if resource.by_external_id:
+            return _remove_uploads(provider, resource.resource_id)
+        if resource.kind is ResourceKind.PROVIDER_JOB:
+            provider.delete_job(resource.resource_id)
         else:
-            provider.delete_file(thing.thing_id)
+            provider.delete_file(resource.resource_id)
     except (CallRefused, NotFound) as error:
         if _is_absent(error):
             return Removal.ABSENT
@@ -100,22 +100,22 @@ def _remove_uploads(provider: LlamaParseClient, external_file_id: str) -> Remova
         OddAnswer: what was deleted is listed still.
     """
     outcome = Removal.ABSENT
-    for _ in range(MOST_ROUNDS):
+    for _ in range(MAX_LIST_CALLS):
         try:
             found = provider.list_files(external_file_id=external_file_id).items
         except CallRefused as error:
-            if error.reason not in NO_SUCH_LIST:
+            if error.reason not in LIST_UNSUPPORTED:
                 raise
             log.warning("could not list uploaded files", external_file_id=external_file_id, error=str(error))
             return Removal.GIVEN_UP
-        mine = [file.id for file in found if file.external_file_id == external_file_id]
-        for file_id in mine:
+        matching = [file.id for file in found if file.external_file_id == external_file_id]
+        for file_id in matching:
             _delete_file(provider, file_id)
-        if len(mine) < len(found):
+        if len(matching) < len(found):
             # It shows what was not asked for, so what it does not show may be there.
             log.warning("could not distinguish uploads from other files", external_file_id=external_file_id)
             return Removal.GIVEN_UP
-        if not mine:
+        if not matching:
             return outcome
         outcome = Removal.REMOVED
     raise OddAnswer("The provider still lists files that it reported as deleted.")
@@ -136,5 +136,5 @@ def _is_absent(error: ParsegateError) -> bool:
 def _blank_payloads(document_id: UUID, now: datetime) -> str | None:
     if not erasures.blank_deliveries(document_id):
         return "events about it are still being delivered"
-    erasures.record_removal(document_id, Thing.WEBHOOK_PAYLOADS, "database", Removal.REMOVED, now)
+    erasures.record_removal(document_id, ResourceKind.WEBHOOK_PAYLOADS, "database", Removal.REMOVED, now)
     return None

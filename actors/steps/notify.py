@@ -9,7 +9,7 @@ from uuid import UUID
 
 import httpx
 
-from actors.context import Services, log
+from actors.context import Context, log
 from domain.errors import (
     BadSetting,
     ListenerFull,
@@ -23,7 +23,7 @@ from domain.errors import (
 from domain.wire.sealing import unseal
 from domain.wire.signatures import lc_signature, standard_webhook_headers
 from models.db.database import after_commit, transaction
-from models.jobs.reader_jobs import is_readers
+from models.jobs.reader_jobs import is_reader_job
 from models.jobs.records import find_job
 from models.outbox import deliveries, endpoints
 from models.outbox.job_webhooks import TARGET, urls_of, webhook_of
@@ -34,13 +34,13 @@ from models.tables import Delivery
 CALLBACK_DEADLINE_S: Final = 30.0
 USER_AGENT: Final = "llamaindex-webhook-service/1.0"
 """What receivers of LlamaCloud's webhooks know."""
-MOST_WAIT_S: Final = 6 * 3600.0
-MOST_EXCHANGE_WAIT_S: Final = 60.0
+MAX_WAIT_S: Final = 6 * 3600.0
+MAX_EXCHANGE_WAIT_S: Final = 60.0
 LABELS: Final = ("job_id", "correlation_id", "tenant")
 """Of an event on the exchange, also in its headers: for who looks into a queue."""
 
 
-def notify(services: Services, delivery_id: UUID) -> None:
+def notify(context: Context, delivery_id: UUID) -> None:
     """Deliver one event to its receiver, or make it due again later.
 
     Raises:
@@ -48,66 +48,66 @@ def notify(services: Services, delivery_id: UUID) -> None:
     """
     delivery = deliveries.find_open(delivery_id)
     if delivery is not None:
-        _deliver(services, delivery)
+        _deliver(context, delivery)
 
 
-def notify_soon(services: Services, delivery_id: UUID) -> None:
+def notify_after_commit(context: Context, delivery_id: UUID) -> None:
     """Deliver an event once the transaction that is open is committed. It may fail without harm: it is due again.
 
     Our own exchange is told in this thread, for a message about it would take the same way. Others may be slow.
     """
-    after_commit(lambda: _tell_now(services, delivery_id))
+    after_commit(lambda: _deliver_or_enqueue(context, delivery_id))
 
 
-def _tell_now(services: Services, delivery_id: UUID) -> None:
+def _deliver_or_enqueue(context: Context, delivery_id: UUID) -> None:
     try:
         delivery = deliveries.find_open(delivery_id)
         if delivery is not None and delivery.target == deliveries.EVENTS:
-            _deliver(services, delivery)
+            _deliver(context, delivery)
         elif delivery is not None:
-            services.nudge("notify", delivery_id=delivery_id)
+            context.enqueue("notify", delivery_id=delivery_id)
     except StoreUnavailable as error:
         log.warning("could not publish event, the scheduler will retry", delivery_id=str(delivery_id), error=str(error))
 
 
-def _deliver(services: Services, delivery: Delivery) -> None:
+def _deliver(context: Context, delivery: Delivery) -> None:
     try:
         if delivery.target == deliveries.EVENTS:
-            _publish(services, delivery)
-        elif not _post_in_its_place(services, delivery):
+            _publish(context, delivery)
+        elif not _post_within_bulkhead(context, delivery):
             return
     except (Misconfigured, OrderRefused, SourceUnavailable, StoreUnavailable) as error:
-        _not_delivered(services, delivery, error)
+        _record_failure(context, delivery, error)
         return
-    deliveries.delivered(delivery.delivery_id, services.clock())
+    deliveries.mark_delivered(delivery.delivery_id, context.clock())
 
 
-def _publish(services: Services, delivery: Delivery) -> None:
-    if services.emit is None:
+def _publish(context: Context, delivery: Delivery) -> None:
+    if context.emit is None:
         raise StoreUnavailable("This process is not connected to a broker.")
     event = json.loads(delivery.body)
     headers = {name: str(event["data"][name]) for name in LABELS if event["data"].get(name)}
-    services.emit(delivery.event_type, delivery.body, event_id=event["id"], headers=headers)
+    context.emit(delivery.event_type, delivery.body, event_id=event["id"], headers=headers)
 
 
-def _post_in_its_place(services: Services, delivery: Delivery) -> bool:
+def _post_within_bulkhead(context: Context, delivery: Delivery) -> bool:
     """Post, unless so many others are posting that slow receivers could take every thread."""
-    places = services.strangers.callbacks
+    bulkhead = context.bulkheads.callbacks
     tenant = str(delivery.tenant)
-    if not places.take(delivery.delivery_id, tenant):
-        deliveries.postpone(delivery.delivery_id, services.after(places.look_again_s()))
+    if not bulkhead.try_acquire(delivery.delivery_id, tenant):
+        deliveries.postpone(delivery.delivery_id, context.after(bulkhead.retry_after_s()))
         return False
     try:
         url = urls_of([delivery.target])[delivery.target]
         failing = endpoints.find_failing(tenant, url)
         _check_enabled(delivery, failing)
-        _post(services, delivery)
+        _post(context, delivery)
         if failing is not None:
-            endpoints.received(failing)
+            endpoints.clear_failures(failing)
     finally:
-        following = places.leave(tenant)
-        if following is not None:
-            services.nudge("notify", delivery_id=following)
+        next_id = bulkhead.release(tenant)
+        if next_id is not None:
+            context.enqueue("notify", delivery_id=next_id)
     return True
 
 
@@ -132,22 +132,22 @@ class EndpointDisabled(OrderRefused):
     reason = "endpoint_disabled"
 
 
-def _post(services: Services, delivery: Delivery) -> None:
+def _post(context: Context, delivery: Delivery) -> None:
     body = delivery.body.encode()
     if delivery.target.startswith(TARGET):
-        body = _with_v1_result(services, delivery)
-        url, headers = _as_llamacloud(services, delivery, body)
+        body = _with_v1_result(context, delivery)
+        url, headers = _llamacloud_request(context, delivery, body)
     else:
-        url, headers = delivery.target, _as_standard_webhook(services, delivery, body)
+        url, headers = delivery.target, _standard_webhook_headers(context, delivery, body)
     try:
-        with services.http.stream(
+        with context.http.stream(
             "POST",
             url,
             content=body,
             headers=headers,
             extensions={"deadline_s": CALLBACK_DEADLINE_S},
-        ) as answer:
-            status = answer.status_code
+        ) as response:
+            status = response.status_code
     except httpx.TransportError as error:
         raise SourceUnavailable(f"The endpoint did not respond: {str(error) or type(error).__name__}") from error
     except httpx.InvalidURL as error:
@@ -156,64 +156,64 @@ def _post(services: Services, delivery: Delivery) -> None:
         raise SourceUnavailable(f"The endpoint returned HTTP {status}.")
 
 
-def _with_v1_result(services: Services, delivery: Delivery) -> bytes:
+def _with_v1_result(context: Context, delivery: Delivery) -> bytes:
     """A webhook's body. The reader's `webhook_url` expects the result itself, which is added when it is posted."""
     job = None if delivery.job_id is None else find_job(delivery.job_id)
-    if job is None or not is_readers(job):
+    if job is None or not is_reader_job(job):
         return delivery.body.encode()
     try:
-        with open_reader_result(services.store, job) as result:
+        with open_reader_result(context.store, job) as result:
             return json.dumps(json.loads(delivery.body) | result.webhook_fields()).encode()
     except ResultLost as error:
-        services.nudge("refetch_result", job_id=error.job_id)
+        context.enqueue("refetch_result", job_id=error.job_id)
         raise StoreUnavailable(str(error)) from error
 
 
-def _as_standard_webhook(services: Services, delivery: Delivery, body: bytes) -> dict[str, str]:
-    keys = services.settings.secret_key_bytes
+def _standard_webhook_headers(context: Context, delivery: Delivery, body: bytes) -> dict[str, str]:
+    keys = context.settings.secret_key_bytes
     if not keys:
         raise BadSetting("PARSEGATE_SECRET_KEY is not set. Set it so that callbacks can be signed.")
     headers = standard_webhook_headers(
-        keys, str(delivery.tenant), json.loads(delivery.body)["id"], services.clock(), body
+        keys, str(delivery.tenant), json.loads(delivery.body)["id"], context.clock(), body
     )
     return headers | {"Content-Type": "application/cloudevents+json"}
 
 
-def _as_llamacloud(services: Services, delivery: Delivery, body: bytes) -> tuple[str, dict[str, str]]:
+def _llamacloud_request(context: Context, delivery: Delivery, body: bytes) -> tuple[str, dict[str, str]]:
     """As LlamaCloud posts it: with the caller's headers, and signed with the caller's secret, if there is one."""
     webhook = webhook_of(delivery.target)
-    given = unseal(services.settings.secret_key_bytes, webhook.sealed)
-    said = json.loads(delivery.body)
-    event = json.loads(said) if isinstance(said, str) else said
-    headers = given["headers"] | {
+    credentials = unseal(context.settings.secret_key_bytes, webhook.sealed)
+    payload = json.loads(delivery.body)
+    event = json.loads(payload) if isinstance(payload, str) else payload
+    headers = credentials["headers"] | {
         "content-type": "application/json",
         "user-agent": USER_AGENT,
         "x-webhook-event-id": event["event_id"],
         "x-webhook-event-type": event["event_type"],
     }
     headers.pop("lc-signature", None)
-    if given["secret"] is not None:
-        headers["lc-signature"] = lc_signature(given["secret"], body)
+    if credentials["secret"] is not None:
+        headers["lc-signature"] = lc_signature(credentials["secret"], body)
     return webhook.url, headers
 
 
-def _not_delivered(services: Services, delivery: Delivery, error: ParsegateError) -> None:
-    now = services.clock()
+def _record_failure(context: Context, delivery: Delivery, error: ParsegateError) -> None:
+    now = context.clock()
     due_at: datetime | None
     refused = isinstance(error, ListenerFull)
     if delivery.target == deliveries.EVENTS and not refused:
         # Our own exchange: it is away for a while, never for good.
-        due_at = services.retry_at(delivery.tries, most_s=MOST_EXCHANGE_WAIT_S)
+        due_at = context.retry_at(delivery.tries, max_s=MAX_EXCHANGE_WAIT_S)
     elif isinstance(error, OrderRefused) or deliveries.is_given_up(delivery, now, refused=refused):
         due_at = None
     else:
-        due_at = services.retry_at(delivery.tries, most_s=MOST_WAIT_S)
+        due_at = context.retry_at(delivery.tries, max_s=MAX_WAIT_S)
     with transaction():
-        deliveries.failed(delivery.delivery_id, str(error), now=now, due_at=due_at)
+        deliveries.mark_failed(delivery.delivery_id, str(error), now=now, due_at=due_at)
         if isinstance(error, SourceUnavailable):
             # It answered wrongly, or not at all. What is our own trouble is not held against it.
             url = urls_of([delivery.target])[delivery.target]
-            disabled = endpoints.failed(str(delivery.tenant), url, str(error), now)
+            disabled = endpoints.record_failure(str(delivery.tenant), url, str(error), now)
             if disabled is not None:
-                services.events.endpoint_disabled(disabled, now)
+                context.events.endpoint_disabled(disabled, now)
     log.warning("event not delivered", delivery_id=str(delivery.delivery_id), error=str(error), due_at=str(due_at))

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any, Final
 from uuid import UUID
 
-from actors.context import Services
-from actors.steps.finish import complete_job, fail_job, tell_webhooks
+from actors.context import Context
+from actors.steps.finish import complete_job, fail_job, notify_webhooks
 from domain.errors import Permanent, Waiting
 from domain.job.documents import ParsedDocument
 from domain.job.states import AttemptState, JobState, Provenance
@@ -16,52 +16,52 @@ from models.jobs import attempts, records
 from models.money.ledger import release
 from models.tables import Attempt, Job
 
-PARSE_S: Final = 600.0
+PARSE_LEASE_S: Final = 600.0
 """Seconds after which a local parse that has not ended counts as crashed."""
-BUSY_S: Final = 2.0
+BUSY_RETRY_S: Final = 2.0
 """Seconds after which a document that found every local parser busy asks again."""
 
 
-def parse_here(services: Services, job: Job, attempt: Attempt, *, why: str) -> None:
+def parse_locally(context: Context, job: Job, attempt: Attempt, *, why: str) -> None:
     """Take a reserved job whose attempt was never sent, give back what it held, and parse it with the local parser."""
-    now = services.clock()
-    with records.owning(job.job_id):
+    now = context.clock()
+    with records.lock_job(job.job_id):
         moved = attempts.begin_ingest(
-            attempt, JobState.RESERVED, who="parse_here", why=why, now=now, due_at=services.after(PARSE_S)
+            attempt, JobState.RESERVED, who="parse_here", why=why, now=now, due_at=context.after(PARSE_LEASE_S)
         )
         if moved:
             attempts.set_attempt(attempt, provenance=Provenance.MOCK, estimate=0)
             # Not `why`: an error may quote the document's name, and the ledger cannot be erased.
             release(attempt.attempt_id, now=now, why="parsed locally")
-            tell_webhooks(services, records.get_job(job.job_id))
+            notify_webhooks(context, records.get_job(job.job_id))
     if moved:
-        finish_here(services, job.job_id)
+        finish_local_parse(context, job.job_id)
 
 
-def finish_here(services: Services, job_id: UUID) -> None:
+def finish_local_parse(context: Context, job_id: UUID) -> None:
     """Parse a job that is `ingesting` from the local parser, and store the result. Repeating it changes nothing."""
-    job, attempt = records.get_job(job_id), attempts.attempt_under_way(job_id)
+    job, attempt = records.get_job(job_id), attempts.active_attempt(job_id)
     if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.MOCK:
         return
     try:
-        parsed = _parse(services, job)
+        parsed = _parse(context, job)
     except Waiting as error:
-        records.postpone(job, services.after(BUSY_S), message=str(error), counts=False)
+        records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
         return
     except Permanent as error:
-        with records.owning(job_id) as job:
-            attempts.step_attempt(attempt, AttemptState.OPEN, AttemptState.FAILED, why=str(error), now=services.clock())
-            attempts.settle(attempt, ZERO, now=services.clock(), why="parsed locally")
-            fail_job(services, job, error, who="local parser")
+        with records.lock_job(job_id) as job:
+            attempts.step_attempt(attempt, AttemptState.OPEN, AttemptState.FAILED, why=str(error), now=context.clock())
+            attempts.settle(attempt, ZERO, now=context.clock(), why="parsed locally")
+            fail_job(context, job, error, who="local parser")
         return
-    complete_job(services, job, attempt, parsed, provenance=Provenance.MOCK, bill=Bill(ZERO))
+    complete_job(context, job, attempt, parsed, provenance=Provenance.MOCK, bill=Bill(ZERO))
 
 
-def _parse(services: Services, job: Job) -> ParsedDocument:
+def _parse(context: Context, job: Job) -> ParsedDocument:
     ranges: dict[str, Any] = job.options.get("page_ranges") or {}
     target = ranges.get("target_pages")
-    with services.turns.of(job.tenant), services.store.open(job.document.raw_path) as content:
-        return services.parsers.parse(
+    with context.parser_bulkhead.permit(job.tenant), context.store.open(job.document.raw_path) as content:
+        return context.parsers.parse(
             content,
             job.document.filename,
             max_pages=job.pages if target is None else None,

@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 from actors.admission.admission_pass import Shortage
-from actors.admission.admit import NoRoom, defer, hold, page_price, with_headroom
+from actors.admission.admit import NoRoom, defer, page_price, reserve_estimate, with_headroom
 from actors.admission.page_plans import plan_of
-from actors.context import Services
+from actors.context import Context
 from actors.results.settlement import settle_or_wait
 from actors.steps.finish import fail_job
-from actors.steps.retry_limit import judged_attempts
+from actors.steps.retry_limit import attempt_limit_error
 from domain.job.states import FINAL, AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.settlement import Bill
 from models.db.database import savepoint
 from models.jobs import attempts, duplicates, records
-from models.jobs.queue import enqueue_again
+from models.jobs.queue import requeue
 from models.tables import Attempt, Job
 
 
-def try_again(services: Services, job: Job, attempt: Attempt, ended: AttemptState, bill: Bill, *, why: str) -> None:
+def retry_job(context: Context, job: Job, attempt: Attempt, ended: AttemptState, bill: Bill, *, why: str) -> None:
     """Close an attempt that ended without a result, and open the job's next one, with the file that is there.
 
     The next one needs a reservation of its own; if no budget has room for it, the job is deferred.
@@ -26,10 +26,10 @@ def try_again(services: Services, job: Job, attempt: Attempt, ended: AttemptStat
     Args:
         bill: what the ended one cost; it has no meaning where nothing was made.
     """
-    now = services.clock()
-    with records.owning(job.job_id) as owned:
+    now = context.clock()
+    with records.lock_job(job.job_id) as owned:
         # Before any money, as whoever claims a paid call does.
-        duplicates.claim_work(owned)
+        duplicates.lock_work_key(owned)
         before = AttemptState(attempt.state)
         if ended is AttemptState.NEVER_MADE:
             closed = attempts.never_made(attempt, before, why=why, now=now)
@@ -38,19 +38,19 @@ def try_again(services: Services, job: Job, attempt: Attempt, ended: AttemptStat
         if not closed:
             return
         if ended is not AttemptState.NEVER_MADE:
-            settle_or_wait(services, attempts.get_attempt(attempt.attempt_id), bill)
+            settle_or_wait(context, attempts.get_attempt(attempt.attempt_id), bill)
         if owned.state in FINAL:
             return
-        refusal = judged_attempts(services, owned)
+        refusal = attempt_limit_error(context, owned)
         if refusal is None:
-            _readmit(services, owned, why=why)
+            _readmit(context, owned, why=why)
         else:
-            fail_job(services, owned, refusal, who="parsegate")
+            fail_job(context, owned, refusal, who="parsegate")
 
 
-def _readmit(services: Services, job: Job, *, why: str) -> None:
+def _readmit(context: Context, job: Job, *, why: str) -> None:
     """Open a job's next attempt with its reservation, or defer the job."""
-    now = services.clock()
+    now = context.clock()
     if job.pages is None:
         # A restored copy adopted its attempt before it was counted: it is fetched, priced and admitted as new ones are.
         records.step(job.job_id, JobState(job.state), JobState.DEFERRED, who="parsegate", why=why, now=now, due_at=now)
@@ -65,7 +65,7 @@ def _readmit(services: Services, job: Job, *, why: str) -> None:
                 who="parsegate",
                 why=why,
                 now=now,
-                due_at=services.after(60.0),
+                due_at=context.after(60.0),
                 message=None,
                 pages=pages,
                 estimate=amount,
@@ -79,11 +79,11 @@ def _readmit(services: Services, job: Job, *, why: str) -> None:
             )
             if not following:
                 return
-            hold(services, following, job, pages)
-            services.nudge("start_parse", job_id=job.job_id)
+            reserve_estimate(context, following, job, pages)
+            context.enqueue("start_parse", job_id=job.job_id)
 
     try:
-        with_headroom(plan_of(services, job), open_next)
+        with_headroom(plan_of(context, job), open_next)
     except NoRoom as error:
-        defer(services, job, Shortage.of(job, error.refusal))
-        enqueue_again(job)
+        defer(context, job, Shortage.from_refusal(job, error.refusal))
+        requeue(job)

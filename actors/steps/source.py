@@ -16,16 +16,16 @@ import httpx
 from domain.clock import boot_seconds
 from domain.errors import OrderRefused, SourceUnavailable
 from llamaparse.egress.redirects import MAX_REDIRECTS, follow_redirects
-from models.storage.store import CHUNK
+from models.storage.store import CHUNK_BYTES
 
 DEADLINE_S: Final = 600.0
 """Seconds that fetching one document may take in all."""
-LEAST_BYTES_PER_S: Final = 10 * 1024
-"""What a source must send at least, after a while (`llamaparse.egress.transport.Pace`)."""
+MIN_BYTES_PER_S: Final = 10 * 1024
+"""What a source must send at least, after a while (`llamaparse.egress.transport.MinimumRate`)."""
 
 
 @dataclass(frozen=True)
-class Places:
+class AllowedPaths:
     """Where a ``file://`` source may lie, links resolved.
 
     Args:
@@ -40,7 +40,7 @@ class Places:
     shared: Sequence[Path] = ()
     secret: Sequence[Path] = ()
 
-    def check(self, path: Path, named: str) -> None:
+    def check(self, path: Path, given_path: str) -> None:
         """Refuse what lies elsewhere.
 
         Args:
@@ -50,13 +50,13 @@ class Places:
         Raises:
             OrderRefused: it does.
         """
-        is_free = any(path.is_relative_to(os.path.realpath(root)) for root in self.roots) and not any(
-            _is_or_lies_in(path, folder) for folder in self.stored
+        is_in_root = any(path.is_relative_to(os.path.realpath(root)) for root in self.roots) and not any(
+            _is_within(path, folder) for folder in self.stored
         )
-        may_be_named = is_free or any(path.is_relative_to(place) for place in self.shared)
-        if not may_be_named or any(_is_or_lies_in(path, hidden) for hidden in self.secret):
+        is_allowed = is_in_root or any(path.is_relative_to(shared) for shared in self.shared)
+        if not is_allowed or any(_is_within(path, hidden) for hidden in self.secret):
             raise OrderRefused(
-                f"{named} is outside the allowed folders. Use a file under PARSEGATE_SOURCE_ROOTS.",
+                f"{given_path} is outside the allowed folders. Use a file under PARSEGATE_SOURCE_ROOTS.",
                 reason="source_refused",
             )
 
@@ -66,7 +66,7 @@ def is_remote(source: str) -> bool:
     return _scheme(source) in {"http", "https"}
 
 
-def read_source(source: str, *, places: Places, http: httpx.Client) -> Iterator[bytes]:
+def read_source(source: str, *, allowed: AllowedPaths, http: httpx.Client) -> Iterator[bytes]:
     """The bytes at `source`, in chunks.
 
     Args:
@@ -81,7 +81,7 @@ def read_source(source: str, *, places: Places, http: httpx.Client) -> Iterator[
     if is_remote(source):
         return _read_http(source, http)
     if _scheme(source) == "file":
-        return _read_file(source, places)
+        return _read_file(source, allowed)
     raise OrderRefused("The source must begin with file://, http:// or https://.", reason="source_refused")
 
 
@@ -93,38 +93,40 @@ def _scheme(source: str) -> str:
         return ""
 
 
-def _read_file(source: str, places: Places) -> Iterator[bytes]:
+def _read_file(source: str, allowed: AllowedPaths) -> Iterator[bytes]:
     parts = urlsplit(source)
     if parts.netloc not in {"", "localhost"} or not parts.path.startswith("/"):
         raise OrderRefused("Invalid file source. Use the form file:///folder/name.", reason="source_refused")
-    named = unquote(parts.path)
-    if "\0" in named:
+    given_path = unquote(parts.path)
+    if "\0" in given_path:
         raise OrderRefused("The source path contains a NUL character.", reason="source_refused")
-    path = Path(os.path.realpath(named))
+    path = Path(os.path.realpath(given_path))
     try:
-        places.check(path, named)
+        allowed.check(path, given_path)
         if path.is_dir():
-            raise OrderRefused(f"{named} is a folder. Submit each file in it separately.", reason="source_is_folder")
+            raise OrderRefused(
+                f"{given_path} is a folder. Submit each file in it separately.", reason="source_is_folder"
+            )
         # The file that is opened is judged once more: what has this name may have been swapped since. O_NONBLOCK, so
         # that a FIFO doesn't wait for its writer.
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
-        with os.fdopen(descriptor, "rb") as opened:
-            places.check(Path(os.readlink(f"/proc/self/fd/{descriptor}")), named)
+        with os.fdopen(descriptor, "rb") as file:
+            allowed.check(Path(os.readlink(f"/proc/self/fd/{descriptor}")), given_path)
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-                raise OrderRefused(f"{named} is not a regular file.", reason="source_refused")
-            while chunk := opened.read(CHUNK):
+                raise OrderRefused(f"{given_path} is not a regular file.", reason="source_refused")
+            while chunk := file.read(CHUNK_BYTES):
                 yield chunk
     except FileNotFoundError:
-        raise OrderRefused(f"File {named} not found.", reason="source_missing") from None
+        raise OrderRefused(f"File {given_path} not found.", reason="source_missing") from None
     except PermissionError:
-        raise OrderRefused(f"The worker has no permission to read {named}.", reason="source_refused") from None
+        raise OrderRefused(f"The worker has no permission to read {given_path}.", reason="source_refused") from None
     except OSError as error:
         if error.errno in {errno.ELOOP, errno.ENXIO, errno.ENAMETOOLONG}:
-            raise OrderRefused(f"{named} is not a regular file.", reason="source_refused") from None
-        raise SourceUnavailable(f"Could not read {named}: {error.strerror}.") from error
+            raise OrderRefused(f"{given_path} is not a regular file.", reason="source_refused") from None
+        raise SourceUnavailable(f"Could not read {given_path}: {error.strerror}.") from error
 
 
-def _is_or_lies_in(path: Path, hidden: Path) -> bool:
+def _is_within(path: Path, hidden: Path) -> bool:
     """True also for another name of the same file, a hard link: opening the database would drop the locks on it."""
     if path.is_relative_to(os.path.realpath(hidden)):
         return True
@@ -134,23 +136,23 @@ def _is_or_lies_in(path: Path, hidden: Path) -> bool:
 def _read_http(source: str, http: httpx.Client) -> Iterator[bytes]:
     host = urlsplit(source).hostname
     # `until` makes all redirects share one deadline, which the job's lease relies on.
-    limits = {"deadline_s": DEADLINE_S, "until": boot_seconds() + DEADLINE_S, "least_bytes_per_s": LEAST_BYTES_PER_S}
+    limits = {"deadline_s": DEADLINE_S, "until": boot_seconds() + DEADLINE_S, "least_bytes_per_s": MIN_BYTES_PER_S}
     try:
-        with follow_redirects(lambda _url: http, source, limits) as answer:
-            host = answer.url.host
-            if answer.status_code in {408, 425, 429} or answer.status_code >= 500:
-                raise SourceUnavailable(f"The source at {host} returned HTTP {answer.status_code}.")
-            if answer.status_code != 200:
+        with follow_redirects(lambda _url: http, source, limits) as response:
+            host = response.url.host
+            if response.status_code in {408, 425, 429} or response.status_code >= 500:
+                raise SourceUnavailable(f"The source at {host} returned HTTP {response.status_code}.")
+            if response.status_code != 200:
                 raise OrderRefused(
-                    f"The source at {host} returned HTTP {answer.status_code}. Check the URL and its permissions.",
-                    reason=f"source_http_{answer.status_code}",
+                    f"The source at {host} returned HTTP {response.status_code}. Check the URL and its permissions.",
+                    reason=f"source_http_{response.status_code}",
                 )
-            if answer.headers.get("Content-Encoding", "identity").lower() != "identity":
+            if response.headers.get("Content-Encoding", "identity").lower() != "identity":
                 raise OrderRefused(
                     f"The source at {host} sent an unsupported compressed response. Upload the file instead.",
                     reason="source_refused",
                 )
-            yield from answer.iter_raw(CHUNK)
+            yield from response.iter_raw(CHUNK_BYTES)
     except httpx.TransportError as error:
         raise SourceUnavailable(f"Could not reach {host}: {str(error) or type(error).__name__}") from error
     except httpx.TooManyRedirects:

@@ -12,30 +12,30 @@ from uuid import UUID
 
 from structlog.contextvars import bind_contextvars
 
-from actors.context import LEASE, Services, log
+from actors.context import LEASE, Context, log
 from actors.steps.finish import fail_job
-from actors.steps.source import DEADLINE_S, Places, is_remote, read_source
+from actors.steps.source import DEADLINE_S, AllowedPaths, is_remote, read_source
 from domain.config.sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.errors import OrderRefused, ParsegateError, SourceUnavailable
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.settings import Settings
-from domain.wire.dead_letters import DEAD_ORDER
+from domain.wire.dead_letters import DEAD_SUBMISSION
 from models.db.database import transaction
 from models.jobs import attempts, records
-from models.jobs.records import Content
-from models.jobs.redo import open_retry
+from models.jobs.records import StoredFile
+from models.jobs.redo import create_retry
 from models.storage.store import FILES, STAGING, staged_path
 from models.tables import Document, Job
 
-WHO: Final = "submit message"
+SUBMITTER: Final = "submit message"
 FETCH_LEASE: Final = timedelta(seconds=DEADLINE_S + 60.0)
 """Longer than a fetch can take: the clock must not start another one beside it."""
 SOURCES_BUSY: Final = "Waiting for other source downloads to finish."
-MOST_TRIES: Final = 6
+MAX_FETCH_TRIES: Final = 6
 """How often a source that does not answer is tried, over about a minute, before the job fails."""
 
 
-def submit_document(services: Services, order: Order) -> None:
+def submit_document(context: Context, submission: Submission) -> None:
     """Take an order: make its job, and fetch its bytes into our store.
 
     When this returns the order is safe: its row is committed, and its bytes are in the store, or the job has failed
@@ -45,20 +45,20 @@ def submit_document(services: Services, order: Order) -> None:
         OrderConflict: the same `document_id` was used with another order.
         StoreUnavailable: the order is not safe; the message must not be acknowledged.
     """
-    now = services.clock()
-    accepted = records.accept_order(order, who=WHO, now=now, due_at=now + FETCH_LEASE)
+    now = context.clock()
+    accepted = records.accept_submission(submission, who=SUBMITTER, now=now, due_at=now + FETCH_LEASE)
     job = accepted.job
-    if job.reason == DEAD_ORDER:
+    if job.reason == DEAD_SUBMISSION:
         # It failed because this message had not got here.
-        job = open_retry(job, who=WHO, token=job.token, now=now, due_at=now + LEASE)
+        job = create_retry(job, who=SUBMITTER, token=job.token, now=now, due_at=now + LEASE)
     # The job's own: an order may name none, or come again with another one.
     bind_contextvars(job_id=str(job.job_id), correlation_id=str(job.correlation_id), tenant=job.tenant)
     if not accepted.created:
-        log.info("duplicate submission", job_id=str(job.job_id), document_id=str(order.document_id))
-    fetch_source(services, job.job_id)
+        log.info("duplicate submission", job_id=str(job.job_id), document_id=str(submission.document_id))
+    fetch_source(context, job.job_id)
 
 
-def fetch_source(services: Services, job_id: UUID) -> None:
+def fetch_source(context: Context, job_id: UUID) -> None:
     """Bring a received document's bytes into our store.
 
     Raises:
@@ -67,66 +67,66 @@ def fetch_source(services: Services, job_id: UUID) -> None:
     job = records.find_job(job_id)
     if job is None or job.state not in records.WAITING:
         return
-    if job.document.raw_sha256 is None and not _fetch_in_its_place(services, job):
+    if job.document.raw_sha256 is None and not _fetch_within_limit(context, job):
         return
-    services.nudge("check_budget", job_id=job_id)
+    context.enqueue("check_budget", job_id=job_id)
 
 
-def _fetch_in_its_place(services: Services, job: Job) -> bool:
+def _fetch_within_limit(context: Context, job: Job) -> bool:
     """Fetch, unless so many others are fetching that slow sources could take every thread."""
     if not is_remote(job.document.source or ""):
-        return _fetch(services, job)
-    places = services.strangers.sources
-    if not places.take(job.job_id, job.tenant):
-        records.postpone(job, services.after(places.look_again_s()), message=SOURCES_BUSY, counts=False)
+        return _fetch(context, job)
+    bulkhead = context.bulkheads.sources
+    if not bulkhead.try_acquire(job.job_id, job.tenant):
+        records.postpone(job, context.after(bulkhead.retry_after_s()), message=SOURCES_BUSY, counts=False)
         return False
     try:
-        return _fetch(services, job)
+        return _fetch(context, job)
     finally:
-        following = places.leave(job.tenant)
-        if following is not None:
-            services.nudge("fetch_source", job_id=following)
+        next_job_id = bulkhead.release(job.tenant)
+        if next_job_id is not None:
+            context.enqueue("fetch_source", job_id=next_job_id)
 
 
-def _fetch(services: Services, job: Job) -> bool:
-    settings, document = services.settings, job.document
-    if job.due_at is None or job.due_at < services.after(DEADLINE_S):
-        records.postpone(job, services.clock() + FETCH_LEASE, counts=False)
+def _fetch(context: Context, job: Job) -> bool:
+    settings, document = context.settings, job.document
+    if job.due_at is None or job.due_at < context.after(DEADLINE_S):
+        records.postpone(job, context.clock() + FETCH_LEASE, counts=False)
     staged = staged_path(job.job_id)
     try:
-        chunks = read_source(document.source or "", places=_places(services, document), http=services.http)
-        content = services.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
+        chunks = read_source(document.source or "", allowed=_allowed_paths(context, document), http=context.http)
+        content = context.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
     except OrderRefused as error:
-        _not_fetched(services, job, error)
+        _fail_unless_fetched(context, job, error)
         return False
     except SourceUnavailable as error:
-        if job.tries + 1 >= MOST_TRIES:
-            _not_fetched(services, job, error)
+        if job.tries + 1 >= MAX_FETCH_TRIES:
+            _fail_unless_fetched(context, job, error)
         else:
-            records.postpone(job, services.retry_at(job.tries), message=f"Source not fetched yet, will retry: {error}")
+            records.postpone(job, context.retry_at(job.tries), message=f"Source not fetched yet, will retry: {error}")
         return False
-    _keep(services, job, staged, content)
+    _store_fetched(context, job, staged, content)
     return True
 
 
-def _not_fetched(services: Services, job: Job, error: ParsegateError) -> None:
+def _fail_unless_fetched(context: Context, job: Job, error: ParsegateError) -> None:
     """It can't be had, and the job fails, unless another message has fetched it meanwhile."""
-    with records.owning(job.job_id) as owned:
-        if owned.document.raw_sha256 is None:
-            fail_job(services, owned, error, who="fetch_source")
+    with records.lock_job(job.job_id) as locked:
+        if locked.document.raw_sha256 is None:
+            fail_job(context, locked, error, who="fetch_source")
 
 
-def _keep(services: Services, job: Job, staged: str, content: Content) -> None:
+def _store_fetched(context: Context, job: Job, staged: str, content: StoredFile) -> None:
     """Put fetched bytes in their place, unless another message has done so, or they are not wanted any more."""
     with transaction():
         # Before the job, as whoever deletes it does.
         document = records.lock_document(job.document_id)
-        is_wanted = document.raw_sha256 is None and document.deleted_at is None and not _has_adopted(job)
-        if is_wanted:
-            services.store.move(staged, document.raw_path)
-            records.record_content(job, content, due_at=services.clock() + LEASE)
-    if not is_wanted:
-        services.store.delete(staged)
+        is_needed = document.raw_sha256 is None and document.deleted_at is None and not _has_adopted(job)
+        if is_needed:
+            context.store.move(staged, document.raw_path)
+            records.record_content(job, content, due_at=context.clock() + LEASE)
+    if not is_needed:
+        context.store.delete(staged)
 
 
 def _has_adopted(job: Job) -> bool:
@@ -134,39 +134,41 @@ def _has_adopted(job: Job) -> bool:
 
     Called in a transaction, which holds the job's lock from then on.
     """
-    with records.owning(job.job_id) as owned:
-        return owned.state not in records.WAITING and bool(attempts.attempts_of(job.job_id))
+    with records.lock_job(job.job_id) as locked:
+        return locked.state not in records.WAITING and bool(attempts.for_job(job.job_id))
 
 
-def _places(services: Services, document: Document) -> Places:
+def _allowed_paths(context: Context, document: Document) -> AllowedPaths:
     """The folders that are named, without what is no document to be ordered: secrets, the database, everybody's files.
 
     An upload service may keep its raw files in our store: each order may name its own. Others there may be named where
     the store, or a folder in it, is one of those that are named.
     """
-    settings, store = services.settings, services.store.folder
-    roots, usual = (*settings.source_roots, settings.data_dir), settings.data_dir / "store"
-    secret = _secrets(settings)
+    settings, store = context.settings, context.store.folder
+    roots, default_store = (*settings.source_roots, settings.data_dir), settings.data_dir / "store"
+    secret = _secret_paths(settings)
     if store is None:
-        return Places(roots, [usual], secret=secret)
-    own, home, files = store / document.raw_path, store.resolve(), (store / FILES).resolve()
-    named = {root.resolve() for root in settings.source_roots}
+        return AllowedPaths(roots, [default_store], secret=secret)
+    own_file, store_root, files = store / document.raw_path, store.resolve(), (store / FILES).resolve()
+    source_roots = {root.resolve() for root in settings.source_roots}
     # The data folder is one of sources by itself: to name it opens nobody's files, though the store may lie there.
-    opened = (named & {home}) - {settings.data_dir.resolve()} | {root for root in named if root.is_relative_to(files)}
-    shared = [own.parent.resolve() / own.name, *opened]
+    exposed = (source_roots & {store_root}) - {settings.data_dir.resolve()} | {
+        root for root in source_roots if root.is_relative_to(files)
+    }
+    shared = [own_file.parent.resolve() / own_file.name, *exposed]
     # What lies beside these two in a store that was moved is no document of ours.
-    stored = [store / STAGING, store / FILES, *([] if home == usual.resolve() else [usual])]
-    return Places(roots, stored, shared, secret)
+    stored = [store / STAGING, store / FILES, *([] if store_root == default_store.resolve() else [default_store])]
+    return AllowedPaths(roots, stored, shared, secret)
 
 
-def _secrets(settings: Settings) -> Sequence[Path]:
+def _secret_paths(settings: Settings) -> Sequence[Path]:
     folder = settings.data_dir
     # A secret whose writing was cut off has an ending of its own, and so has a copy that somebody made.
     copies = [path for name in (SECRET_KEY_FILE, TOKEN_FILE) for path in folder.glob(f"{name}.*")]
     private = [*(folder / name for name in PRIVATE_FILES), *copies]
     url = "" if settings.database_url is None else settings.database_url.get_secret_value()
-    named = unquote(urlsplit(url).path)[1:] if url.startswith("sqlite:") else ""
+    database_path = unquote(urlsplit(url).path)[1:] if url.startswith("sqlite:") else ""
     # SQLite keeps its other files beside the one that a link leads to.
-    databases = [os.path.realpath(path) for path in (folder / "parsegate.db", named) if path]
-    parts = [Path(f"{path}{ending}") for path in databases for ending in ("", "-wal", "-shm", "-journal")]
-    return [*private, *parts, *settings.secret_files, folder / ".env", Path(".env").absolute()]
+    databases = [os.path.realpath(path) for path in (folder / "parsegate.db", database_path) if path]
+    database_files = [Path(f"{path}{suffix}") for path in databases for suffix in ("", "-wal", "-shm", "-journal")]
+    return [*private, *database_files, *settings.secret_files, folder / ".env", Path(".env").absolute()]

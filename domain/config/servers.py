@@ -20,8 +20,8 @@ CONNECT_TIMEOUT_S: Final = 5
 BLOCKED_TIMEOUT_S: Final = 30
 """How long a worker waits for a RabbitMQ that takes nothing in (a memory or disk alarm) before it counts as away."""
 
-_AMQP_REFUSAL: Final = re.compile(r"(?:ACCESS_REFUSED|NOT_ALLOWED|PRECONDITION_FAILED).*")
-_DATABASE_REFUSAL: Final = re.compile(
+_AMQP_REJECTION: Final = re.compile(r"(?:ACCESS_REFUSED|NOT_ALLOWED|PRECONDITION_FAILED).*")
+_DATABASE_REJECTION: Final = re.compile(
     r"password authentication failed.*|(?:database|role) \"[^\"]*\" does not exist.*|no pg_hba\.conf entry.*"
     r"|permission denied for database.*|no password supplied.*"
 )
@@ -29,7 +29,7 @@ _DATABASE_REFUSAL: Final = re.compile(
 match: then a start waits for as long as for a server that is away."""
 
 
-def amqp_address(url: str, *, name: str, blocked_timeout_s: int | None = None) -> str:
+def build_amqp_url(url: str, *, name: str, blocked_timeout_s: int | None = None) -> str:
     """``amqp://user:password@host:port/vhost`` (or ``amqps``) with a limit for every wait, as pika reads it.
 
     Without a path the vhost is `parsegate`; options that the query names already (``?heartbeat=10``) stay.
@@ -56,8 +56,8 @@ def amqp_address(url: str, *, name: str, blocked_timeout_s: int | None = None) -
             raise ValueError
     except ValueError:
         raise malformed_amqp_url() from None
-    said = parse_qs(parts.query, keep_blank_values=True)
-    added = [f"{option}={quote(str(value))}" for option, value in options.items() if option not in said]
+    given = parse_qs(parts.query, keep_blank_values=True)
+    added = [f"{option}={quote(str(value))}" for option, value in options.items() if option not in given]
     path = f"/{DEFAULT_VHOST}" if parts.path in {"", "/"} else parts.path
     return parts._replace(path=path, query="&".join([*filter(None, [parts.query]), *added])).geturl()
 
@@ -67,14 +67,14 @@ def malformed_amqp_url() -> BadSetting:
     return BadSetting("PARSEGATE_AMQP_URL must have the form amqp://user:password@host:port/vhost")
 
 
-def place(url: str) -> str:
+def display_address(url: str) -> str:
     """Where a server or a file is, for people: never a user, a password or an option."""
     scheme, _, rest = url.partition("://")
     address = re.split(r"[?#]", rest, maxsplit=1)[0]
     return address.removeprefix("/") if scheme == "sqlite" else address.rpartition("@")[2]
 
 
-def cause(error: BaseException | None) -> str:
+def describe_root_cause(error: BaseException | None) -> str:
     """The cause inside pika's nested errors, in one line. pika puts no credentials into errors."""
     while error is not None:
         inner = getattr(error, "exceptions", None) or [getattr(error, "exception", None)]
@@ -86,34 +86,34 @@ def cause(error: BaseException | None) -> str:
     return " ".join(f"{type(error).__name__}: {error}".split())
 
 
-def broker_trouble(error: BaseException) -> StoreUnavailable:
+def classify_broker_error(error: BaseException) -> StoreUnavailable:
     """What an error of pika's means: RabbitMQ refuses us, or it is away."""
-    words = cause(error)
-    if words.startswith("AMQPConnectorStackTimeout"):
+    message = describe_root_cause(error)
+    if message.startswith("AMQPConnectorStackTimeout"):
         return StoreUnavailable("RabbitMQ is unavailable: it accepts connections but does not respond")
-    if words.startswith("ConnectionBlockedTimeout"):
+    if message.startswith("ConnectionBlockedTimeout"):
         return StoreUnavailable(
             "RabbitMQ is blocking publishers because of a memory or disk alarm; run 'rabbitmq-diagnostics alarms'"
         )
-    found = _AMQP_REFUSAL.search(words)
-    if found is None:
-        return StoreUnavailable(f"RabbitMQ is unavailable: {words[:300]}")
-    said = found[0].rstrip("'\") .")
+    match = _AMQP_REJECTION.search(message)
+    if match is None:
+        return StoreUnavailable(f"RabbitMQ is unavailable: {message[:300]}")
+    detail = match[0].rstrip("'\") .")
     return StoreRefused(
-        f"RabbitMQ rejected the request ({said[:300]}); check the user, password and vhost in PARSEGATE_AMQP_URL"
+        f"RabbitMQ rejected the request ({detail[:300]}); check the user, password and vhost in PARSEGATE_AMQP_URL"
     )
 
 
-def database_trouble(words: str) -> StoreUnavailable:
+def classify_database_error(message: str) -> StoreUnavailable:
     """What the database's client said of a failure: it refuses us, or it is away."""
-    words = " ".join(words.split())
-    found = _DATABASE_REFUSAL.search(words)
-    if found is None:
-        return StoreUnavailable(f"the database is unavailable: {words}")
-    return StoreRefused(f"the database rejected the connection ({found[0]}); check PARSEGATE_DATABASE_URL")
+    message = " ".join(message.split())
+    match = _DATABASE_REJECTION.search(message)
+    if match is None:
+        return StoreUnavailable(f"the database is unavailable: {message}")
+    return StoreRefused(f"the database rejected the connection ({match[0]}); check PARSEGATE_DATABASE_URL")
 
 
-def without_query(url: str) -> str:
+def redact_query(url: str) -> str:
     """A URL without what may be a secret in it, for whoever only looks."""
     bare = url.partition("?")[0].partition("#")[0]
     return bare if bare == url else f"{bare}?..."

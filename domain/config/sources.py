@@ -15,9 +15,9 @@ from dotenv.parser import parse_stream
 from domain.errors import BadSetting
 
 PREFIX: Final = "PARSEGATE_"
-NOT_SETTINGS: Final = ("PARSEGATE_DEBUG", "PARSEGATE_PORT", "PARSEGATE_TEST_")
+IGNORED_PREFIXES: Final = ("PARSEGATE_DEBUG", "PARSEGATE_PORT", "PARSEGATE_TEST_")
 """Names with our prefix that are read elsewhere: by the command line, docker-compose.yml and the tests."""
-LONGEST_SHOWN: Final = 60
+MAX_SHOWN_CHARS: Final = 60
 
 SECRET_KEY_FILE: Final = "secret-key"
 TOKEN_FILE: Final = "admin-token"
@@ -36,8 +36,8 @@ def read_dotenv(path: Path) -> dict[str, str]:
     if not path.exists():
         return {}
     if not path.is_file():
-        what = "a directory" if path.is_dir() else "not a regular file"
-        raise BadSetting(f"cannot read settings from {path}: it is {what}; rename it or run from another directory")
+        kind = "a directory" if path.is_dir() else "not a regular file"
+        raise BadSetting(f"cannot read settings from {path}: it is {kind}; rename it or run from another directory")
     try:
         text = path.read_text(encoding="utf-8")
     except UnicodeDecodeError:
@@ -69,31 +69,31 @@ def read_secret(name: str, path: str) -> str:
     return text
 
 
-def unknown_names(given: Iterable[str], known: Iterable[str]) -> list[str]:
+def describe_unknown_names(given: Iterable[str], known: Iterable[str]) -> list[str]:
     """What looks like a setting of ours and is none, a sentence each."""
     names = {variant for name in known for variant in (name, f"{name}_FILE")}
-    strange = (name for name in given if name.startswith(PREFIX) and not name.startswith(NOT_SETTINGS))
-    return [_unknown(name, names) for name in sorted(set(strange) - names)]
+    candidates = (name for name in given if name.startswith(PREFIX) and not name.startswith(IGNORED_PREFIXES))
+    return [_describe_unknown(name, names) for name in sorted(set(candidates) - names)]
 
 
-def _unknown(name: str, known: Iterable[str]) -> str:
-    close = difflib.get_close_matches(name, sorted(known), n=1)
-    return f"{name} is not a known setting; " + (f"did you mean {close[0]}?" if close else "see docs/settings.md")
+def _describe_unknown(name: str, known: Iterable[str]) -> str:
+    matches = difflib.get_close_matches(name, sorted(known), n=1)
+    return f"{name} is not a known setting; " + (f"did you mean {matches[0]}?" if matches else "see docs/settings.md")
 
 
-def fault(name: str, problem: Mapping[str, Any], shown: str | None) -> str:
+def describe_invalid_setting(name: str, problem: Mapping[str, Any], value: str | None) -> str:
     """One sentence about a malformed setting.
 
     Args:
         problem: an error of pydantic's.
         shown: the value; None if it may be a secret.
     """
-    words = _words(problem)
-    told = shown is not None and words.startswith("must ")
-    return f"{name}: {words} (got {_short(shown or '')!r})" if told else f"{name}: {words}"
+    message = _error_message(problem)
+    show_value = value is not None and message.startswith("must ")
+    return f"{name}: {message} (got {_shorten(value or '')!r})" if show_value else f"{name}: {message}"
 
 
-def _words(problem: Mapping[str, Any]) -> str:
+def _error_message(problem: Mapping[str, Any]) -> str:
     limits: Mapping[str, Any] = problem.get("ctx") or {}
     match problem["type"]:
         case "int_parsing" | "int_parsing_size" | "int_from_float":
@@ -108,16 +108,16 @@ def _words(problem: Mapping[str, Any]) -> str:
             return f"must be {limits['expected']}"
         case "value_error":
             return str(limits["error"])
-    said = str(problem["msg"])
-    return f"{said[:1].lower()}{said[1:]}"
+    message = str(problem["msg"])
+    return f"{message[:1].lower()}{message[1:]}"
 
 
-def _short(value: str) -> str:
-    value = without_password(value)
-    return value if len(value) <= LONGEST_SHOWN else f"{value[:LONGEST_SHOWN]}..."
+def _shorten(value: str) -> str:
+    value = redact_url(value)
+    return value if len(value) <= MAX_SHOWN_CHARS else f"{value[:MAX_SHOWN_CHARS]}..."
 
 
-def without_password(url: str) -> str:
+def redact_url(url: str) -> str:
     """A URL for people: its password, and what follows a question mark, hidden. Other texts as they are."""
     if "://" not in url:
         return url
@@ -127,6 +127,6 @@ def without_password(url: str) -> str:
     except ValueError:
         return f"{url.split('://', 1)[0]}://********"
     user = "" if parts.username is None else parts.username + (":********@" if password is not None else "@")
-    place = parts.netloc.rpartition("@")[2]
+    host = parts.netloc.rpartition("@")[2]
     query = "?********" if parts.query else ""
-    return f"{parts.scheme}://{user}{place}{parts.path}{query}"
+    return f"{parts.scheme}://{user}{host}{parts.path}{query}"

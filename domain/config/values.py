@@ -18,7 +18,7 @@ from pydantic import SecretStr
 _SECRET_KEY: Final = re.compile(r"[0-9a-fA-F]{64}")
 
 
-def dollars(text: object) -> Decimal | None:
+def parse_dollars(text: object) -> Decimal | None:
     """A budget in dollars; None is unlimited."""
     if text == "unlimited":
         return None
@@ -31,7 +31,7 @@ def dollars(text: object) -> Decimal | None:
     return amount
 
 
-def percents(text: object) -> tuple[int, ...]:
+def parse_percentages(text: object) -> tuple[int, ...]:
     """Percents from 1 to 100, in order; none for `none`."""
     parts = [part.strip() for part in str(text).split(",")] if isinstance(text, str) and text != "none" else []
     if not all(part.isascii() and part.isdigit() and 1 <= int(part) <= 100 for part in parts):
@@ -39,23 +39,23 @@ def percents(text: object) -> tuple[int, ...]:
     return tuple(sorted({int(part) for part in parts}))
 
 
-def comma_separated(text: object) -> object:
+def split_commas(text: object) -> object:
     """What is comma-separated; what is no text stays as it is."""
     return [part.strip() for part in text.split(",") if part.strip()] if isinstance(text, str) else text
 
 
-def networks(text: object) -> object:
+def parse_networks(text: object) -> object:
     """Addresses and networks."""
-    found = comma_separated(text)
-    for part in found if isinstance(found, list) else []:
+    parts = split_commas(text)
+    for part in parts if isinstance(parts, list) else []:
         try:
             ip_network(part)
         except ValueError:
             raise ValueError("must be a comma-separated list of addresses or networks, such as 10.0.0.0/8") from None
-    return found
+    return parts
 
 
-def time_zone(text: object) -> ZoneInfo:
+def parse_time_zone(text: object) -> ZoneInfo:
     """A time zone by its name."""
     try:
         return ZoneInfo(str(text))
@@ -63,21 +63,21 @@ def time_zone(text: object) -> ZoneInfo:
         raise ValueError("must be the name of a time zone, such as Europe/Berlin") from None
 
 
-def http_address(text: object) -> object:
+def parse_http_url(text: object) -> object:
     """An address of HTTP, without a slash at its end."""
-    if not _names_host(str(text), "http", "https"):
+    if not _has_host(str(text), "http", "https"):
         raise ValueError("must be an http:// or https:// URL")
     return str(text).rstrip("/")
 
 
-def amqp_address(text: object) -> object:
+def parse_amqp_url(text: object) -> object:
     """An address of AMQP."""
-    if not _names_host(str(text), "amqp", "amqps"):
+    if not _has_host(str(text), "amqp", "amqps"):
         raise ValueError("must have the form amqp://user:password@host:port/vhost")
     return text
 
 
-def database_address(text: object) -> object:
+def parse_database_url(text: object) -> object:
     """An address of SQLite or PostgreSQL."""
     scheme = str(text).partition("://")[0]
     if scheme == "sqlite":
@@ -85,16 +85,16 @@ def database_address(text: object) -> object:
             raise ValueError("must include a file path, such as sqlite:///folder/parsegate.db")
     elif scheme not in {"postgresql", "postgres"}:
         raise ValueError("must start with postgresql:// or sqlite:///")
-    elif not _names_port(str(text)):
+    elif not _has_valid_port(str(text)):
         raise ValueError("must have the form postgresql://user:password@host:port/name")
     return text
 
 
-def _names_host(url: str, *schemes: str) -> bool:
-    return _names_port(url) and urlsplit(url).scheme in schemes and bool(urlsplit(url).hostname)
+def _has_host(url: str, *schemes: str) -> bool:
+    return _has_valid_port(url) and urlsplit(url).scheme in schemes and bool(urlsplit(url).hostname)
 
 
-def _names_port(url: str) -> bool:
+def _has_valid_port(url: str) -> bool:
     """True if the URL can be taken apart, and its port is one."""
     try:
         return urlsplit(url).port != 0
@@ -102,18 +102,18 @@ def _names_port(url: str) -> bool:
         return False
 
 
-def folders(text: object) -> object:
+def parse_directories(text: object) -> object:
     """Folders that are there, by their whole paths."""
-    found = comma_separated(text)
-    for part in found if isinstance(found, list) else []:
+    parts = split_commas(text)
+    for part in parts if isinstance(parts, list) else []:
         if not Path(part).is_absolute():
             raise ValueError("must list absolute directory paths, such as /srv/files")
         if not Path(part).is_dir():
             raise ValueError(f"the directory {part[:200]} does not exist")
-    return found
+    return parts
 
 
-def keys_in_hex(text: object) -> tuple[SecretStr, ...]:
+def parse_hex_keys(text: object) -> tuple[SecretStr, ...]:
     """Secret keys."""
     keys = [part.strip() for part in str(text).split(",")]
     if not all(_SECRET_KEY.fullmatch(key) for key in keys):
@@ -121,7 +121,7 @@ def keys_in_hex(text: object) -> tuple[SecretStr, ...]:
     return tuple(SecretStr(key.lower()) for key in keys)
 
 
-def several_secrets(text: object) -> tuple[SecretStr, ...]:
+def parse_secrets(text: object) -> tuple[SecretStr, ...]:
     """Secrets of any form."""
     secrets = [part.strip() for part in str(text).split(",")]
     if not all(secrets):

@@ -10,12 +10,12 @@ from typing import Any, Final
 from domain.job.submission import extension
 from domain.settings import Settings
 
-_AS_UNSAID: Final = (("version", None), ("version", "latest"), ("disable_cache", None), ("disable_cache", False))
+_DEFAULT_OPTIONS: Final = (("version", None), ("version", "latest"), ("disable_cache", None), ("disable_cache", False))
 """Options that the provider is sent, or takes, alike without them: the official SDK names the version each time."""
 
 
 def work_key(
-    content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], *, place: str, tenant: str | None
+    content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], *, base_url: str, tenant: str | None
 ) -> str | None:
     """Equal for the same bytes with the same options, as 64 hex digits; None for an order that wants it done anew.
 
@@ -27,24 +27,24 @@ def work_key(
     """
     if options.get("disable_cache"):
         return None
-    asked = {name: value for name, value in options.items() if (name, value) not in _AS_UNSAID}
-    return _digest(content_sha256, extension(filename), tier, asked, place, tenant)
+    effective = {name: value for name, value in options.items() if (name, value) not in _DEFAULT_OPTIONS}
+    return _digest(content_sha256, extension(filename), tier, effective, base_url, tenant)
 
 
-def order_mark(content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str) -> str:
+def submission_tag(content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str) -> str:
     """What an order is, as 32 hex digits that go to the provider with it: another order may have the same id."""
     return _digest(content_sha256, extension(filename), tier, options, tenant)[:32]
 
 
-def _digest(*said: Any) -> str:
-    return sha256(json.dumps(said, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
+def _digest(*values: Any) -> str:
+    return sha256(json.dumps(values, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 
 
-def work_key_under(
+def work_key_for(
     settings: Settings, content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str
 ) -> str | None:
     """`work_key` as an installation is set; None also if results are not used again there."""
     if not settings.reuse_seconds:
         return None
-    whose = None if settings.reuse_across_tenants else tenant
-    return work_key(content_sha256, filename, tier, options, place=settings.base_url, tenant=whose)
+    scope = None if settings.reuse_across_tenants else tenant
+    return work_key(content_sha256, filename, tier, options, base_url=settings.base_url, tenant=scope)

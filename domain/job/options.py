@@ -14,10 +14,10 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationEr
 from pydantic_core import ErrorDetails
 
 from domain.errors import OrderRefused
-from domain.job.page_ranges import MOST_TARGET, TARGET_PATTERN, billable_pages
+from domain.job.page_ranges import MAX_TARGET_CHARS, TARGET_PATTERN, billable_pages
 from domain.money.prices import TIER_NAMES
 
-MOST_RULES: Final = 50
+MAX_RULES: Final = 50
 """Rules of `auto_mode_configuration`: they are checked for every document of a batch."""
 OPTIMIZED_TIERS: Final = ("agentic", "agentic_plus")
 """The tiers on which the provider offers `cost_optimizer`."""
@@ -38,7 +38,7 @@ _LANGUAGE_CODES: Final = (
 LANGUAGES: Final = tuple(_LANGUAGE_CODES.split())
 
 
-def _whole(value: object) -> object:
+def _integral_float_to_int(value: object) -> object:
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
@@ -153,7 +153,7 @@ class _PageRanges(_Section):
 
     max_pages: Annotated[Any, WithJsonSchema({"type": ["integer", "null"], "minimum": 1})] = None
     target_pages: Annotated[
-        Any, WithJsonSchema({"type": ["string", "null"], "maxLength": MOST_TARGET, "pattern": TARGET_PATTERN})
+        Any, WithJsonSchema({"type": ["string", "null"], "maxLength": MAX_TARGET_CHARS, "pattern": TARGET_PATTERN})
     ] = None
 
 
@@ -166,8 +166,10 @@ class _FailureConditions(_Section):
 
 
 class _Timeouts(_Section):
-    base_in_seconds: Annotated[int, Field(ge=1, le=7200), BeforeValidator(_whole)] | None = None
-    extra_time_per_page_in_seconds: Annotated[int, Field(ge=0, le=300), BeforeValidator(_whole)] | None = None
+    base_in_seconds: Annotated[int, Field(ge=1, le=7200), BeforeValidator(_integral_float_to_int)] | None = None
+    extra_time_per_page_in_seconds: (
+        Annotated[int, Field(ge=0, le=300), BeforeValidator(_integral_float_to_int)] | None
+    ) = None
 
 
 class _Control(_Section):
@@ -209,7 +211,7 @@ class _Ocr(_Section):
 
 class _Processing(_PricedSection):
     aggressive_table_extraction: _Flag = None
-    auto_mode_configuration: Annotated[list[_Rule], Field(max_length=MOST_RULES, fail_fast=True)] | None = None
+    auto_mode_configuration: Annotated[list[_Rule], Field(max_length=MAX_RULES, fail_fast=True)] | None = None
     confidence_score_effort: Literal["high"] | None = None
     cost_optimizer: _Switch | None = None
     disable_heuristics: _Flag = None

@@ -14,7 +14,7 @@ from domain.errors import OrderRefused
 
 PROVIDER_MAX_PAGES: Final = 10_000
 """The most pages that the provider parses in one job; headroom beyond it is useless."""
-MOST_TARGET: Final = 4096
+MAX_TARGET_CHARS: Final = 4096
 """Characters of `target_pages`: a batch has them a thousand times."""
 
 _PAGES: Final = "[1-9][0-9]{0,6}( *- *[1-9][0-9]{0,6})?"
@@ -25,7 +25,7 @@ _PAGE_RANGE = re.compile(r"\s*(\d{1,7})\s*(?:-\s*(\d{1,7})\s*)?")
 def requested_pages(ranges: Mapping[str, Any]) -> int | None:
     """How many pages valid `page_ranges` ask for at most; None if they set no limit."""
     target = ranges.get("target_pages")
-    return ranges.get("max_pages") if target is None else _summed(target)[1][-1]
+    return ranges.get("max_pages") if target is None else _spans_and_totals(target)[1][-1]
 
 
 def billable_pages(pages: int, ranges: Mapping[str, Any]) -> int:
@@ -42,21 +42,23 @@ def billable_pages(pages: int, ranges: Mapping[str, Any]) -> int:
         raise OrderRefused("max_pages must be a whole number of 1 or more.")
     if target is None:
         return pages if limit is None else min(pages, limit)
-    if not isinstance(target, str) or len(target) > MOST_TARGET:
-        raise OrderRefused(f"target_pages must be a string such as '1,3,5-8', of at most {MOST_TARGET:,} characters.")
+    if not isinstance(target, str) or len(target) > MAX_TARGET_CHARS:
+        raise OrderRefused(
+            f"target_pages must be a string such as '1,3,5-8', of at most {MAX_TARGET_CHARS:,} characters."
+        )
     return count_target_pages(target, pages)
 
 
 def count_target_pages(target: str, pages: int) -> int:
     """How many of the pages 1 to `pages` are named by `target`, such as ``1,3,5-8``."""
-    spans, sums = _summed(target)
-    begun = bisect_right(spans, pages, key=itemgetter(0))
+    spans, sums = _spans_and_totals(target)
+    started = bisect_right(spans, pages, key=itemgetter(0))
     # The last range that begins within the document may end beyond it.
-    return sums[begun] - max(0, spans[begun - 1][1] - pages) if begun else 0
+    return sums[started] - max(0, spans[started - 1][1] - pages) if started else 0
 
 
 @lru_cache(maxsize=16)
-def _summed(target: str) -> tuple[Sequence[tuple[int, int]], Sequence[int]]:
+def _spans_and_totals(target: str) -> tuple[Sequence[tuple[int, int]], Sequence[int]]:
     """The ranges of `target`, and how many pages the first of them have, the first two, and so on, from none on.
 
     Kept, since all documents of a batch or a quote may name the same.

@@ -39,7 +39,7 @@ def decode_pages(stored: bytes) -> ParsedDocument:
     return pages_of(json.loads(stored))
 
 
-def pages_of(said: dict[str, Any]) -> ParsedDocument:
+def pages_of(stored: dict[str, Any]) -> ParsedDocument:
     """The same of a stored form whose JSON was read.
 
     Raises:
@@ -49,7 +49,7 @@ def pages_of(said: dict[str, Any]) -> ParsedDocument:
         return ParsedDocument(
             tuple(
                 ParsedPage(page["page_number"], page["markdown"], page["text"], page["success"], page["error"])
-                for page in said["pages"]
+                for page in stored["pages"]
             )
         )
     except (KeyError, TypeError) as error:

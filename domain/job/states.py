@@ -39,7 +39,7 @@ FINAL = frozenset({JobState.COMPLETED, JobState.FAILED, JobState.REJECTED, JobSt
 _S = JobState
 _ENDS = frozenset({_S.FAILED, _S.CANCELLED})
 
-STEPS: dict[JobState, frozenset[JobState]] = {
+JOB_TRANSITIONS: dict[JobState, frozenset[JobState]] = {
     _S.RECEIVED: _ENDS | {_S.RESERVED, _S.DEFERRED, _S.REJECTED},
     _S.DEFERRED: _ENDS | {_S.RESERVED, _S.REJECTED},
     _S.RESERVED: _ENDS | {_S.SUBMITTING, _S.INGESTING, _S.DEFERRED, _S.REJECTED},
@@ -101,6 +101,6 @@ class Provenance(StrEnum):
     MOCK = "mock"
 
 
-def may_step(before: JobState, after: JobState) -> bool:
+def can_transition(before: JobState, after: JobState) -> bool:
     """True if a job in `before` may become `after`."""
-    return after in STEPS[before]
+    return after in JOB_TRANSITIONS[before]

@@ -15,7 +15,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstra
 from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
 from domain.settings import Mode
 
-NOBODY: Final = UUID(int=0)
+NO_USER: Final = UUID(int=0)
 """The `user_id` of orders that name none."""
 DEFAULT_TENANT: Final = "default"
 MAX_NAME: Final = 255
@@ -23,38 +23,40 @@ MAX_NAME: Final = 255
 ShortText = Annotated[str, StringConstraints(min_length=1, max_length=MAX_NAME)]
 UrlText = Annotated[str, StringConstraints(min_length=1, max_length=4096)]
 
-MOST_CALLBACK: Final = 2000
+MAX_CALLBACK_BYTES: Final = 2000
 """Bytes of a receiver's URL: it is part of the key of its deliveries, for which PostgreSQL has 2,704."""
 
 
-def _receiver(url: str) -> str:
-    if len(url.encode()) > MOST_CALLBACK:
-        raise ValueError(f"must be at most {MOST_CALLBACK} bytes")
+def _check_callback_url(url: str) -> str:
+    if len(url.encode()) > MAX_CALLBACK_BYTES:
+        raise ValueError(f"must be at most {MAX_CALLBACK_BYTES} bytes")
     if not url.lower().startswith(("http://", "https://")):
         raise ValueError("must start with http:// or https://")
     return url
 
 
-MOST_OPTIONS: Final = 64 * 1024
+MAX_OPTIONS_BYTES: Final = 64 * 1024
 """Bytes of an order's options as JSON: a batch has them a thousand times."""
 
 
-def _bounded(options: dict[str, Any]) -> dict[str, Any]:
+def _check_options_size(options: dict[str, Any]) -> dict[str, Any]:
     try:
         size = len(json.dumps(options))
     except (TypeError, RecursionError, OverflowError) as error:
         raise ValueError(f"cannot be serialized as JSON: {type(error).__name__}") from None
-    if size > MOST_OPTIONS:
-        raise ValueError(f"must be at most {MOST_OPTIONS:,} bytes as JSON")
+    if size > MAX_OPTIONS_BYTES:
+        raise ValueError(f"must be at most {MAX_OPTIONS_BYTES:,} bytes as JSON")
     return options
 
 
-CallbackText = Annotated[UrlText, AfterValidator(_receiver), Field(json_schema_extra={"maxLength": MOST_CALLBACK})]
+CallbackText = Annotated[
+    UrlText, AfterValidator(_check_callback_url), Field(json_schema_extra={"maxLength": MAX_CALLBACK_BYTES})
+]
 
 _EXTENSION = re.compile(r"[a-z0-9]{1,10}")
 
 
-class Order(BaseModel):
+class Submission(BaseModel):
     """A request to parse one document.
 
     Args:
@@ -75,11 +77,11 @@ class Order(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=False)
 
     document_id: UUID
-    user_id: UUID = NOBODY
+    user_id: UUID = NO_USER
     source: UrlText | None = None
     filename: ShortText | None = None
     tier: ShortText = Field(default=DEFAULT_TIER, json_schema_extra={"enum": list(TIERS)})
-    options: Annotated[dict[str, Any], AfterValidator(_bounded)] = Field(
+    options: Annotated[dict[str, Any], AfterValidator(_check_options_size)] = Field(
         default_factory=dict, json_schema_extra=OPTIONS_SCHEMA
     )
     tenant: ShortText = DEFAULT_TENANT
@@ -97,10 +99,10 @@ class Order(BaseModel):
             content_sha256: the bytes' own hash, for an upload, which has no `source`.
         """
         # A later field that was not used leaves the fingerprint as it was.
-        later = {"mode"} if self.mode is None else set()
-        said = self.model_dump(mode="json", exclude={"document_id", "correlation_id"} | later)
-        said["content_sha256"] = content_sha256
-        return sha256(json.dumps(said, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
+        unset = {"mode"} if self.mode is None else set()
+        fields = self.model_dump(mode="json", exclude={"document_id", "correlation_id"} | unset)
+        fields["content_sha256"] = content_sha256
+        return sha256(json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 
     @property
     def display_name(self) -> str:
@@ -118,7 +120,7 @@ def safe_filename(name: str) -> str:
     return kept[-MAX_NAME:] if kept not in {"", ".", ".."} else "document"
 
 
-def size_limit(max_bytes: int) -> str:
+def describe_size_limit(max_bytes: int) -> str:
     """How large a document may be, for people."""
     size = f"{max_bytes // 1_000_000:,} MB" if max_bytes % 1_000_000 == 0 else f"{max_bytes:,} bytes"
     return f"the limit of {size} (PARSEGATE_MAX_FILE_MB)"
@@ -126,8 +128,8 @@ def size_limit(max_bytes: int) -> str:
 
 def extension(filename: str) -> str:
     """The extension in lower case without its dot, or ``bin``."""
-    ending = posixpath.splitext(filename)[1][1:].lower()
-    return ending if _EXTENSION.fullmatch(ending) else "bin"
+    suffix = posixpath.splitext(filename)[1][1:].lower()
+    return suffix if _EXTENSION.fullmatch(suffix) else "bin"
 
 
 def raw_path(user_id: UUID, document_id: UUID, filename: str) -> str:

@@ -49,7 +49,7 @@ def format_credits(amount: int) -> str:
     return text.rstrip("0").rstrip(".")
 
 
-def name_credits(amount: int) -> str:
+def format_credits_with_unit(amount: int) -> str:
     """For people, within a sentence: ``1 credit``, ``0.5 credits``."""
     return f"{format_credits(amount)} {'credit' if amount == MILLI else 'credits'}"
 

@@ -20,8 +20,8 @@ from zoneinfo import ZoneInfo
 from domain.errors import OrderRefused
 from domain.money.amounts import MILLI, USD_PER_CREDIT, Millicredits, format_usd, from_usd
 
-MOST_USD: Final = Decimal(1_000_000)
-MOST_CREDITS: Final = MOST_USD * 800
+MAX_USD: Final = Decimal(1_000_000)
+MAX_CREDITS: Final = MAX_USD * 800
 
 
 class Scope(StrEnum):
@@ -53,11 +53,11 @@ class BudgetKey:
     subject: str = ""
 
     def __str__(self) -> str:
-        whose = f"{self.scope.value}:{self.subject}" if self.subject else self.scope.value
-        return f"{whose}/{self.period.value}"
+        owner = f"{self.scope.value}:{self.subject}" if self.subject else self.scope.value
+        return f"{owner}/{self.period.value}"
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """For people: ``the daily budget of tenant acme``."""
         adjective = "daily" if self.period is Period.DAY else "monthly"
         if self.scope is Scope.GLOBAL:
@@ -82,11 +82,11 @@ def parse_budget_key(text: str) -> BudgetKey:
         OrderRefused: malformed.
     """
     has_period = text.endswith(("/day", "/month"))
-    whose, _, period = text.rpartition("/") if has_period else (text, "", Period.DAY.value)
-    scope, _, subject = whose.partition(":")
-    known = scope in {item.value for item in Scope}
-    is_odd = len(subject) > 255 or ("/" in subject and not has_period)
-    if not known or is_odd or (scope == Scope.GLOBAL) == bool(subject):
+    owner, _, period = text.rpartition("/") if has_period else (text, "", Period.DAY.value)
+    scope, _, subject = owner.partition(":")
+    is_known_scope = scope in {item.value for item in Scope}
+    is_bad_subject = len(subject) > 255 or ("/" in subject and not has_period)
+    if not is_known_scope or is_bad_subject or (scope == Scope.GLOBAL) == bool(subject):
         raise OrderRefused(
             f"Invalid budget {text[:80]!r}. "
             "Use global, tenant:NAME, user:UUID or token:NAME, optionally followed by /day or /month."
@@ -99,16 +99,16 @@ def parse_budget_key(text: str) -> BudgetKey:
     return BudgetKey(Scope(scope), Period(period), subject)
 
 
-def applicable(tenant: str, user_id: UUID, token: str | None) -> Sequence[BudgetKey]:
+def applicable_budgets(tenant: str, user_id: UUID, token: str | None) -> Sequence[BudgetKey]:
     """Every budget that may limit an attempt, whether it is set or not, in the order in which they are locked.
 
     Args:
         token: the name of the token that it was ordered with; None if it came as a message.
     """
-    whose = [(Scope.GLOBAL, ""), (Scope.TENANT, tenant), (Scope.USER, str(user_id))]
+    owners = [(Scope.GLOBAL, ""), (Scope.TENANT, tenant), (Scope.USER, str(user_id))]
     if token is not None:
-        whose.append((Scope.TOKEN, token))
-    keys = [BudgetKey(scope, period, subject) for scope, subject in whose for period in Period]
+        owners.append((Scope.TOKEN, token))
+    keys = [BudgetKey(scope, period, subject) for scope, subject in owners for period in Period]
     return sorted(keys, key=str)
 
 
@@ -128,14 +128,14 @@ def window_at(period: Period, moment: datetime, zone: ZoneInfo) -> Window:
     while moment < _window(period, first, zone).starts_at:
         first = _first_day(period, first - timedelta(days=1))
     while moment >= (window := _window(period, first, zone)).ends_at:
-        first = _next(period, first)
+        first = _next_first_day(period, first)
     return window
 
 
 @lru_cache
 def _window(period: Period, first: date, zone: ZoneInfo) -> Window:
     name = f"{first:%Y-%m-%d}" if period is Period.DAY else f"{first:%Y-%m}"
-    return Window(name, _midnight(first, zone), _midnight(_next(period, first), zone))
+    return Window(name, _midnight(first, zone), _midnight(_next_first_day(period, first), zone))
 
 
 def parse_limit(text: str, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits | None:
@@ -144,11 +144,13 @@ def parse_limit(text: str, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicre
     Raises:
         OrderRefused: not a number, negative, not finite, or over a million dollars.
     """
-    said = text.strip().lower()
-    if said == "unlimited":
+    normalized = text.strip().lower()
+    if normalized == "unlimited":
         return None
     number, unit = (
-        (said.removesuffix("credits"), "credits") if said.endswith("credits") else (said.removesuffix("usd"), "")
+        (normalized.removesuffix("credits"), "credits")
+        if normalized.endswith("credits")
+        else (normalized.removesuffix("usd"), "")
     )
     try:
         amount = Decimal(number.strip().removeprefix("$"))
@@ -156,18 +158,18 @@ def parse_limit(text: str, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicre
         raise OrderRefused(
             f"Invalid amount {text[:40]!r}. Use dollars (12.50), credits (8000credits) or 'unlimited'."
         ) from None
-    if not amount.is_finite() or amount < 0 or amount > (MOST_CREDITS if unit else MOST_USD):
-        allowed = f"0 to {MOST_CREDITS:,} credits" if unit else f"$0.00 to {format_usd(MOST_USD)}"
+    if not amount.is_finite() or amount < 0 or amount > (MAX_CREDITS if unit else MAX_USD):
+        allowed = f"0 to {MAX_CREDITS:,} credits" if unit else f"$0.00 to {format_usd(MAX_USD)}"
         raise OrderRefused(f"Invalid amount {text[:40]!r}. Use an amount from {allowed}.")
     return Millicredits(int(amount * MILLI)) if unit else from_usd(amount, usd_per_credit)
 
 
-def reached(thresholds: Sequence[int], taken: int, limit: int) -> list[int]:
+def reached_thresholds(thresholds: Sequence[int], used: int, limit: int) -> list[int]:
     """Those thresholds, in percent, that what is spent or held has reached of a limit above 0."""
-    return [percent for percent in thresholds if taken * 100 >= limit * percent]
+    return [percent for percent in thresholds if used * 100 >= limit * percent]
 
 
-def hours_of(day: Window) -> list[datetime]:
+def hour_starts(day: Window) -> list[datetime]:
     """When each hour of a day begins. A day has 23 to 25 of them; the last one may be shorter."""
     count = ceil((day.ends_at - day.starts_at) / timedelta(hours=1))
     return [day.starts_at + timedelta(hours=number) for number in range(count)]
@@ -177,7 +179,7 @@ def _first_day(period: Period, day: date) -> date:
     return day if period is Period.DAY else day.replace(day=1)
 
 
-def _next(period: Period, first: date) -> date:
+def _next_first_day(period: Period, first: date) -> date:
     if period is Period.DAY:
         return first + timedelta(days=1)
     return (first + timedelta(days=32)).replace(day=1)

@@ -31,12 +31,12 @@ from typing import Final
 from domain.money.amounts import Millicredits
 from domain.money.budgets import Window
 
-WEEK: Final = 7
+WEEK_DAYS: Final = 7
 PRIOR_DAYS: Final = 0.25
 """How much of a day the week's pace counts for in today's."""
-LEAST_ELAPSED: Final = 1 / 24
-LEAST_DEVIATION: Final = 0.1
-EIGHTY_PERCENT: Final = 1.2816
+MIN_ELAPSED_DAYS: Final = 1 / 24
+MIN_DEVIATION: Final = 0.1
+Z_80_PERCENT: Final = 1.2816
 """Deviations within which a normally distributed value is in 80 of 100 cases."""
 _DAY: Final = timedelta(days=1)
 
@@ -59,7 +59,7 @@ class Forecast:
 
 
 @dataclass(frozen=True)
-class _Pace:
+class _SpendRate:
     """Millicredits a day: for the rest of today, for a later day, and how much a day deviates."""
 
     today: float
@@ -87,41 +87,41 @@ def forecast(
         window: the day itself, or the month around it.
         limit: of the window; None is unlimited.
     """
-    known = list(dropwhile(lambda spent: not spent, past))[-WEEK:]
+    history = list(dropwhile(lambda spent: not spent, past))[-WEEK_DAYS:]
     elapsed = min(max((now - day.starts_at) / (day.ends_at - day.starts_at), 0.0), 1.0)
     later_days = max(0, round((window.ends_at - day.ends_at) / _DAY))
-    pace = _pace(today, known, elapsed)
-    rest = pace.today * (1 - elapsed) + pace.later * later_days
-    ahead, seen = 1 - elapsed + later_days, max(len(known) + elapsed, LEAST_ELAPSED)
-    spread = EIGHTY_PERCENT * pace.deviation * sqrt(ahead + ahead * ahead / seen)
+    rate = _estimate_rate(today, history, elapsed)
+    rest = rate.today * (1 - elapsed) + rate.later * later_days
+    remaining_days, observed_days = 1 - elapsed + later_days, max(len(history) + elapsed, MIN_ELAPSED_DAYS)
+    spread = Z_80_PERCENT * rate.deviation * sqrt(remaining_days + remaining_days * remaining_days / observed_days)
     return Forecast(
         expected=_millicredits(committed + rest),
         low=_millicredits(committed + max(0.0, rest - spread)),
         high=_millicredits(committed + rest + spread),
-        past_days=len(known),
-        reaches_limit_at=None if limit is None else _meets(limit - committed, pace, day, window, now),
+        past_days=len(history),
+        reaches_limit_at=None if limit is None else _limit_reached_at(limit - committed, rate, day, window, now),
     )
 
 
-def _pace(today: int, past: Sequence[int], elapsed: float) -> _Pace:
+def _estimate_rate(today: int, past: Sequence[int], elapsed: float) -> _SpendRate:
     if past:
         mean = fmean(past)
-        now = (today + mean * PRIOR_DAYS) / (elapsed + PRIOR_DAYS)
+        today_rate = (today + mean * PRIOR_DAYS) / (elapsed + PRIOR_DAYS)
     else:
-        now = today / max(elapsed, LEAST_ELAPSED)
-    later = fmean([*past, today + now * (1 - elapsed)])
+        today_rate = today / max(elapsed, MIN_ELAPSED_DAYS)
+    later = fmean([*past, today + today_rate * (1 - elapsed)])
     deviation = stdev(past) if len(past) > 1 else later
-    return _Pace(now, later, max(deviation, LEAST_DEVIATION * later))
+    return _SpendRate(today_rate, later, max(deviation, MIN_DEVIATION * later))
 
 
-def _meets(free: int, pace: _Pace, day: Window, window: Window, now: datetime) -> datetime | None:
+def _limit_reached_at(remaining: int, rate: _SpendRate, day: Window, window: Window, now: datetime) -> datetime | None:
     """When spending at this pace has used up what is free."""
-    if free <= 0:
+    if remaining <= 0:
         return now
-    left_today = pace.today * ((day.ends_at - now) / (day.ends_at - day.starts_at))
-    if free < left_today:
-        return now + (day.ends_at - day.starts_at) * (free / pace.today)
-    days = (free - left_today) / pace.later if pace.later else float("inf")
+    left_today = rate.today * ((day.ends_at - now) / (day.ends_at - day.starts_at))
+    if remaining < left_today:
+        return now + (day.ends_at - day.starts_at) * (remaining / rate.today)
+    days = (remaining - left_today) / rate.later if rate.later else float("inf")
     return day.ends_at + _DAY * days if days < (window.ends_at - day.ends_at) / _DAY else None
 
 

@@ -11,7 +11,7 @@ from domain.job.documents import PageCount
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.prices import Prices
-from domain.money.pricing import Terms, terms_of
+from domain.money.pricing import Terms, pricing_terms
 
 
 @dataclass(frozen=True)
@@ -27,7 +27,7 @@ class PagePlan:
     """
 
     estimated: int
-    least: int
+    minimum: int
     wanted: int
     price: int
     priced_pages: int = 1
@@ -43,11 +43,11 @@ class PagePlan:
         """The reservation for a limit of `pages` pages."""
         return Millicredits(max(self.floor, -(-pages * self.price // self.priced_pages)))
 
-    def limit_within(self, free: int) -> int | None:
+    def limit_within(self, remaining: int) -> int | None:
         """The highest useful limit that `free` millicredits cover; None if they don't cover the lowest."""
-        if self.amount(self.least) > free:
+        if self.amount(self.minimum) > remaining:
             return None
-        return min(self.wanted, free * self.priced_pages // self.price) if self.price else self.wanted
+        return min(self.wanted, remaining * self.priced_pages // self.price) if self.price else self.wanted
 
 
 def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
@@ -64,15 +64,15 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
             )
         return PagePlan(estimated, estimated, estimated, terms.page_price)
     wanted = requested_pages(terms.ranges) or count.pages + count.headroom
-    least = min(estimated + 1, wanted)
-    wanted = max(least, min(wanted, PROVIDER_MAX_PAGES))
+    minimum = min(estimated + 1, wanted)
+    wanted = max(minimum, min(wanted, PROVIDER_MAX_PAGES))
     if not count.sheets:
-        return PagePlan(max(1, estimated), least, wanted, terms.page_price, is_estimate=True)
-    whole = count.sheets * terms.sheet_price + (count.pages - count.sheets) * terms.cells_price
-    return PagePlan(max(1, estimated), least, wanted, whole, count.pages, floor=Millicredits(whole), is_estimate=True)
+        return PagePlan(max(1, estimated), minimum, wanted, terms.page_price, is_estimate=True)
+    total = count.sheets * terms.sheet_price + (count.pages - count.sheets) * terms.cells_price
+    return PagePlan(max(1, estimated), minimum, wanted, total, count.pages, floor=Millicredits(total), is_estimate=True)
 
 
-def plan_again(
+def replan_pages(
     pages: int, page_count: Mapping[str, Any] | None, tier: str, options: Mapping[str, Any], prices: Prices
 ) -> PagePlan:
     """The plan of a stored job. Without a `page_count`, `pages` is exact, or the fixed limit of an earlier version.
@@ -80,7 +80,7 @@ def plan_again(
     Raises:
         OrderRefused: it can't be priced any more.
     """
-    terms = terms_of(tier, options, prices)
+    terms = pricing_terms(tier, options, prices)
     if page_count is None:
         return PagePlan(pages, pages, pages, terms.page_price)
     return plan_pages(PageCount(**page_count), terms)

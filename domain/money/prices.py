@@ -16,9 +16,9 @@ from typing import Any, Final
 
 from domain.money.amounts import USD_PER_CREDIT, Millicredits, from_credits, to_credits
 
-MOST_CREDITS_A_PAGE: Final = 1_000_000
-LEAST_USD_PER_CREDIT: Final = Decimal("0.000001")
-MOST_USD_PER_CREDIT: Final = Decimal(1000)
+MAX_CREDITS_PER_PAGE: Final = 1_000_000
+MIN_USD_PER_CREDIT: Final = Decimal("0.000001")
+MAX_USD_PER_CREDIT: Final = Decimal(1000)
 HIGH_CONFIDENCE: Final = "high_confidence"
 OTHER_PRICES: Final = (HIGH_CONFIDENCE, "forms", "sheet", "thousand_cells")
 """The names in `PARSEGATE_PRICES` besides the tiers; each is a field of `Prices`."""
@@ -67,10 +67,10 @@ class Override:
     usd_per_credit: Decimal | None = None
 
     def __str__(self) -> str:
-        said = [f"{name}={to_credits(amount).normalize():f}" for name, amount in self.credits.items()]
+        parts = [f"{name}={to_credits(amount).normalize():f}" for name, amount in self.credits.items()]
         if self.usd_per_credit is not None:
-            said.append(f"{self.usd_per_credit:f}")
-        return ("" if self.since == date.min else f"{self.since}:") + ",".join(said)
+            parts.append(f"{self.usd_per_credit:f}")
+        return ("" if self.since == date.min else f"{self.since}:") + ",".join(parts)
 
 
 PROVIDER_LISTS: Final[Sequence[Prices]] = (
@@ -88,8 +88,8 @@ PROVIDER_LISTS: Final[Sequence[Prices]] = (
 )
 """The provider's price page, oldest first: a new list is added below, never written over an old one."""
 
-LATEST: Final = PROVIDER_LISTS[-1]
-TIER_NAMES: Final = tuple(LATEST.tiers)
+LATEST_PRICES: Final = PROVIDER_LISTS[-1]
+TIER_NAMES: Final = tuple(LATEST_PRICES.tiers)
 
 
 def prices_at(day: date, overrides: Iterable[Override] = (), lists: Sequence[Prices] = PROVIDER_LISTS) -> Prices:
@@ -99,14 +99,14 @@ def prices_at(day: date, overrides: Iterable[Override] = (), lists: Sequence[Pri
         overrides: in any order; of two that name the same price the later one counts.
         lists: oldest first; the first one begins at `date.min`.
     """
-    found = [prices for prices in lists if prices.since <= day][-1]
+    effective = [prices for prices in lists if prices.since <= day][-1]
     for override in sorted(overrides, key=lambda override: override.since):
         if override.since <= day:
-            found = _over(found, override)
-    return found
+            effective = _apply_override(effective, override)
+    return effective
 
 
-def dollar_days(overrides: Iterable[Override] = (), lists: Sequence[Prices] = PROVIDER_LISTS) -> list[date]:
+def price_change_days(overrides: Iterable[Override] = (), lists: Sequence[Prices] = PROVIDER_LISTS) -> list[date]:
     """The days on which another dollar price may begin, oldest first, without the beginning of all time."""
     days = {prices.since for prices in lists}
     days |= {override.since for override in overrides if override.usd_per_credit is not None}
@@ -119,7 +119,7 @@ def parse_prices(text: object) -> tuple[Override, ...]:
     Raises:
         ValueError: in one sentence.
     """
-    return _dated(text, lambda since, part: Override(since, credits=_credits(part)))
+    return _parse_dated(text, lambda since, part: Override(since, credits=_parse_credits(part)))
 
 
 def parse_usd_per_credit(text: object) -> tuple[Override, ...]:
@@ -128,10 +128,10 @@ def parse_usd_per_credit(text: object) -> tuple[Override, ...]:
     Raises:
         ValueError: in one sentence.
     """
-    return _dated(text, lambda since, part: Override(since, usd_per_credit=_usd(part)))
+    return _parse_dated(text, lambda since, part: Override(since, usd_per_credit=_parse_usd(part)))
 
 
-def _over(prices: Prices, override: Override) -> Prices:
+def _apply_override(prices: Prices, override: Override) -> Prices:
     tiers = {name: amount for name, amount in override.credits.items() if name not in OTHER_PRICES}
     others: dict[str, Any] = {name: amount for name, amount in override.credits.items() if name in OTHER_PRICES}
     return replace(
@@ -143,44 +143,44 @@ def _over(prices: Prices, override: Override) -> Prices:
     )
 
 
-def _dated(text: object, make: Callable[[date, str], Override]) -> tuple[Override, ...]:
+def _parse_dated(text: object, make: Callable[[date, str], Override]) -> tuple[Override, ...]:
     overrides: dict[date, Override] = {}
     for part in str(text).split(";"):
         match = _DATED.fullmatch(part.strip())
         assert match is not None
-        since = _day(match[1]) if match[1] else date.min
+        since = _parse_date(match[1]) if match[1] else date.min
         if since in overrides:
             raise ValueError(f"has two entries {f'dated {since}' if match[1] else 'without a date'}; keep only one")
         overrides[since] = make(since, match[2].strip())
     return tuple(overrides[since] for since in sorted(overrides))
 
 
-def _day(text: str) -> date:
+def _parse_date(text: str) -> date:
     try:
         return date.fromisoformat(text)
     except ValueError:
         raise ValueError(f"invalid date {text}; use YYYY-MM-DD") from None
 
 
-def _credits(text: str) -> dict[str, Millicredits]:
-    found: dict[str, Millicredits] = {}
+def _parse_credits(text: str) -> dict[str, Millicredits]:
+    amounts: dict[str, Millicredits] = {}
     for part in text.split(","):
         name, separator, number = (piece.strip() for piece in part.partition("="))
         if not separator:
             raise ValueError("must be written as TIER=CREDITS, such as fast=1,agentic=10")
         if name not in {*TIER_NAMES, *OTHER_PRICES}:
             raise ValueError(f"unknown tier {name[:40]!r}; use {', '.join((*TIER_NAMES, *OTHER_PRICES))}")
-        if name in found:
+        if name in amounts:
             raise ValueError(f"lists {name} twice")
-        if not _NUMBER.fullmatch(number) or Decimal(number) > MOST_CREDITS_A_PAGE:
-            raise ValueError(f"must set {name} to a price from 0 to {MOST_CREDITS_A_PAGE:,} credits")
-        found[name] = from_credits(number)
-    return found
+        if not _NUMBER.fullmatch(number) or Decimal(number) > MAX_CREDITS_PER_PAGE:
+            raise ValueError(f"must set {name} to a price from 0 to {MAX_CREDITS_PER_PAGE:,} credits")
+        amounts[name] = from_credits(number)
+    return amounts
 
 
-def _usd(text: str) -> Decimal:
-    if not _NUMBER.fullmatch(text) or not LEAST_USD_PER_CREDIT <= Decimal(text) <= MOST_USD_PER_CREDIT:
+def _parse_usd(text: str) -> Decimal:
+    if not _NUMBER.fullmatch(text) or not MIN_USD_PER_CREDIT <= Decimal(text) <= MAX_USD_PER_CREDIT:
         raise ValueError(
-            f"must be a price in dollars per credit, from {LEAST_USD_PER_CREDIT:f} to {MOST_USD_PER_CREDIT:,}"
+            f"must be a price in dollars per credit, from {MIN_USD_PER_CREDIT:f} to {MAX_USD_PER_CREDIT:,}"
         )
     return Decimal(text)

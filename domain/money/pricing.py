@@ -13,7 +13,7 @@ from typing import Any, Final
 from domain.job.options import OPTIONS_SCHEMA, check_options, check_tier
 from domain.job.page_ranges import billable_pages, count_target_pages, parse_target_pages, take_target_pages
 from domain.money.amounts import Millicredits, to_credits
-from domain.money.prices import LATEST, Prices
+from domain.money.prices import LATEST_PRICES, Prices
 
 __all__ = [
     "DEFAULT_TIER",
@@ -28,11 +28,11 @@ __all__ = [
     "parse_target_pages",
     "price",
     "price_counted",
+    "pricing_terms",
     "take_target_pages",
-    "terms_of",
 ]
 
-TIERS: Final[Mapping[str, int]] = {tier: int(to_credits(amount)) for tier, amount in LATEST.tiers.items()}
+TIERS: Final[Mapping[str, int]] = {tier: int(to_credits(amount)) for tier, amount in LATEST_PRICES.tiers.items()}
 """The provider's newest list: credits a page. What is in force is `domain.money.prices.prices_at`."""
 
 DEFAULT_TIER: Final = "cost_effective"
@@ -81,17 +81,17 @@ class Terms:
         return Quote(self.tier, billable_pages(pages, self.ranges), self.page_price)
 
 
-def price(pages: int, tier: str, options: Mapping[str, Any], prices: Prices = LATEST) -> Quote:
+def price(pages: int, tier: str, options: Mapping[str, Any], prices: Prices = LATEST_PRICES) -> Quote:
     """Validate the options, and return the most that a document of `pages` pages can cost.
 
     Raises:
         OrderRefused: see `check_options`.
     """
     check_options(tier, options, prices.tiers)
-    return terms_of(tier, options, prices).quote(pages)
+    return pricing_terms(tier, options, prices).quote(pages)
 
 
-def terms_of(tier: str, options: Mapping[str, Any], prices: Prices) -> Terms:
+def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Terms:
     """What documents cost with options that were validated before, possibly by an earlier version.
 
     Args:
@@ -126,7 +126,7 @@ def price_counted(pages: int, tier: str, options: Mapping[str, Any], prices: Pri
     Raises:
         OrderRefused: it can't be priced any more.
     """
-    return Quote(tier, pages, terms_of(tier, options, prices).page_price)
+    return Quote(tier, pages, pricing_terms(tier, options, prices).page_price)
 
 
 def has_mixed_prices(options: Mapping[str, Any]) -> bool:

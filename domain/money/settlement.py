@@ -33,7 +33,7 @@ class Bill:
         failed_before_parsing: the job failed for a reason that precedes parsing, such as a password.
     """
 
-    told: Millicredits | None
+    reported: Millicredits | None
     cached: bool = False
     parsed_pages: int | None = None
     price_varies: bool = False
@@ -56,7 +56,7 @@ class Settlement:
     drift: DriftKind | None
 
 
-def judge_bill(
+def decide_settlement(
     bill: Bill,
     *,
     reserved: Millicredits,
@@ -75,28 +75,30 @@ def judge_bill(
         overdue: the provider was given long enough to tell.
         tier_prices: what a page of each tier may have cost when it was priced, in millicredits.
     """
-    if bill.told is None:
+    if bill.reported is None:
         amount = ZERO if bill.failed_before_parsing else reserved
         return Settlement(amount, assumed=True, drift=DriftKind.NEVER_TOLD) if overdue else None
-    if bill.told == ZERO and bill.parsed_pages and not bill.cached and reserved:
+    if bill.reported == ZERO and bill.parsed_pages and not bill.cached and reserved:
         return Settlement(reserved, assumed=True, drift=DriftKind.UNEXPLAINED_ZERO)
-    return Settlement(bill.told, assumed=False, drift=_drift(bill, bill.told, reserved, page_price, tier_prices))
+    return Settlement(
+        bill.reported, assumed=False, drift=_classify_drift(bill, bill.reported, reserved, page_price, tier_prices)
+    )
 
 
-def _drift(
+def _classify_drift(
     bill: Bill,
-    told: Millicredits,
+    reported: Millicredits,
     reserved: Millicredits,
     page_price: Millicredits | None,
     tier_prices: Collection[int],
 ) -> DriftKind | None:
-    if told > reserved:
+    if reported > reserved:
         return DriftKind.OVER_RESERVATION
     if bill.cached or bill.price_varies or not bill.parsed_pages or page_price is None:
         return None
     expected = bill.parsed_pages * page_price
-    if told == expected:
+    if reported == expected:
         return None
-    if any(told == bill.parsed_pages * amount for amount in tier_prices):
+    if any(reported == bill.parsed_pages * amount for amount in tier_prices):
         return DriftKind.WRONG_TIER
-    return DriftKind.OVER_PRICE if told > expected else DriftKind.UNDER_PRICE
+    return DriftKind.OVER_PRICE if reported > expected else DriftKind.UNDER_PRICE

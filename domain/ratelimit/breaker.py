@@ -15,15 +15,15 @@ from enum import StrEnum
 from typing import Final
 
 WINDOW: Final = timedelta(seconds=30)
-MOST_COUNTED: Final = 50
+MAX_SAMPLE: Final = 50
 """The latest calls in `WINDOW` that are judged, at most."""
-LEAST_BAD: Final = 3
+MIN_BAD_CALLS: Final = 3
 BAD_SHARE: Final = 0.5
 FIRST_OPEN: Final = timedelta(seconds=2)
-MOST_OPEN: Final = timedelta(seconds=10)
+MAX_OPEN: Final = timedelta(seconds=10)
 """Recovery is seen this soon after the provider is back."""
 REFUSED_OPEN: Final = timedelta(seconds=60)
-PROBE_LIMIT: Final = timedelta(seconds=15)
+PROBE_TIMEOUT: Final = timedelta(seconds=15)
 """A probe that takes longer, or whose process has gone, keeps the next one out no more."""
 PROBE_PAUSE: Final = timedelta(seconds=2)
 """How soon whoever finds a probe under way asks again."""
@@ -38,7 +38,7 @@ class BreakerState(StrEnum):
 
 
 @dataclass(frozen=True)
-class SeenCall:
+class CallSample:
     """A call as a breaker sees it.
 
     Args:
@@ -91,7 +91,7 @@ class Breaker:
         Args:
             refused_key: the id of the key that was refused, if that is why; then it is open for `REFUSED_OPEN`.
         """
-        wait = min(MOST_OPEN, FIRST_OPEN * 2 ** min(self.openings, 10)) if refused_key is None else REFUSED_OPEN
+        wait = min(MAX_OPEN, FIRST_OPEN * 2 ** min(self.openings, 10)) if refused_key is None else REFUSED_OPEN
         return replace(
             self,
             opened_at=self.opened_at or now,
@@ -106,10 +106,10 @@ class Breaker:
         return Breaker(recovered_at=now)
 
 
-def trips(calls: Sequence[SeenCall]) -> str | None:
+def trip_reason(calls: Sequence[CallSample]) -> str | None:
     """Why the breaker opens after these calls, the latest ones of `WINDOW`; None if it does not."""
     failed, slow = sum(call.failed for call in calls), sum(call.slow and not call.failed for call in calls)
-    if failed + slow < max(LEAST_BAD, BAD_SHARE * len(calls)):
+    if failed + slow < max(MIN_BAD_CALLS, BAD_SHARE * len(calls)):
         return None
     if not slow:
         return f"{failed} of the last {len(calls)} calls failed"

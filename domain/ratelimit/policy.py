@@ -16,22 +16,22 @@ from typing import Final, Protocol
 
 from domain.settings import Rate, Settings
 
-MOST_SPACING: Final = timedelta(milliseconds=5)
+MAX_SPACING: Final = timedelta(milliseconds=5)
 """Promised times differ by this at least, where the pace allows it: nobody wakes all at once."""
-FIRST_KNOWN: Final = 10
+INITIAL_SAFE_COUNT: Final = 10
 """Calls in a window that are tried at once where nothing is known of the provider's limit."""
-LEAST_AT_ONCE: Final = 3
+MIN_PROBE_CONCURRENCY: Final = 3
 STALLED_AFTER: Final = timedelta(seconds=20)
-KNOWN_FOR_EACH: Final = 16
+SAFE_CALLS_PER_PROBE: Final = 16
 """Beyond what is known to be safe, one call may be under way for each 16 known ones, and three always: so many answers
 of 429 a wrong limit can cost at once, and a right one that is high is soon found."""
-KEEP_WINDOWS: Final = 12
+STABLE_WINDOWS: Final = 12
 """How many windows a learned limit stands before a higher one is tried."""
-LONGEST_LEARNED_S: Final = 10
+MAX_LEARNING_WINDOW_S: Final = 10
 """Of the windows that are learned for, in seconds: the provider's own."""
-HOLD_S: Final = 1.0
+DEFAULT_PAUSE_S: Final = 1.0
 """How long nothing goes after a 429 that did not say how long, in seconds."""
-MOST_HOLD_S: Final = 3600.0
+MAX_PAUSE_S: Final = 3600.0
 """The longest that a `Retry-After` is obeyed, in seconds."""
 
 
@@ -70,9 +70,9 @@ ABANDONED_AFTER: Final = {
     Route.READ: timedelta(seconds=330),
 }
 """When a call whose end was never told has ended for certain: the client's deadline, and some."""
-SLOT_LEASE: Final = timedelta(seconds=15)
+PERMIT_LEASE: Final = timedelta(seconds=15)
 """How long a call counts as under way after its process was last heard of."""
-RENEW_EVERY_S: Final = 3.0
+RENEW_INTERVAL_S: Final = 3.0
 """A fifth of the lease: several renewals may fail before it runs out."""
 
 
@@ -89,14 +89,14 @@ class Limits:
     routes: dict[Route, tuple[Rate, ...]]
     hourly: tuple[Rate, ...] = ()
     in_flight: int | None = None
-    told: frozenset[Route] = frozenset()
+    explicit: frozenset[Route] = frozenset()
 
 
-def limits_of(settings: Settings) -> Limits:
+def configured_limits(settings: Settings) -> Limits:
     """The limits that the settings say."""
     routes = {route: getattr(settings, field) for route, field in _FIELDS.items()}
-    told = {route for route, field in _FIELDS.items() if field in settings.model_fields_set}
-    return Limits(routes, settings.hourly_limit or (), settings.max_in_flight, frozenset(told))
+    explicit = {route for route, field in _FIELDS.items() if field in settings.model_fields_set}
+    return Limits(routes, settings.hourly_limit or (), settings.max_in_flight, frozenset(explicit))
 
 
 class Calls(Protocol):
@@ -110,7 +110,7 @@ class Calls(Protocol):
     """
 
     @property
-    def under_way(self) -> int: ...
+    def in_progress(self) -> int: ...
 
     @property
     def stalled(self) -> int: ...
@@ -119,12 +119,12 @@ class Calls(Protocol):
     def ahead(self) -> int: ...
 
     @property
-    def usual(self) -> timedelta: ...
+    def typical_duration(self) -> timedelta: ...
 
-    def ended(self, rank: int) -> datetime | None:
+    def ended_at(self, rank: int) -> datetime | None:
         """The end of the call that was the `rank`-th latest to end, from 1; None if there were fewer."""
 
-    def promised(self, rank: int) -> datetime:
+    def scheduled_at(self, rank: int) -> datetime:
         """The time of the `rank`-th latest of those ahead, from 1."""
 
 
@@ -156,12 +156,12 @@ class Gate:
 
     calls: Calls
     windows: Sequence[tuple[Rate, str]]
-    known: Rate | None = None
-    hold_until: datetime | None = None
-    broken: Opening | None = None
-    everything: Calls | None = None
+    safe_rate: Rate | None = None
+    paused_until: datetime | None = None
+    breaker_opening: Opening | None = None
+    all_calls: Calls | None = None
     hourly: Sequence[Rate] = ()
-    room_in_flight: int | None = None
+    in_flight_remaining: int | None = None
 
 
 def opens_at(gate: Gate, now: datetime) -> Opening:
@@ -169,70 +169,74 @@ def opens_at(gate: Gate, now: datetime) -> Opening:
 
     A later time is a promise as far as it can be known: calls under way end when they end.
     """
-    opening = Opening(now).later(gate.hold_until, "the provider requested a pause")
-    if gate.broken is not None:
-        opening = opening.later(gate.broken.at, gate.broken.why)
+    opening = Opening(now).later(gate.paused_until, "the provider requested a pause")
+    if gate.breaker_opening is not None:
+        opening = opening.later(gate.breaker_opening.at, gate.breaker_opening.why)
     ahead = gate.calls.ahead
     if ahead:
-        opening = opening.later(gate.calls.promised(1) + spacing(gate), "other jobs are ahead")
+        opening = opening.later(gate.calls.scheduled_at(1) + spacing(gate), "other jobs are ahead")
     for rate, why in gate.windows:
-        opening = opening.later(_room_at(rate, gate.calls, now), why)
-    if gate.everything is not None:
+        opening = opening.later(_window_opens_at(rate, gate.calls, now), why)
+    if gate.all_calls is not None:
         for rate in gate.hourly:
-            opening = opening.later(_room_at(rate, gate.everything, now), f"{words(rate)} across all routes")
-    if gate.known is not None:
-        opening = opening.later(_trickles_at(gate, gate.known, now), f"probing for a limit above {words(gate.known)}")
-    if gate.room_in_flight is not None and gate.room_in_flight <= ahead:
-        behind = ahead - gate.room_in_flight + 1
+            opening = opening.later(
+                _window_opens_at(rate, gate.all_calls, now), f"{describe_rate(rate)} across all routes"
+            )
+    if gate.safe_rate is not None:
+        opening = opening.later(
+            _probe_opens_at(gate, gate.safe_rate, now), f"probing for a limit above {describe_rate(gate.safe_rate)}"
+        )
+    if gate.in_flight_remaining is not None and gate.in_flight_remaining <= ahead:
+        behind = ahead - gate.in_flight_remaining + 1
         opening = opening.later(now + timedelta(seconds=1.0) + behind * spacing(gate), "too many jobs are in flight")
     return opening
 
 
-def _room_at(rate: Rate, calls: Calls, now: datetime) -> datetime | None:
+def _window_opens_at(rate: Rate, calls: Calls, now: datetime) -> datetime | None:
     """When the call that was `count` places before the next one has left the window; None if there was none."""
     if rate.count <= calls.ahead:
-        ended: datetime | None = max(now, calls.promised(rate.count)) + calls.usual
-    elif rate.count <= calls.ahead + calls.under_way:
-        ended = now + calls.usual
+        ended_at: datetime | None = max(now, calls.scheduled_at(rate.count)) + calls.typical_duration
+    elif rate.count <= calls.ahead + calls.in_progress:
+        ended_at = now + calls.typical_duration
     else:
-        ended = calls.ended(rate.count - calls.ahead - calls.under_way)
-    return None if ended is None else ended + timedelta(seconds=rate.seconds)
+        ended_at = calls.ended_at(rate.count - calls.ahead - calls.in_progress)
+    return None if ended_at is None else ended_at + timedelta(seconds=rate.seconds)
 
 
-def calls_at_once(known: Rate) -> int:
+def probe_concurrency(safe_rate: Rate) -> int:
     """How many calls may be under way beyond what is known to be safe."""
-    return max(LEAST_AT_ONCE, known.count // KNOWN_FOR_EACH)
+    return max(MIN_PROBE_CONCURRENCY, safe_rate.count // SAFE_CALLS_PER_PROBE)
 
 
-def _trickles_at(gate: Gate, known: Rate, now: datetime) -> datetime | None:
-    free_at, at_once, calls = _room_at(known, gate.calls, now), calls_at_once(known), gate.calls
+def _probe_opens_at(gate: Gate, safe_rate: Rate, now: datetime) -> datetime | None:
+    free_at, concurrency, calls = _window_opens_at(safe_rate, gate.calls, now), probe_concurrency(safe_rate), gate.calls
     if free_at is None or free_at <= now:
         return None
     # Whoever is here may pass those before it, whose messages are still on their way: else the slowest set the pace.
     # The windows keep places for them.
     # Nor do those wait for an answer that may never come: the windows count it for as long as it could.
-    if calls.under_way - calls.stalled < at_once:
+    if calls.in_progress - calls.stalled < concurrency:
         return None
-    return min(free_at, now + calls.usual * max(1, (calls.ahead + calls.under_way) // at_once))
+    return min(free_at, now + calls.typical_duration * max(1, (calls.ahead + calls.in_progress) // concurrency))
 
 
 def spacing(gate: Gate) -> timedelta:
     """How far apart promised times are at least: far below what the windows allow."""
     allowed = [timedelta(seconds=rate.seconds) / rate.count / 4 for rate, _ in gate.windows]
-    return min([MOST_SPACING, *allowed])
+    return min([MAX_SPACING, *allowed])
 
 
-def words(rate: Rate) -> str:
+def describe_rate(rate: Rate) -> str:
     """``50 per 10 s``."""
     return f"{rate.count} per {rate.seconds} s"
 
 
 def learning_window_s(windows: Sequence[Rate]) -> int:
     """The window that a route's limit is learned for, in seconds."""
-    return min(LONGEST_LEARNED_S, *(rate.seconds for rate in windows)) if windows else LONGEST_LEARNED_S
+    return min(MAX_LEARNING_WINDOW_S, *(rate.seconds for rate in windows)) if windows else MAX_LEARNING_WINDOW_S
 
 
-def is_trusted(route: Route, windows: Sequence[Rate], published: Rate, proven: int, *, told: bool) -> bool:
+def is_trusted(route: Route, windows: Sequence[Rate], published: Rate, proven: int, *, explicit: bool) -> bool:
     """True if the limit in force needs no trying: it is no higher than what the provider publishes.
 
     For the paid call somebody must also have told it, or it must have been reached once: an account may be allowed less
@@ -241,7 +245,7 @@ def is_trusted(route: Route, windows: Sequence[Rate], published: Rate, proven: i
     Args:
         told: the limit was set by a person, it is not the default.
     """
-    if route is Route.CREATE and not told and proven < min(rate.count for rate in windows):
+    if route is Route.CREATE and not explicit and proven < min(rate.count for rate in windows):
         return False
     return any(
         rate.count <= published.count and rate.count * published.seconds <= published.count * rate.seconds
@@ -266,11 +270,11 @@ class Learned:
     window_s: int
 
     @classmethod
-    def nothing(cls, window_s: int) -> Learned:
+    def initial(cls, window_s: int) -> Learned:
         """At the start."""
-        return cls(None, None, FIRST_KNOWN, window_s)
+        return cls(None, None, INITIAL_SAFE_COUNT, window_s)
 
-    def pace(self, now: datetime) -> Rate | None:
+    def reduced_rate(self, now: datetime) -> Rate | None:
         """The pace that is kept: half after a 429, grown back within a window, then growing; None: as it is set.
 
         Where it has grown back to is the most that is known to have gone through in a window; a 429 that comes from too
@@ -283,29 +287,29 @@ class Learned:
         windows = max((now - self.cut_at) / timedelta(seconds=self.window_s), 0.0)
         if windows < 1:
             return Rate(max(1, int(level * (1 + windows) / 2)), self.window_s)
-        steps = min(max(0, int(windows) - KEEP_WINDOWS), 20)
+        steps = min(max(0, int(windows) - STABLE_WINDOWS), 20)
         return Rate(level + max(1, level // 10) * (2**steps - 1), self.window_s)
 
-    def known(self, *, trusted: bool) -> Rate | None:
+    def safe_rate(self, *, trusted: bool) -> Rate | None:
         """What is known to be safe in a window; None if the limit that is set is trusted and was never refused."""
         if self.ceiling is None and trusted:
             return None
         return Rate(max(1, self.proven), self.window_s)
 
-    def after_refusal(self, went_through: int, started_at: datetime, now: datetime) -> Learned:
+    def after_refusal(self, succeeded: int, started_at: datetime, now: datetime) -> Learned:
         """After a 429 of a call that started at `started_at`; calls that were under way together count as one."""
         if self.cut_at is not None and started_at <= self.cut_at:
             return self
-        ceiling = max(1, went_through)
+        ceiling = max(1, succeeded)
         return Learned(ceiling, now, ceiling, self.window_s)
 
-    def after_success(self, went_through: int) -> Learned:
+    def after_success(self, succeeded: int) -> Learned:
         """After a call that brought the last window to `went_through` good answers."""
-        return replace(self, proven=max(self.proven, went_through))
+        return replace(self, proven=max(self.proven, succeeded))
 
 
-def hold_s(retry_after_s: float | None) -> float:
+def pause_s(retry_after_s: float | None) -> float:
     """How long nothing goes after a 429, in seconds."""
     if retry_after_s is None:
-        return HOLD_S
-    return min(max(retry_after_s, 0.0), MOST_HOLD_S)
+        return DEFAULT_PAUSE_S
+    return min(max(retry_after_s, 0.0), MAX_PAUSE_S)

@@ -15,44 +15,44 @@ import structlog
 
 from domain.wire.strict_json import write_json
 
-_QUIET: Final = {
+_LIBRARY_LEVELS: Final = {
     "httpx": logging.WARNING,
     "httpcore": logging.WARNING,
     "uvicorn": logging.WARNING,
     # Its failures are raised too, and said once by who catches them.
     "pika": logging.CRITICAL,
 }
-_PROCESS: Final = str(uuid4())
+_PROCESS_CORRELATION_ID: Final = str(uuid4())
 """The correlation id of what a process does by itself, for no order and no request."""
 _LEVELS: Final = {"warn": "warning", "exception": "error"}
 """Methods that are called otherwise than their level."""
 
 
-class Several(tuple[str, ...]):
+class CorrelationIds(tuple[str, ...]):
     """The correlation ids of as many lines, which are alike in everything else and are written at once."""
 
 
-def _complete(logger: object, method: str, said: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+def _add_context(logger: object, method: str, record: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
     """One step instead of structlog's three: every request writes a line."""
-    said = structlog.contextvars.merge_contextvars(logger, method, said)
-    said.setdefault("correlation_id", _PROCESS)
-    said["level"] = _LEVELS.get(method, method)
-    said["timestamp"] = datetime.now(UTC).isoformat(timespec="microseconds")[:-6] + "Z"
-    return said
+    record = structlog.contextvars.merge_contextvars(logger, method, record)
+    record.setdefault("correlation_id", _PROCESS_CORRELATION_ID)
+    record["level"] = _LEVELS.get(method, method)
+    record["timestamp"] = datetime.now(UTC).isoformat(timespec="microseconds")[:-6] + "Z"
+    return record
 
 
-def _to_json(said: dict[str, Any], **_: object) -> str:
+def _to_json(record: dict[str, Any], **_: object) -> str:
     try:
-        ids = said.get("correlation_id")
-        if isinstance(ids, Several):
-            line = write_json({**said, "correlation_id": _PROCESS}).decode()
-            return "\n".join([line.replace(_PROCESS, each) for each in ids])
-        return write_json(said).decode()
+        ids = record.get("correlation_id")
+        if isinstance(ids, CorrelationIds):
+            line = write_json({**record, "correlation_id": _PROCESS_CORRELATION_ID}).decode()
+            return "\n".join([line.replace(_PROCESS_CORRELATION_ID, correlation_id) for correlation_id in ids])
+        return write_json(record).decode()
     except (ValueError, RecursionError):
-        return write_json({"event": "log record not serializable", "said": repr(said)[:1000]}).decode()
+        return write_json({"event": "log record not serializable", "said": repr(record)[:1000]}).decode()
 
 
-class _Lines:
+class _LineWriter:
     """Writes lines. One that can't be written, since its disk is full, stops nobody's work."""
 
     def __init__(self, file: TextIO) -> None:
@@ -68,29 +68,33 @@ class _Lines:
 
 def configure_logs(level: int = logging.INFO) -> None:
     """Send every log line to standard error in one form, our own by the shortest way: each request writes one."""
-    terminal, lines = sys.stderr.isatty(), _Lines(sys.stderr)
+    is_terminal, writer = sys.stderr.isatty(), _LineWriter(sys.stderr)
     # Rich's tracebacks, which are the default beside rich, show what variables hold: tokens and documents among it.
     console = structlog.dev.ConsoleRenderer(exception_formatter=structlog.dev.plain_traceback)
-    form: list[Any] = (
-        [console] if terminal else [structlog.processors.format_exc_info, structlog.processors.JSONRenderer(_to_json)]
+    renderers: list[Any] = (
+        [console]
+        if is_terminal
+        else [structlog.processors.format_exc_info, structlog.processors.JSONRenderer(_to_json)]
     )
     structlog.configure(
-        processors=[_complete, *form],
-        logger_factory=lambda *_: lines,
+        processors=[_add_context, *renderers],
+        logger_factory=lambda *_: writer,
         wrapper_class=structlog.make_filtering_bound_logger(level),
         cache_logger_on_first_use=False,
     )
-    foreign = [structlog.stdlib.ProcessorFormatter.remove_processors_meta, *form]
+    stdlib_processors = [structlog.stdlib.ProcessorFormatter.remove_processors_meta, *renderers]
     handler = logging.StreamHandler(sys.stderr)
-    handler.setFormatter(structlog.stdlib.ProcessorFormatter(foreign_pre_chain=[_complete], processors=foreign))
+    handler.setFormatter(
+        structlog.stdlib.ProcessorFormatter(foreign_pre_chain=[_add_context], processors=stdlib_processors)
+    )
     logging.basicConfig(handlers=[handler], level=level, force=True)
-    threading.excepthook = _log_ended_thread
-    for name, least in _QUIET.items():
-        logging.getLogger(name).setLevel(least)
+    threading.excepthook = _log_thread_exception
+    for name, min_level in _LIBRARY_LEVELS.items():
+        logging.getLogger(name).setLevel(min_level)
 
 
-def _log_ended_thread(ended: threading.ExceptHookArgs) -> None:
+def _log_thread_exception(args: threading.ExceptHookArgs) -> None:
     """A thread must not end unseen: Python's own words on standard error are no log line."""
-    if isinstance(ended.exc_value, Exception):
-        name = ended.thread.name if ended.thread is not None else "a thread"
-        logging.getLogger(__name__).error("%s ended unexpectedly", name, exc_info=ended.exc_value)
+    if isinstance(args.exc_value, Exception):
+        name = args.thread.name if args.thread is not None else "a thread"
+        logging.getLogger(__name__).error("%s ended unexpectedly", name, exc_info=args.exc_value)

@@ -18,15 +18,15 @@ from opentelemetry.trace import ProxyTracerProvider, Span, SpanKind
 
 from domain.errors import BadSetting
 
-ADDRESSES: Final = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
+ENDPOINT_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
 """OpenTelemetry's own names for where a collector is."""
 
 tracer: Final = trace.get_tracer("parsegate")
-in_hand: Final[ContextVar[str | None]] = ContextVar("in_hand", default=None)
+trace_correlation_id: Final[ContextVar[str | None]] = ContextVar("in_hand", default=None)
 """The correlation id that a new trace gets."""
 
 
-def configure_traces(part: str) -> Callable[[], None]:
+def configure_traces(component: str) -> Callable[[], None]:
     """Send spans to the collector that the environment names, if it names one.
 
     Args:
@@ -38,14 +38,14 @@ def configure_traces(part: str) -> Callable[[], None]:
     Raises:
         BadSetting: the extra ``otel`` is not installed.
     """
-    if not any(os.environ.get(name) for name in ADDRESSES):
+    if not any(os.environ.get(name) for name in ENDPOINT_VARIABLES):
         return lambda: None
     try:
         from domain.telemetry.trace_export import export_spans  # noqa: PLC0415 - needs an extra
     except ImportError as error:
-        words = f"{ADDRESSES[0]} is set, but {error.name} is not installed; install the 'otel' extra"
-        raise BadSetting(words) from None
-    return export_spans(part)
+        message = f"{ENDPOINT_VARIABLES[0]} is set, but {error.name} is not installed; install the 'otel' extra"
+        raise BadSetting(message) from None
+    return export_spans(component)
 
 
 def is_traced() -> bool:
@@ -54,7 +54,12 @@ def is_traced() -> bool:
 
 
 def begin_span(
-    name: str, correlation_id: str | None, kind: SpanKind, said: Mapping[str, str | int], *, ago_s: float = 0.0
+    name: str,
+    correlation_id: str | None,
+    kind: SpanKind,
+    attributes: Mapping[str, str | int],
+    *,
+    elapsed_s: float = 0.0,
 ) -> Span:
     """A span in the trace of an order, within no other one.
 
@@ -62,9 +67,9 @@ def begin_span(
         correlation_id: the order's; None: a trace of its own.
         ago_s: for how many seconds it has been going on.
     """
-    before = in_hand.set(correlation_id)
+    token = trace_correlation_id.set(correlation_id)
     try:
-        began = time.time_ns() - int(ago_s * 1e9)
-        return tracer.start_span(name, Context(), kind, dict(said), start_time=began)
+        start_ns = time.time_ns() - int(elapsed_s * 1e9)
+        return tracer.start_span(name, Context(), kind, dict(attributes), start_time=start_ns)
     finally:
-        in_hand.reset(before)
+        trace_correlation_id.reset(token)

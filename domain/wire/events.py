@@ -147,7 +147,7 @@ class ReceiverData(TypedDict):
     last_error: str | None
 
 
-DATA: Final[Mapping[EventType, type]] = {
+EVENT_DATA_TYPES: Final[Mapping[EventType, type]] = {
     EventType.PARSED: DocumentData,
     EventType.FAILED: DocumentData,
     EventType.DEFERRED: DocumentData,
@@ -187,6 +187,6 @@ def cloud_event(
     }
 
 
-def encode(event: Mapping[str, Any]) -> str:
+def encode_event(event: Mapping[str, Any]) -> str:
     """The event's body."""
     return json.dumps(event, separators=(",", ":"), ensure_ascii=False)

@@ -15,11 +15,11 @@ from uuid import UUID, uuid4
 from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
 
 from domain.errors import OrderRefused
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.wire.strict_json import parse_json, write_json
-from domain.wire.webhook_003 import MOST_WORDS, Status003
+from domain.wire.webhook_003 import MAX_003_FIELD_CHARS, Status003
 
-MAX_BODY: Final = 1024 * 1024
+MAX_BODY_BYTES: Final = 1024 * 1024
 """Bytes. Messages carry ids, not documents."""
 
 STAGED_003: Final = "staging/{job_id}.003-{event_id}"
@@ -30,7 +30,7 @@ DELIVERY_LIMIT: Final = 50
 """How often RabbitMQ hands a message out before it is a dead letter. Every crash of a worker counts against all the
 messages it had prefetched, and every ten minutes of waiting for the database count too: 50 leaves room for both."""
 
-UNLIMITED: Final = 2**31 - 1
+UNLIMITED_DELIVERIES: Final = 2**31 - 1
 """As many deliveries as a limit can say; RabbitMQ 3 knows no word for none."""
 
 
@@ -54,7 +54,7 @@ class QueueMessage(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
-MOST_TEXT: Final = 200
+MAX_EVENT_FIELD_CHARS: Final = 200
 """Characters of a text in the provider's event that are passed on: the gateway cuts it, and a message has no more."""
 BodyHash = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{64}$")]
 """The SHA-256 of an event's body, in hex: the evidence of one that can't be meant."""
@@ -69,9 +69,9 @@ class EventMessage(JobMessage):
         provider_job_id: the provider's job id, which is verified with a `GET`.
     """
 
-    event_id: Annotated[str, StringConstraints(max_length=MOST_TEXT)] | None = None
-    event_type: Annotated[str, StringConstraints(max_length=MOST_TEXT)] | None = None
-    provider_job_id: Annotated[str, StringConstraints(max_length=MOST_TEXT)] | None = None
+    event_id: Annotated[str, StringConstraints(max_length=MAX_EVENT_FIELD_CHARS)] | None = None
+    event_type: Annotated[str, StringConstraints(max_length=MAX_EVENT_FIELD_CHARS)] | None = None
+    provider_job_id: Annotated[str, StringConstraints(max_length=MAX_EVENT_FIELD_CHARS)] | None = None
     body_sha256: BodyHash | None = None
 
 
@@ -85,9 +85,9 @@ class Event003Message(JobMessage):
     """
 
     status: Status003
-    parse_job_id: Annotated[str, StringConstraints(max_length=MOST_WORDS)] | None = None
+    parse_job_id: Annotated[str, StringConstraints(max_length=MAX_003_FIELD_CHARS)] | None = None
     result_path: Annotated[str, StringConstraints(pattern=r"^staging/[0-9a-f-]{36}\.003-[0-9a-f-]{36}$")] | None = None
-    error: Annotated[str, StringConstraints(max_length=MOST_WORDS)] | None = None
+    error: Annotated[str, StringConstraints(max_length=MAX_003_FIELD_CHARS)] | None = None
     body_sha256: BodyHash | None = None
 
 
@@ -116,7 +116,7 @@ class ActorSpec:
 
 
 ACTORS: Final[Mapping[str, ActorSpec]] = {
-    "submit_document": ActorSpec("submit", Order),
+    "submit_document": ActorSpec("submit", Submission),
     "fetch_source": ActorSpec("submit", JobMessage),
     "check_budget": ActorSpec("budget-check", JobMessage),
     "check_waiting": ActorSpec("budget-check", QueueMessage),
@@ -131,7 +131,7 @@ ACTORS: Final[Mapping[str, ActorSpec]] = {
     "erase_document": ActorSpec("result-ingest", DocumentMessage),
     "notify": ActorSpec("notify", DeliveryMessage),
 }
-_NONE: Final[Mapping[str, str]] = {}
+_NO_LABELS: Final[Mapping[str, str]] = {}
 QUEUES: Final = ("submit", "budget-check", "parse", "result-ingest", "notify")
 
 
@@ -158,7 +158,9 @@ class Message:
         object.__setattr__(self, "queue_name", ACTORS[self.actor_name].queue)
 
     @classmethod
-    def nudge(cls, actor_name: str, now: datetime, labels: Mapping[str, str] = _NONE, /, **ids: UUID) -> Message:
+    def for_actor(
+        cls, actor_name: str, now: datetime, labels: Mapping[str, str] = _NO_LABELS, /, **ids: UUID
+    ) -> Message:
         """A message that lets an actor look at something now; the clock would, later."""
         kwargs = {name: str(value) for name, value in ids.items()}
         return cls(actor_name, kwargs, str(uuid4()), int(now.timestamp() * 1000), labels)
@@ -183,7 +185,7 @@ class Message:
         return write_json(body)
 
 
-def admit(body: bytes, queue: str, exchange: str = "") -> Message:
+def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
     """The message in a body that came from `queue`, with options built anew.
 
     Args:
@@ -200,12 +202,12 @@ def admit(body: bytes, queue: str, exchange: str = "") -> Message:
     actor_name = fields.get("actor_name")
     spec = ACTORS.get(actor_name) if isinstance(actor_name, str) else None
     if spec is None or spec.queue != queue:
-        raise MessageRefused(f"actor_name {_show(actor_name)} is not an actor of queue {queue!r}")
-    if exchange == SUBMIT_EXCHANGE and spec.payload is not Order:
-        raise MessageRefused(f"actor_name {_show(actor_name)} is not allowed on the exchange {exchange}")
-    named = fields.get("queue_name")
-    if not isinstance(named, str) or named.removesuffix(".DQ") != queue:
-        raise MessageRefused(f"queue_name {_show(named)} does not match the delivering queue {queue!r}")
+        raise MessageRefused(f"actor_name {_short_repr(actor_name)} is not an actor of queue {queue!r}")
+    if exchange == SUBMIT_EXCHANGE and spec.payload is not Submission:
+        raise MessageRefused(f"actor_name {_short_repr(actor_name)} is not allowed on the exchange {exchange}")
+    queue_name = fields.get("queue_name")
+    if not isinstance(queue_name, str) or queue_name.removesuffix(".DQ") != queue:
+        raise MessageRefused(f"queue_name {_short_repr(queue_name)} does not match the delivering queue {queue!r}")
     if fields.get("args", []) != []:
         raise MessageRefused("args must be an empty list; pass all arguments in kwargs")
     if not isinstance(fields.get("options", {}), dict):
@@ -229,10 +231,10 @@ def check_payload(spec: ActorSpec, kwargs: object) -> dict[str, Any]:
     try:
         payload = spec.payload.model_validate(kwargs)
     except ValidationError as error:
-        raise MessageRefused(describe(error)) from None
-    if isinstance(payload, Order) and payload.source is None:
+        raise MessageRefused(describe_validation_error(error)) from None
+    if isinstance(payload, Submission) and payload.source is None:
         raise MessageRefused("kwargs.source is required; set it to the document's URL")
-    if isinstance(payload, Order) and payload.mode is not None:
+    if isinstance(payload, Submission) and payload.mode is not None:
         raise MessageRefused("kwargs.mode is not allowed in a message; set it over HTTP with an admin token")
     try:
         return payload.model_dump(mode="json", exclude_unset=True)
@@ -240,11 +242,11 @@ def check_payload(spec: ActorSpec, kwargs: object) -> dict[str, Any]:
         raise MessageRefused(f"kwargs cannot be serialized as JSON: {type(error).__name__}") from None
 
 
-def describe(error: ValidationError) -> str:
+def describe_validation_error(error: ValidationError) -> str:
     """One sentence about the first thing wrong, without the value, which may be a secret."""
     first = error.errors(include_url=False, include_context=False, include_input=False)[0]
-    where = ".".join(str(part) for part in first["loc"]) or "the body"
-    return f"{where}: {first['msg'][0].lower()}{first['msg'][1:]}"
+    location = ".".join(str(part) for part in first["loc"]) or "the body"
+    return f"{location}: {first['msg'][0].lower()}{first['msg'][1:]}"
 
 
 def queue_arguments(queue: str) -> dict[str, Any]:
@@ -265,7 +267,7 @@ def dead_letter_arguments() -> dict[str, Any]:
     To look at one is to take it and give it back, which counts as a delivery. From RabbitMQ 4.0 on, a quorum queue that
     names no limit deletes what was handed out 20 times.
     """
-    return {"x-queue-type": "quorum", "x-delivery-limit": UNLIMITED}
+    return {"x-queue-type": "quorum", "x-delivery-limit": UNLIMITED_DELIVERIES}
 
 
 def declarations() -> Iterator[tuple[str, dict[str, Any]]]:
@@ -283,8 +285,8 @@ def declarations() -> Iterator[tuple[str, dict[str, Any]]]:
 
 
 def _decode(body: bytes) -> dict[str, Any]:
-    if len(body) > MAX_BODY:
-        raise MessageRefused(f"the body is {len(body):,} bytes, over the limit of {MAX_BODY:,}")
+    if len(body) > MAX_BODY_BYTES:
+        raise MessageRefused(f"the body is {len(body):,} bytes, over the limit of {MAX_BODY_BYTES:,}")
     try:
         fields = parse_json(body)
     except ValueError as error:
@@ -294,5 +296,5 @@ def _decode(body: bytes) -> dict[str, Any]:
     return fields
 
 
-def _show(value: object) -> str:
+def _short_repr(value: object) -> str:
     return repr(value)[:80]

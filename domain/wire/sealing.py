@@ -14,13 +14,13 @@ from nacl.exceptions import CryptoError
 from nacl.secret import SecretBox
 
 from domain.errors import BadSetting
-from domain.wire.signatures import derived_key
+from domain.wire.signatures import derive_key
 
-SECRETS: Final = "parsegate-seal"
+DEFAULT_PURPOSE: Final = "parsegate-seal"
 """The purpose of a seal unless another is named: secrets of others, at rest."""
 
 
-def seal(secret_keys: Sequence[bytes], value: Any, purpose: str = SECRETS) -> str:
+def seal(secret_keys: Sequence[bytes], value: Any, purpose: str = DEFAULT_PURPOSE) -> str:
     """A JSON value as text that only an installation with this key can read.
 
     Args:
@@ -36,7 +36,7 @@ def seal(secret_keys: Sequence[bytes], value: Any, purpose: str = SECRETS) -> st
     return b64encode(sealed).decode()
 
 
-def unseal(secret_keys: Sequence[bytes], sealed: str, purpose: str = SECRETS) -> Any:
+def unseal(secret_keys: Sequence[bytes], sealed: str, purpose: str = DEFAULT_PURPOSE) -> Any:
     """The value again.
 
     Raises:
@@ -51,4 +51,4 @@ def unseal(secret_keys: Sequence[bytes], sealed: str, purpose: str = SECRETS) ->
 
 
 def _box(secret_key: bytes, purpose: str) -> SecretBox:
-    return SecretBox(derived_key(secret_key, purpose))
+    return SecretBox(derive_key(secret_key, purpose))

@@ -16,10 +16,10 @@ from domain.errors import ParsegateError
 
 EVENT_ROUTE: Final = "/webhooks/llamaparse/{job_id}"
 """Where the provider sends a job's events."""
-LC_FORM: Final = "sha256=[0-9a-f]{64}"
-HEX_FORM: Final = "[0-9a-f]{64}"
-_LC_SIGNATURE: Final = re.compile(LC_FORM.encode())
-_HEX_SIGNATURE: Final = re.compile(HEX_FORM.encode())
+LC_SIGNATURE_PATTERN: Final = "sha256=[0-9a-f]{64}"
+HEX_SIGNATURE_PATTERN: Final = "[0-9a-f]{64}"
+_LC_SIGNATURE: Final = re.compile(LC_SIGNATURE_PATTERN.encode())
+_HEX_SIGNATURE: Final = re.compile(HEX_SIGNATURE_PATTERN.encode())
 
 
 class BadSignature(ParsegateError):
@@ -45,10 +45,10 @@ def job_secret(secret_key: bytes, job_id: str) -> str:
         secret_key: 32 bytes.
         job_id: the job's UUID in its canonical lower-case form.
     """
-    return derived_key(secret_key, f"parsegate-webhook:{job_id}").hex()
+    return derive_key(secret_key, f"parsegate-webhook:{job_id}").hex()
 
 
-def derived_key(secret_key: bytes, purpose: str) -> bytes:
+def derive_key(secret_key: bytes, purpose: str) -> bytes:
     """A key for one purpose alone: ``BLAKE2b-256(key, purpose)``, 32 bytes."""
     # Python's own: the same as libsodium's, without the way through its bindings, which costs eight times as much.
     return blake2b(purpose.encode(), key=secret_key, digest_size=32).digest()
@@ -71,7 +71,7 @@ def verify_lc(secret_keys: Sequence[bytes], job_id: str, headers: Sequence[bytes
     Raises:
         BadSignature: whatever the fault.
     """
-    _check(headers, _LC_SIGNATURE, [lc_signature(job_secret(key, job_id), body) for key in secret_keys])
+    _verify(headers, _LC_SIGNATURE, [lc_signature(job_secret(key, job_id), body) for key in secret_keys])
 
 
 def signature_003(secret: str, body: bytes) -> str:
@@ -90,46 +90,46 @@ def verify_003(secrets: Sequence[str], headers: Sequence[bytes], body: bytes) ->
     Raises:
         BadSignature: whatever the fault.
     """
-    _check(headers, _HEX_SIGNATURE, [signature_003(secret, body) for secret in secrets])
+    _verify(headers, _HEX_SIGNATURE, [signature_003(secret, body) for secret in secrets])
 
 
-def check_lc_form(headers: Sequence[bytes]) -> None:
+def check_lc_format(headers: Sequence[bytes]) -> None:
     """Refuse what can't verify whatever the body is, before a byte of it is read.
 
     Raises:
         BadSignature: there is not exactly one ``LC-Signature``, or it has not the form.
     """
-    _check_form(headers, _LC_SIGNATURE)
+    _check_format(headers, _LC_SIGNATURE)
 
 
-def check_003_form(headers: Sequence[bytes]) -> None:
+def check_003_format(headers: Sequence[bytes]) -> None:
     """As `check_lc_form`, for ``X-Webhook-Signature``.
 
     Raises:
         BadSignature: see there.
     """
-    _check_form(headers, _HEX_SIGNATURE)
+    _check_format(headers, _HEX_SIGNATURE)
 
 
-def _check_form(headers: Sequence[bytes], form: re.Pattern[bytes]) -> None:
+def _check_format(headers: Sequence[bytes], pattern: re.Pattern[bytes]) -> None:
     fault = "signature_missing" if not headers else "signature_doubled" if len(headers) > 1 else None
-    if fault is None and not form.fullmatch(headers[0]):
+    if fault is None and not pattern.fullmatch(headers[0]):
         fault = "signature_malformed"
     if fault is not None:
         raise BadSignature(fault)
 
 
-def _check(headers: Sequence[bytes], form: re.Pattern[bytes], expected: Sequence[str]) -> None:
+def _verify(headers: Sequence[bytes], pattern: re.Pattern[bytes], expected: Sequence[str]) -> None:
     """Compare the one header with each signature that would be right, in the same time whichever it is, if any.
 
     Raises:
         BadSignature: there is not exactly one, it has not the form, or it is none of those.
     """
-    _check_form(headers, form)
-    right = False
+    _check_format(headers, pattern)
+    is_valid = False
     for signature in expected:
-        right |= hmac.compare_digest(signature.encode(), headers[0])
-    if not right:
+        is_valid |= hmac.compare_digest(signature.encode(), headers[0])
+    if not is_valid:
         raise BadSignature
 
 
@@ -144,15 +144,17 @@ def standard_webhook_headers(
         message_id: stable over repeated deliveries.
         now: the moment of sending; receivers refuse what is older than five minutes.
     """
-    stamp = str(int(now.timestamp()))
-    signed = f"{message_id}.{stamp}.".encode() + body
-    shared = [hmac.new(_callback_key(key, tenant), signed, sha256).digest() for key in secret_keys]
-    public = [event_signing_key(key).sign(signed).signature for key in secret_keys]
-    said = [("v1", signature) for signature in shared] + [("v1a", signature) for signature in public]
+    timestamp = str(int(now.timestamp()))
+    signed = f"{message_id}.{timestamp}.".encode() + body
+    hmac_signatures = [hmac.new(_callback_key(key, tenant), signed, sha256).digest() for key in secret_keys]
+    ed25519_signatures = [event_signing_key(key).sign(signed).signature for key in secret_keys]
+    signatures = [("v1", signature) for signature in hmac_signatures] + [
+        ("v1a", signature) for signature in ed25519_signatures
+    ]
     return {
         "webhook-id": message_id,
-        "webhook-timestamp": stamp,
-        "webhook-signature": " ".join(f"{scheme},{b64encode(signature).decode()}" for scheme, signature in said),
+        "webhook-timestamp": timestamp,
+        "webhook-signature": " ".join(f"{scheme},{b64encode(signature).decode()}" for scheme, signature in signatures),
     }
 
 
@@ -167,9 +169,9 @@ def event_public_key(secret_key: bytes) -> str:
 
 
 def _callback_key(secret_key: bytes, tenant: str) -> bytes:
-    return derived_key(secret_key, f"parsegate-callback:{tenant}")
+    return derive_key(secret_key, f"parsegate-callback:{tenant}")
 
 
 def event_signing_key(secret_key: bytes) -> SigningKey:
     """The Ed25519 key that signs what Parsegate sends, derived from the secret key."""
-    return SigningKey(derived_key(secret_key, "parsegate-ed25519:events"))
+    return SigningKey(derive_key(secret_key, "parsegate-ed25519:events"))

@@ -12,7 +12,7 @@ from pydantic_core import to_json
 MAX_DEPTH: Final = 64
 """How deep JSON may be nested."""
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
-WHOLE_NUMBERS: Final = range(-(2**63), 2**63)
+INT64_RANGE: Final = range(-(2**63), 2**63)
 """Whole numbers that 64 bits hold; larger ones are rounded by most readers."""
 
 
@@ -41,7 +41,7 @@ def parse_json(body: bytes | str) -> Any:
         raise ValueError(f"it is not valid JSON: {error.msg} at character {error.pos}") from None
     # Only an escape can bring in what UTF-8 has not, and each level has a bracket: most need no second look.
     if "\\u" in text or (text is body and _SURROGATE.search(text)) or text.count("{") + text.count("[") >= MAX_DEPTH:
-        _check(value)
+        _check_tree(value)
     return value
 
 
@@ -57,51 +57,51 @@ def check_text(text: str) -> None:
         raise ValueError("it contains an unpaired surrogate")
 
 
-def _check(value: Any) -> None:
+def _check_tree(value: Any) -> None:
     level = [value]
     for _ in range(MAX_DEPTH):
-        below: list[Any] = []
+        children: list[Any] = []
         for item in level:
             if isinstance(item, str):
                 check_text(item)
             elif isinstance(item, dict):
-                below += item.keys()
-                below += item.values()
+                children += item.keys()
+                children += item.values()
             elif isinstance(item, list):
-                below += item
-        if not below:
+                children += item
+        if not children:
             return
-        level = below
+        level = children
     raise ValueError("it is nested too deeply")
 
 
-def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    made = dict(pairs)
-    if len(made) != len(pairs):
+def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    result = dict(pairs)
+    if len(result) != len(pairs):
         raise ValueError("it contains an object with a duplicate key")
-    return made
+    return result
 
 
-def _finite(text: str) -> float:
+def _parse_float(text: str) -> float:
     number = float(text)
     if not math.isfinite(number):
         raise NotFinite("it contains a number that is too large")
     return number
 
 
-def _whole(text: str) -> int:
+def _parse_int(text: str) -> int:
     # No 64 bits have more than 19 digits; Python reads no number of more than some thousands.
-    if len(text) > 20 or int(text) not in WHOLE_NUMBERS:
+    if len(text) > 20 or int(text) not in INT64_RANGE:
         raise NotFinite("it contains a number that is too large")
     return int(text)
 
 
-def _refuse_constant(name: str) -> NoReturn:
+def _reject_constant(name: str) -> NoReturn:
     raise NotFinite(f"it contains {name}, which JSON does not allow")
 
 
 _DECODER: Final = json.JSONDecoder(
-    parse_constant=_refuse_constant, parse_float=_finite, parse_int=_whole, object_pairs_hook=_object
+    parse_constant=_reject_constant, parse_float=_parse_float, parse_int=_parse_int, object_pairs_hook=_build_object
 )
 
 

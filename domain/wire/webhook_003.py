@@ -19,8 +19,8 @@ from domain.wire.strict_json import parse_json
 
 MARKDOWN_TYPES: Final = frozenset({"markdown", "md"})
 TEXT_TYPES: Final = frozenset({"text", "txt"})
-MOST_WORDS: Final = 500
-MOST_PAGES: Final = 10_000
+MAX_003_FIELD_CHARS: Final = 500
+MAX_PAGES: Final = 10_000
 
 
 class Status003(StrEnum):
@@ -72,39 +72,39 @@ def parse_003(body: bytes) -> Event003:
         Malformed003: it is none, or an artifact is not what its `sha256` and `bytes` say.
     """
     try:
-        said = parse_json(body)
-        if isinstance(said, str):
-            said = parse_json(said)
+        payload = parse_json(body)
+        if isinstance(payload, str):
+            payload = parse_json(payload)
     except ValueError as error:
         raise Malformed003(f"the body is invalid: {error}") from None
-    if not isinstance(said, dict):
+    if not isinstance(payload, dict):
         raise Malformed003("the body must be a JSON object, or a JSON string that contains one")
-    word = said.get("status")
-    if not isinstance(word, str | None) or word not in _STATUS:
+    raw_status = payload.get("status")
+    if not isinstance(raw_status, str | None) or raw_status not in _STATUS:
         raise Malformed003("status must be parsed, completed, failed or processing")
-    status = _STATUS[word]
+    status = _STATUS[raw_status]
     return Event003(
         status,
-        _uuid(said, "job_id"),
-        _uuid(said, "document_id"),
-        _words(said.get("parse_job_id")),
-        _worth(_result(said)) if status is Status003.PARSED else None,
-        _words(said.get("error")),
+        _parse_uuid(payload, "job_id"),
+        _parse_uuid(payload, "document_id"),
+        _truncate(payload.get("parse_job_id")),
+        _non_empty(_parse_result(payload)) if status is Status003.PARSED else None,
+        _truncate(payload.get("error")),
     )
 
 
-def _worth(result: ParsedDocument | None) -> ParsedDocument | None:
+def _non_empty(result: ParsedDocument | None) -> ParsedDocument | None:
     """A result without any text is none: the provider is asked for what was paid."""
     is_empty = result is None or not any(page.markdown or page.text for page in result.pages)
     return None if is_empty else result
 
 
-def _words(value: object) -> str | None:
-    return value[:MOST_WORDS] if isinstance(value, str) else None
+def _truncate(value: object) -> str | None:
+    return value[:MAX_003_FIELD_CHARS] if isinstance(value, str) else None
 
 
-def _uuid(said: Mapping[str, Any], name: str) -> UUID | None:
-    value = said.get(name)
+def _parse_uuid(payload: Mapping[str, Any], name: str) -> UUID | None:
+    value = payload.get(name)
     if value is None:
         return None
     if not isinstance(value, str) or not UUID_TEXT.fullmatch(value.lower()):
@@ -112,69 +112,73 @@ def _uuid(said: Mapping[str, Any], name: str) -> UUID | None:
     return UUID(value)
 
 
-def _result(said: Mapping[str, Any]) -> ParsedDocument | None:
+def _parse_result(payload: Mapping[str, Any]) -> ParsedDocument | None:
     """The result in any of the forms that there were: artifacts, an object, a list of pages, or at the top."""
-    if said.get("artifacts") is not None:
-        return _of_artifacts(said["artifacts"])
-    given = said["result"] if said.get("result") is not None else said
-    if isinstance(given, list):
-        return _of_pages(given)
-    if not isinstance(given, dict):
+    if payload.get("artifacts") is not None:
+        return _parse_artifacts(payload["artifacts"])
+    result = payload["result"] if payload.get("result") is not None else payload
+    if isinstance(result, list):
+        return _parse_pages(result)
+    if not isinstance(result, dict):
         raise Malformed003("result must be an object or a list of pages")
-    if isinstance(given.get("json"), list) and given["json"]:
-        return _of_pages(given["json"])
-    markdown, text = given.get("md"), given.get("txt")
+    if isinstance(result.get("json"), list) and result["json"]:
+        return _parse_pages(result["json"])
+    markdown, text = result.get("md"), result.get("txt")
     if markdown is None and text is None:
         return None
-    return _one_page(markdown, text)
+    return _single_page_document(markdown, text)
 
 
-def _of_artifacts(artifacts: Any) -> ParsedDocument | None:
+def _parse_artifacts(artifacts: Any) -> ParsedDocument | None:
     if not isinstance(artifacts, list) or not all(isinstance(artifact, dict) for artifact in artifacts):
         raise Malformed003("artifacts must be a list of objects")
-    found: dict[str, str] = {}
+    contents: dict[str, str] = {}
     for artifact in artifacts:
         kind, content = artifact.get("type"), artifact.get("content")
         if not isinstance(kind, str) or not isinstance(content, str):
             raise Malformed003("each artifact must have a type and content, both strings")
         raw = content.encode()
-        if artifact.get("sha256") != sha256(raw).hexdigest() or not _is_length(artifact.get("bytes"), raw):
+        if artifact.get("sha256") != sha256(raw).hexdigest() or not _matches_length(artifact.get("bytes"), raw):
             raise Malformed003(
                 "an artifact's content does not match its sha256 or bytes field", reason="digest_mismatch"
             )
-        found.setdefault(kind, content)
-    markdown = next((found[kind] for kind in found if kind in MARKDOWN_TYPES), None)
-    text = next((found[kind] for kind in found if kind in TEXT_TYPES), None)
-    return None if markdown is None and text is None else _one_page(markdown, text)
+        contents.setdefault(kind, content)
+    markdown = next((contents[kind] for kind in contents if kind in MARKDOWN_TYPES), None)
+    text = next((contents[kind] for kind in contents if kind in TEXT_TYPES), None)
+    return None if markdown is None and text is None else _single_page_document(markdown, text)
 
 
-def _is_length(said: object, raw: bytes) -> bool:
-    return isinstance(said, int) and not isinstance(said, bool) and said == len(raw)
+def _matches_length(length: object, raw: bytes) -> bool:
+    return isinstance(length, int) and not isinstance(length, bool) and length == len(raw)
 
 
-def _of_pages(pages: list[Any]) -> ParsedDocument:
+def _parse_pages(pages: list[Any]) -> ParsedDocument:
     if not pages:
         raise Malformed003("the result has no pages")
-    if len(pages) > MOST_PAGES:
-        raise Malformed003(f"the result has more than {MOST_PAGES:,} pages")
-    found: list[ParsedPage] = []
-    for place, page in enumerate(pages, 1):
+    if len(pages) > MAX_PAGES:
+        raise Malformed003(f"the result has more than {MAX_PAGES:,} pages")
+    parsed: list[ParsedPage] = []
+    for position, page in enumerate(pages, 1):
         if not isinstance(page, dict):
             raise Malformed003("each page of a result must be an object")
-        number = page.get("page", place)
+        number = page.get("page", position)
         if not isinstance(number, int) or isinstance(number, bool) or number < 1:
             raise Malformed003("each page number must be a whole number of 1 or more")
-        found.append(ParsedPage(number, markdown=_text(page.get("md")), text=_text(page.get("text", page.get("txt")))))
-    if len({page.page_number for page in found}) != len(found):
+        parsed.append(
+            ParsedPage(
+                number, markdown=_parse_text(page.get("md")), text=_parse_text(page.get("text", page.get("txt")))
+            )
+        )
+    if len({page.page_number for page in parsed}) != len(parsed):
         raise Malformed003("the result has the same page twice")
-    return ParsedDocument(tuple(sorted(found, key=lambda page: page.page_number)))
+    return ParsedDocument(tuple(sorted(parsed, key=lambda page: page.page_number)))
 
 
-def _one_page(markdown: Any, text: Any) -> ParsedDocument:
-    return ParsedDocument((ParsedPage(1, markdown=_text(markdown), text=_text(text)),))
+def _single_page_document(markdown: Any, text: Any) -> ParsedDocument:
+    return ParsedDocument((ParsedPage(1, markdown=_parse_text(markdown), text=_parse_text(text)),))
 
 
-def _text(value: Any) -> str:
+def _parse_text(value: Any) -> str:
     if value is None:
         return ""
     if not isinstance(value, str):

@@ -8,9 +8,9 @@ from typing import Any, Final
 import falcon
 import falcon.asgi
 
-from gateway.dashboard.html import render, show
-from gateway.dashboard.money import Reader, Writer
-from gateway.dashboard.session import session_of
+from gateway.dashboard.html import render, send_html
+from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.session import current_session
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
@@ -18,28 +18,28 @@ from gateway.openapi.description import Operation
 from models.admin.tokens import Bearer, Scope
 from models.money import drifts
 
-NONE: Final[Mapping[str, Operation]] = {}
+NO_OPERATIONS: Final[Mapping[str, Operation]] = {}
 """Pages are for people: ``/openapi.json`` does not describe them."""
-Look = Callable[[Reader, Writer], Mapping[str, Any]]
+PageLoader = Callable[[Viewer, Formatter], Mapping[str, Any]]
 
 
 class Page:
     """A page with the frame around it."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
-    operations = NONE
+    operations = NO_OPERATIONS
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._dependencies = dependencies
 
-    async def _show(
+    async def _render_page(
         self,
         req: falcon.asgi.Request,
         resp: falcon.asgi.Response,
         template: str,
-        look: Look,
+        load: PageLoader,
         *,
-        fault: str | None = None,
+        form_error: str | None = None,
     ) -> None:
         """Answer with a page.
 
@@ -49,17 +49,17 @@ class Page:
         """
         bearer = bearer_of(req)
 
-        def look_at_all() -> tuple[Mapping[str, Any], int, str]:
-            reader = Reader(bearer)
-            writer = Writer.at(self._dependencies.clock(), self._dependencies.settings)
-            at = f"{writer.now.astimezone(writer.zone):%H:%M:%S %Z}"
-            return look(reader, writer), drifts.count_open(tenant=bearer.sees, user_id=reader.user_id), at
+        def load_all() -> tuple[Mapping[str, Any], int, str]:
+            viewer = Viewer(bearer)
+            formatter = Formatter.at(self._dependencies.clock(), self._dependencies.settings)
+            at = f"{formatter.now.astimezone(formatter.zone):%H:%M:%S %Z}"
+            return load(viewer, formatter), drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id), at
 
-        seen, open_drifts, at = await run_in(self._dependencies.pool, look_at_all)
-        notice = NOTICES.get(one_of(req, "done") or "")
-        around = {"notice": notice, "fault": fault, "at": at, "here": req.relative_uri}
-        text = render(template, **around, **seen, **frame(req, open_drifts))
-        show(resp, text, 200 if fault is None else 422)
+        content, open_drifts, at = await run_in(self._dependencies.pool, load_all)
+        notice = NOTICES.get(single_param(req, "done") or "")
+        common = {"notice": notice, "fault": form_error, "at": at, "here": req.relative_uri}
+        text = render(template, **common, **content, **layout_context(req, open_drifts))
+        send_html(resp, text, 200 if form_error is None else 422)
 
 
 NOTICES: Final[Mapping[str, str]] = {
@@ -74,25 +74,25 @@ NOTICES: Final[Mapping[str, str]] = {
 """What a page says after something was done, by the word in its address."""
 
 
-def frame(req: falcon.asgi.Request, open_drifts: int) -> dict[str, object]:
+def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, object]:
     """What stands around every page."""
     bearer: Bearer = bearer_of(req)
     return {
         "path": req.path,
         "counts": {"drifts": open_drifts},
         "who": bearer.name,
-        "sees_all": bearer.may(Scope.ADMIN),
-        "form_key": session_of(req).form_key,
+        "sees_all": bearer.has_scope(Scope.ADMIN),
+        "form_key": current_session(req).form_key,
     }
 
 
-def go_to(resp: falcon.asgi.Response, place: str) -> None:
+def redirect(resp: falcon.asgi.Response, location: str) -> None:
     """Answer with another page, which the browser then asks for."""
     resp.status = falcon.HTTP_303
-    resp.set_header("Location", place)
+    resp.set_header("Location", location)
 
 
-def one_of(req: falcon.asgi.Request, name: str) -> str | None:
+def single_param(req: falcon.asgi.Request, name: str) -> str | None:
     """A parameter of the query that comes once and says something; None otherwise."""
-    said = req.params.get(name)
-    return said or None if isinstance(said, str) else None
+    value = req.params.get(name)
+    return value or None if isinstance(value, str) else None

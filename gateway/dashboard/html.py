@@ -32,7 +32,7 @@ HEADERS: Final[Mapping[str, str]] = {
 
 
 @dataclass(frozen=True)
-class Entry:
+class NavigationEntry:
     """A place in the navigation.
 
     Args:
@@ -43,16 +43,16 @@ class Entry:
     title: str
     path: str
     badge: str | None = None
-    for_admin: bool = False
+    admin_only: bool = False
 
 
 NAVIGATION: Final = (
-    Entry("Money", "/dashboard"),
-    Entry("Discrepancies", "/dashboard#drifts", badge="drifts"),
-    Entry("Jobs", "/dashboard/jobs"),
-    Entry("Service", "/dashboard/service"),
-    Entry("Dead letters", "/dashboard/dead-letters", for_admin=True),
-    Entry("Webhooks", "/dashboard/webhooks", for_admin=True),
+    NavigationEntry("Money", "/dashboard"),
+    NavigationEntry("Discrepancies", "/dashboard#drifts", badge="drifts"),
+    NavigationEntry("Jobs", "/dashboard/jobs"),
+    NavigationEntry("Service", "/dashboard/service"),
+    NavigationEntry("Dead letters", "/dashboard/dead-letters", admin_only=True),
+    NavigationEntry("Webhooks", "/dashboard/webhooks", admin_only=True),
 )
 """What the navigation leads to, in the order of the navigation."""
 
@@ -67,23 +67,23 @@ _TEMPLATES: Final = Environment(
 _TEMPLATES.globals.update(asset=asset_url, navigation=NAVIGATION)
 
 
-def render(name: str, **said: Any) -> str:
+def render(name: str, **context: Any) -> str:
     """A template, filled in.
 
     Raises:
         UndefinedError: it wants something that was not said.
     """
-    return _TEMPLATES.get_template(name).render(said)
+    return _TEMPLATES.get_template(name).render(context)
 
 
-def show(resp: falcon.asgi.Response, text: str, status: int = 200) -> None:
+def send_html(resp: falcon.asgi.Response, text: str, status: int = 200) -> None:
     """Answer with a page, or a part of one."""
     resp.status = status
     resp.content_type, resp.text, resp.data, resp.stream = falcon.MEDIA_HTML, text, None, None
     resp.set_headers(dict(HEADERS))
 
 
-def show_error(resp: falcon.asgi.Response, status: int, sentence: str, correlation_id: str) -> None:
+def send_error_page(resp: falcon.asgi.Response, status: int, sentence: str, correlation_id: str) -> None:
     """Answer with a page that says what is wrong."""
     title = HTTPStatus(status).phrase
-    show(resp, render("error.html", title=title, sentence=sentence, correlation_id=correlation_id), status)
+    send_html(resp, render("error.html", title=title, sentence=sentence, correlation_id=correlation_id), status)

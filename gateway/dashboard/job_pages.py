@@ -17,41 +17,41 @@ import falcon.asgi
 from domain.errors import OrderConflict, OrderRefused
 from domain.job.completeness import Completeness
 from domain.job.states import FINAL, JobState
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.money.pricing import TIERS
-from domain.ratelimit.policy import limits_of
-from domain.wire.dead_letters import MALFORMED_ORDER
+from domain.ratelimit.policy import configured_limits
+from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from domain.wire.strict_json import check_text
-from gateway.dashboard.frame import NONE, Page, go_to, one_of
-from gateway.dashboard.money import Amount, Reader, Writer
-from gateway.dashboard.session import FOREIGN_FORM, FORM_KEY, read_form, session_of
-from gateway.dashboard.timeline import story_of
+from gateway.dashboard.frame import NO_OPERATIONS, Page, redirect, single_param
+from gateway.dashboard.money import Amount, Formatter, Viewer
+from gateway.dashboard.session import FOREIGN_FORM_MESSAGE, FORM_KEY, current_session, read_form
+from gateway.dashboard.timeline import load_timeline
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
-from gateway.http.problems import Problem, sentence
+from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
-from gateway.http.uploads import Upload, UploadDesk
+from gateway.http.uploads import Upload, UploadReceiver
 from gateway.v1.documents.actions import JobCancel, JobRetry
-from gateway.v1.documents.filters import MOST_SEARCHES, MOST_TEXT, cursor_of, place_at
-from gateway.v1.documents.resource import place, uploaded_fields
-from gateway.v1.documents.submission import FIELDS, OrderDesk, text_size
+from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, MAX_TEXT_LENGTH, decode_cursor, encode_cursor
+from gateway.v1.documents.resource import accept_upload, uploaded_fields
+from gateway.v1.documents.submission import FIELDS, SubmissionValidator, text_size
 from gateway.v1.results.resource import Result
 from models.admin.tokens import Bearer, Scope
-from models.jobs.listing import Wanted, list_jobs
-from models.jobs.queue_position import queue_place_of
+from models.jobs.listing import JobFilter, list_jobs
+from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted
-from models.jobs.redo import WITHOUT_RESULT, with_result
+from models.jobs.redo import WITHOUT_RESULT, job_with_result
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.tables import Job
 
-SHOWN: Final = 50
+PAGE_SIZE: Final = 50
 """Jobs on a page of the list."""
-JOBS: Final = "/dashboard/jobs"
+JOBS_PATH: Final = "/dashboard/jobs"
 
 
 @dataclass(frozen=True)
-class JobSeen:
+class JobView:
     """A job in the list.
 
     Args:
@@ -67,15 +67,15 @@ class JobSeen:
     tier: str
     pages: str
     cost: Amount
-    ordered: str
-    says: str | None
+    submitted_at: str
+    message: str | None
     warnings: Sequence[str]
 
     @classmethod
-    def of(cls, job: Job, writer: Writer, completeness: Completeness) -> JobSeen:
+    def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness) -> JobView:
         """A job as it is shown."""
-        counted = job.parsed_pages if job.parsed_pages is not None else job.pages
-        is_ceiling = job.parsed_pages is None and job.pages_guessed
+        page_count = job.parsed_pages if job.parsed_pages is not None else job.pages
+        is_estimate = job.parsed_pages is None and job.pages_guessed
         return cls(
             job.job_id,
             job.document.filename,
@@ -83,9 +83,9 @@ class JobSeen:
             JobState(job.state),
             job.provenance,
             job.tier,
-            "" if counted is None else f"at most {counted}" if is_ceiling else str(counted),
-            writer.amount(job.cost),
-            writer.time(job.created_at),
+            "" if page_count is None else f"at most {page_count}" if is_estimate else str(page_count),
+            formatter.amount(job.cost),
+            formatter.time(job.created_at),
             job.message,
             completeness["warnings"],
         )
@@ -98,10 +98,10 @@ class JobsPage(Page):
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
-        self._orders = OrderDesk(dependencies.settings)
-        self._searches = asyncio.Semaphore(MOST_SEARCHES)
+        self._submissions = SubmissionValidator(dependencies.settings)
+        self._searches = asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
         limit, fields = dependencies.settings.max_file_bytes, FIELDS | {FORM_KEY}
-        self._uploads = UploadDesk(dependencies.store, dependencies.pool, limit, fields)
+        self._uploads = UploadReceiver(dependencies.store, dependencies.pool, limit, fields)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Jobs, newest first, as they were searched for."""
@@ -117,54 +117,56 @@ class JobsPage(Page):
         try:
             async with self._uploads.receive(req) as upload:
                 keys = upload.fields.pop(FORM_KEY, [])
-                if len(keys) != 1 or not hmac.compare_digest(keys[0].encode(), session_of(req).form_key.encode()):
-                    raise Problem(403, "foreign_form", FOREIGN_FORM)
-                order = await self._dependencies.read(
-                    req, text_size(upload.fields), lambda: self._orders.order(req, uploaded_fields(upload))
+                if len(keys) != 1 or not hmac.compare_digest(keys[0].encode(), current_session(req).form_key.encode()):
+                    raise Problem(403, "foreign_form", FOREIGN_FORM_MESSAGE)
+                submission = await self._dependencies.read(
+                    req, text_size(upload.fields), lambda: self._submissions.validate(req, uploaded_fields(upload))
                 )
-                accepted = await run_in(self._dependencies.pool, self._place, order, upload, bearer_of(req))
+                accepted = await run_in(self._dependencies.pool, self._submit, submission, upload, bearer_of(req))
         except (OrderRefused, OrderConflict) as error:
-            await self._list(req, resp, sentence(str(error)))
+            await self._list(req, resp, capitalize_detail(str(error)))
             return
         await self._dependencies.nudge_job("check_budget", accepted.job)
-        go_to(resp, f"{JOBS}/{accepted.job.job_id}?done=ordered")
+        redirect(resp, f"{JOBS_PATH}/{accepted.job.job_id}?done=ordered")
 
-    def _place(self, order: Order, upload: Upload, bearer: Bearer) -> Accepted:
+    def _submit(self, submission: Submission, upload: Upload, bearer: Bearer) -> Accepted:
         now = self._dependencies.clock()
-        return place(order, upload, self._dependencies.store, who=bearer.name, now=now)
+        return accept_upload(submission, upload, self._dependencies.store, who=bearer.name, now=now)
 
-    async def _list(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, fault: str | None = None) -> None:
-        said = {name: (one_of(req, name) or "").strip()[:MOST_TEXT] for name in ("q", "state", "tenant")}
-        after = place_at(one_of(req, "cursor") or "")
-        for name, text in said.items():
+    async def _list(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: str | None = None) -> None:
+        filters = {name: (single_param(req, name) or "").strip()[:MAX_TEXT_LENGTH] for name in ("q", "state", "tenant")}
+        after = decode_cursor(single_param(req, "cursor") or "")
+        for name, text in filters.items():
             try:
                 check_text(text)
             except ValueError as error:
                 raise Problem(400, "bad_parameter", f"Invalid search parameter '{name}': {error}.") from None
 
-        def look(reader: Reader, writer: Writer) -> dict[str, Any]:
-            tenant = (said["tenant"] or None) if reader.is_admin else reader.bearer.tenant
-            states = [JobState(said["state"])] if said["state"] in set(JobState) else None
-            wanted = Wanted(tenant=tenant, states=states, text=said["q"] or None, user_id=reader.user_id)
-            found = list_jobs(wanted, SHOWN + 1, after)
-            completeness = completeness_by_job(found)
-            asked = {name: text for name, text in said.items() if text}
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            tenant = (filters["tenant"] or None) if viewer.is_admin else viewer.bearer.tenant
+            states = [JobState(filters["state"])] if filters["state"] in set(JobState) else None
+            job_filter = JobFilter(tenant=tenant, states=states, text=filters["q"] or None, user_id=viewer.user_id)
+            jobs = list_jobs(job_filter, PAGE_SIZE + 1, after)
+            completeness = completeness_by_job(jobs)
+            query = {name: text for name, text in filters.items() if text}
             return {
-                "jobs": [JobSeen.of(job, writer, completeness[job.job_id]) for job in found[:SHOWN]],
-                "more": urlencode(asked | {"cursor": cursor_of(found[SHOWN - 1])}) if len(found) > SHOWN else None,
+                "jobs": [JobView.from_job(job, formatter, completeness[job.job_id]) for job in jobs[:PAGE_SIZE]],
+                "more": urlencode(query | {"cursor": encode_cursor(jobs[PAGE_SIZE - 1])})
+                if len(jobs) > PAGE_SIZE
+                else None,
                 "is_later": after is not None,
-                "said": said,
+                "said": filters,
                 "new_id": uuid4(),  # a form that is sent twice orders once
                 "states": list(JobState),
                 "tiers": list(TIERS),
-                "whose": reader.words,
-                "is_admin": reader.is_admin,
-                "may_order": reader.bearer.may(Scope.SUBMIT),
+                "whose": viewer.description,
+                "is_admin": viewer.is_admin,
+                "may_order": viewer.bearer.has_scope(Scope.SUBMIT),
             }
 
         # A text is looked for in every name: a few who do that must not keep the others waiting.
-        async with self._searches if said["q"] else nullcontext():
-            await self._show(req, resp, "jobs.html", look, fault=fault)
+        async with self._searches if filters["q"] else nullcontext():
+            await self._render_page(req, resp, "jobs.html", load, form_error=form_error)
 
 
 class JobPage(Page):
@@ -178,28 +180,29 @@ class JobPage(Page):
             Problem: 410, it was deleted.
         """
 
-        def look(reader: Reader, writer: Writer) -> dict[str, Any]:
-            job = visible_job(job_id, reader.bearer)
-            waits = queue_place_of(job, limits_of(self._dependencies.settings), writer.now)
-            state, may_change = JobState(job.state), reader.bearer.may(Scope.SUBMIT)
-            is_own = reader.bearer.user_id in (None, job.document.user_id)
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            job = visible_job(job_id, viewer.bearer)
+            position = estimate_start(job, configured_limits(self._dependencies.settings), formatter.now)
+            state, may_change = JobState(job.state), viewer.bearer.has_scope(Scope.SUBMIT)
+            is_own = viewer.bearer.user_id in (None, job.document.user_id)
             return {
                 "story": [
-                    (writer.second(moment.at), moment) for moment in story_of(job_id, writer, is_admin=reader.is_admin)
+                    (formatter.precise_time(entry.at), entry)
+                    for entry in load_timeline(job_id, formatter, is_admin=viewer.is_admin)
                 ],
                 "job": job,
-                "seen": JobSeen.of(job, writer, completeness_of(with_result(job))),
-                "estimate": None if job.estimate is None else writer.amount(job.estimate),
-                "before": waits.before,
-                "starts": None if waits.starts_at is None else writer.time(waits.starts_at),
+                "seen": JobView.from_job(job, formatter, completeness_of(job_with_result(job))),
+                "estimate": None if job.estimate is None else formatter.amount(job.estimate),
+                "before": position.jobs_ahead,
+                "starts": None if position.starts_at is None else formatter.time(position.starts_at),
                 "may_cancel": may_change and is_own and state not in FINAL,
-                "may_retry": may_change and is_own and state in WITHOUT_RESULT and job.reason != MALFORMED_ORDER,
+                "may_retry": may_change and is_own and state in WITHOUT_RESULT and job.reason != MALFORMED_SUBMISSION,
             }
 
-        await self._show(req, resp, "job.html", look)
+        await self._render_page(req, resp, "job.html", load)
 
 
-class JobCancelled(Page):
+class CancelJobAction(Page):
     """``POST /dashboard/jobs/{job_id}/cancel``."""
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
@@ -210,12 +213,12 @@ class JobCancelled(Page):
         Raises:
             NotFound, Problem, OrderConflict: as there.
         """
-        await read_form(req, session_of(req))
+        await read_form(req, current_session(req))
         await run_in(self._dependencies.pool, JobCancel(self._dependencies).cancel, job_id, bearer_of(req))
-        go_to(resp, f"{JOBS}/{job_id}?done=cancelled")
+        redirect(resp, f"{JOBS_PATH}/{job_id}?done=cancelled")
 
 
-class JobRetried(Page):
+class RetryJobAction(Page):
     """``POST /dashboard/jobs/{job_id}/retry``."""
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
@@ -226,12 +229,12 @@ class JobRetried(Page):
         Raises:
             NotFound, Problem, OrderConflict: as there.
         """
-        await read_form(req, session_of(req))
+        await read_form(req, current_session(req))
         job = await JobRetry(self._dependencies).retry(job_id, bearer_of(req))
-        go_to(resp, f"{JOBS}/{job.job_id}?done=retried")
+        redirect(resp, f"{JOBS_PATH}/{job.job_id}?done=retried")
 
 
 class JobResult(Result):
     """``GET /dashboard/jobs/{job_id}/result``: the same as on ``/v1``, for who has logged in."""
 
-    operations = NONE
+    operations = NO_OPERATIONS

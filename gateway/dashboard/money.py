@@ -13,23 +13,23 @@ from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from domain.money.amounts import format_usd, name_credits, to_usd
-from domain.money.budgets import GLOBAL_DAY, Period, Window, hours_of, reached, window_at
-from domain.money.budgets import Scope as Whose
+from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
+from domain.money.budgets import GLOBAL_DAY, Period, Window, hour_starts, reached_thresholds, window_at
+from domain.money.budgets import Scope as BudgetScope
 from domain.money.forecast import Forecast
 from domain.money.settlement import DriftKind
 from domain.settings import SIMULATOR_KEY, Settings
-from gateway.v1.money.budget import may_see
+from gateway.v1.money.budget import can_see_budget
 from models.admin.tokens import Bearer, Scope
 from models.money import drifts
-from models.money.budgets import Balance, balances
-from models.money.forecasts import forecasts
+from models.money.budgets import Balance, list_balances
+from models.money.forecasts import forecast_budgets
 from models.money.settled_sums import spent_by_hour
 from models.tables import Drift
 
-MOST_DRIFTS: Final = 100
-MOST_TENANTS: Final = 20
-KINDS: Final[Mapping[DriftKind, str]] = {
+MAX_DRIFTS: Final = 100
+MAX_TENANTS: Final = 20
+DRIFT_LABELS: Final[Mapping[DriftKind, str]] = {
     DriftKind.OVER_RESERVATION: "Billed more than reserved",
     DriftKind.OVER_PRICE: "Billed more than expected",
     DriftKind.UNDER_PRICE: "Billed less than expected",
@@ -49,7 +49,7 @@ class Amount:
 
 
 @dataclass(frozen=True)
-class BudgetSeen:
+class BudgetView:
     """A budget in its current window.
 
     Args:
@@ -69,10 +69,10 @@ class BudgetSeen:
     limit: Amount | None
     spent: Amount
     reserved: Amount
-    free: Amount | None
+    remaining: Amount | None
     extra: tuple[Amount, str] | None
     spent_percent: float | None
-    held_percent: float | None
+    reserved_percent: float | None
     thresholds: Sequence[int]
     percent: str | None
     level: str
@@ -82,7 +82,7 @@ class BudgetSeen:
 
 
 @dataclass(frozen=True)
-class HourSeen:
+class HourView:
     """What was settled in an hour of today.
 
     Args:
@@ -94,11 +94,11 @@ class HourSeen:
     label: str
     amount: Amount
     usd: float
-    is_ahead: bool
+    is_future: bool
 
 
 @dataclass(frozen=True)
-class TenantSeen:
+class TenantView:
     """What was settled today for a tenant; `percent` is its share of what is shown."""
 
     name: str
@@ -107,7 +107,7 @@ class TenantSeen:
 
 
 @dataclass(frozen=True)
-class DriftSeen:
+class DriftView:
     """A bill that is not what was priced."""
 
     drift_id: int
@@ -119,13 +119,13 @@ class DriftSeen:
     settled: Amount | None
     is_assumed: bool
     at: str
-    asked_again: str | None
+    next_check: str | None
     explained: str | None
     explanation: str | None
 
 
 @dataclass(frozen=True)
-class Today:
+class MoneyOverview:
     """Everything on the page.
 
     Args:
@@ -140,22 +140,22 @@ class Today:
 
     day: str
     bounds: str
-    whose: str
+    audience: str
     at: str
     is_simulated: bool
-    no_daily: bool
-    budgets: Sequence[BudgetSeen]
+    has_no_daily_budget: bool
+    budgets: Sequence[BudgetView]
     total: Amount
-    hours: Sequence[HourSeen]
-    tenants: Sequence[TenantSeen]
+    hours: Sequence[HourView]
+    tenants: Sequence[TenantView]
     others: tuple[int, Amount] | None
-    drifts: Sequence[DriftSeen]
+    drifts: Sequence[DriftView]
     open_drifts: int
     may_explain: bool
 
 
 @dataclass(frozen=True)
-class Reader:
+class Viewer:
     """Whose things somebody sees: an admin everybody's, a token bound to a user that user's, others their tenant's."""
 
     bearer: Bearer
@@ -163,7 +163,7 @@ class Reader:
     @property
     def is_admin(self) -> bool:
         """True for who sees everything, and may act."""
-        return self.bearer.may(Scope.ADMIN)
+        return self.bearer.has_scope(Scope.ADMIN)
 
     @property
     def user_id(self) -> UUID | None:
@@ -171,20 +171,20 @@ class Reader:
         return None if self.is_admin else self.bearer.user_id
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """For people."""
         if self.is_admin:
             return "all tenants"
         return f"tenant {self.bearer.tenant}" if self.user_id is None else f"user {self.user_id}"
 
-    def sees(self, found: Balance) -> bool:
+    def can_see(self, balance: Balance) -> bool:
         """True for a budget that is shown."""
-        hidden = () if self.user_id is None else (Whose.GLOBAL, Whose.TENANT)
-        return found.key.scope not in hidden and may_see(self.bearer, found)
+        hidden = () if self.user_id is None else (BudgetScope.GLOBAL, BudgetScope.TENANT)
+        return balance.key.scope not in hidden and can_see_budget(self.bearer, balance)
 
 
 @dataclass(frozen=True)
-class Writer:
+class Formatter:
     """How money and times are written."""
 
     zone: ZoneInfo
@@ -192,13 +192,13 @@ class Writer:
     now: datetime
 
     @classmethod
-    def at(cls, now: datetime, settings: Settings) -> Writer:
+    def at(cls, now: datetime, settings: Settings) -> Formatter:
         """For what is looked at now."""
         return cls(settings.budget_timezone, settings.prices_at(now).usd_per_credit, now)
 
     def amount(self, millicredits: int) -> Amount:
         """In dollars and credits."""
-        return Amount(format_usd(to_usd(millicredits, self.usd_per_credit)), name_credits(millicredits))
+        return Amount(format_usd(to_usd(millicredits, self.usd_per_credit)), format_credits_with_unit(millicredits))
 
     def time(self, moment: datetime) -> str:
         """A moment by the zone's clock: the hour today, else with its date."""
@@ -206,45 +206,47 @@ class Writer:
         is_today = local.date() == self.now.astimezone(self.zone).date()
         return f"{local:%H:%M %Z}" if is_today else f"{local:%Y-%m-%d %H:%M %Z}"
 
-    def second(self, moment: datetime) -> str:
+    def precise_time(self, moment: datetime) -> str:
         """A moment by the zone's clock, to the thousandth of a second."""
         return moment.astimezone(self.zone).isoformat(" ", "milliseconds")[:23]
 
 
-def today(bearer: Bearer, now: datetime, settings: Settings) -> Today:
+def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOverview:
     """What the page says to somebody at a moment.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    reader, zone = Reader(bearer), settings.budget_timezone
-    writer, day = Writer.at(now, settings), window_at(Period.DAY, now, zone)
-    known = balances(now, zone)
-    visible = [found for found in known if reader.sees(found)]
-    expected = forecasts(visible, now, zone)
-    spent = spent_by_hour(day, tenant=bearer.sees, user_id=reader.user_id)
-    open_drifts = drifts.find(MOST_DRIFTS, tenant=bearer.sees, user_id=reader.user_id)
-    is_all = len(open_drifts) < MOST_DRIFTS
-    tenants, others = by_tenant(spent, writer)
-    return Today(
+    viewer, zone = Viewer(bearer), settings.budget_timezone
+    formatter, day = Formatter.at(now, settings), window_at(Period.DAY, now, zone)
+    all_balances = list_balances(now, zone)
+    visible = [drift for drift in all_balances if viewer.can_see(drift)]
+    by_budget = forecast_budgets(visible, now, zone)
+    spent = spent_by_hour(day, tenant=bearer.visible_tenant, user_id=viewer.user_id)
+    open_drifts = drifts.list_drifts(MAX_DRIFTS, tenant=bearer.visible_tenant, user_id=viewer.user_id)
+    is_complete = len(open_drifts) < MAX_DRIFTS
+    tenants, others = tenant_views(spent, formatter)
+    return MoneyOverview(
         day=f"{now.astimezone(zone):%A} {int(day.name[-2:])} {day.starts_at.astimezone(zone):%B %Y}",
-        bounds=bounds_of(day, zone),
-        whose=reader.words,
+        bounds=describe_day(day, zone),
+        audience=viewer.description,
         at=f"{now.astimezone(zone):%H:%M:%S %Z}",
         is_simulated=settings.api_key is not None and settings.api_key.get_secret_value() == SIMULATOR_KEY,
-        no_daily=all(found.key != GLOBAL_DAY for found in known),
-        budgets=[budget(found, expected[found.key], settings.thresholds, writer) for found in visible],
-        total=writer.amount(sum(map(sum, spent.values()))),
-        hours=by_hour(day, spent, writer),
+        has_no_daily_budget=all(drift.key != GLOBAL_DAY for drift in all_balances),
+        budgets=[budget_view(drift, by_budget[drift.key], settings.thresholds, formatter) for drift in visible],
+        total=formatter.amount(sum(map(sum, spent.values()))),
+        hours=hour_views(day, spent, formatter),
         tenants=tenants,
         others=others,
-        drifts=[drift(found, writer) for found in open_drifts],
-        open_drifts=len(open_drifts) if is_all else drifts.count_open(tenant=bearer.sees, user_id=reader.user_id),
-        may_explain=reader.is_admin,
+        drifts=[drift_view(drift, formatter) for drift in open_drifts],
+        open_drifts=len(open_drifts)
+        if is_complete
+        else drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id),
+        may_explain=viewer.is_admin,
     )
 
 
-def bounds_of(day: Window, zone: ZoneInfo) -> str:
+def describe_day(day: Window, zone: ZoneInfo) -> str:
     """When a day begins and ends, and how long it is if the clocks change."""
     begins, ends = day.starts_at.astimezone(zone), day.ends_at.astimezone(zone)
     length = day.ends_at - day.starts_at
@@ -252,117 +254,125 @@ def bounds_of(day: Window, zone: ZoneInfo) -> str:
     return f"{begins:%H:%M %Z} to {ends:%H:%M %Z} the next day ({zone.key}){change}"
 
 
-def budget(found: Balance, expected: Forecast, thresholds: Sequence[int], writer: Writer) -> BudgetSeen:
+def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int], formatter: Formatter) -> BudgetView:
     """A budget as it is shown."""
-    taken, limit = found.spent + found.reserved, found.limit
-    there = [] if not limit else reached(thresholds, taken, limit)
-    is_full = limit is not None and taken >= limit
+    used, limit = balance.spent + balance.reserved, balance.limit
+    crossed = [] if not limit else reached_thresholds(thresholds, used, limit)
+    is_full = limit is not None and used >= limit
     near = max((percent for percent in thresholds if percent < 100), default=100)
-    spent_percent = _share(found.spent, limit)
-    return BudgetSeen(
-        name=found.key.words.removeprefix("the ").capitalize() if not found.key.subject else _name(found),
-        limit=None if found.amount is None else _limit(found, found.amount, writer),
-        spent=writer.amount(found.spent),
-        reserved=writer.amount(found.reserved),
-        free=None if found.free is None else writer.amount(found.free),
-        extra=_extra(found, writer),
+    spent_percent = _percent_of(balance.spent, limit)
+    return BudgetView(
+        name=balance.key.description.removeprefix("the ").capitalize()
+        if not balance.key.subject
+        else _budget_title(balance),
+        limit=None if balance.amount is None else _format_limit(balance, balance.amount, formatter),
+        spent=formatter.amount(balance.spent),
+        reserved=formatter.amount(balance.reserved),
+        remaining=None if balance.remaining is None else formatter.amount(balance.remaining),
+        extra=_format_extra(balance, formatter),
         spent_percent=spent_percent,
-        held_percent=None if spent_percent is None else min(100 - spent_percent, _share(found.reserved, limit) or 0),
+        reserved_percent=None
+        if spent_percent is None
+        else min(100 - spent_percent, _percent_of(balance.reserved, limit) or 0),
         thresholds=[percent for percent in thresholds if 0 < percent < 100],
-        percent=None if limit is None else f"{taken * 100 // limit}%" if limit else "100%",
-        level="full" if is_full else "near" if near in there else "calm",
-        alert=_alert(is_full, there, found, writer),
-        forecast=_forecast(expected, found, writer),
-        ends=writer.time(found.window.ends_at),
+        percent=None if limit is None else f"{used * 100 // limit}%" if limit else "100%",
+        level="full" if is_full else "near" if near in crossed else "calm",
+        alert=_format_alert(is_full, crossed, balance, formatter),
+        forecast=_format_forecast(forecast, balance, formatter),
+        ends=formatter.time(balance.window.ends_at),
     )
 
 
-def _name(found: Balance) -> str:
+def _budget_title(balance: Balance) -> str:
     """A name of somebody else's choice is not changed."""
-    words = found.key.words.removeprefix("the ")
-    return words[:1].upper() + words[1:]
+    description = balance.key.description.removeprefix("the ")
+    return description[:1].upper() + description[1:]
 
 
-def _limit(found: Balance, amount: int, writer: Writer) -> Amount:
+def _format_limit(balance: Balance, amount: int, formatter: Formatter) -> Amount:
     """As it was written, if that was in dollars."""
-    shown = writer.amount(amount)
-    return shown if found.usd is None else Amount(format_usd(found.usd), shown.credits)
+    shown = formatter.amount(amount)
+    return shown if balance.usd is None else Amount(format_usd(balance.usd), shown.credits)
 
 
-def _extra(found: Balance, writer: Writer) -> tuple[Amount, str] | None:
-    if not found.extra or found.extra_until is None:
+def _format_extra(balance: Balance, formatter: Formatter) -> tuple[Amount, str] | None:
+    if not balance.extra or balance.extra_until is None:
         return None
-    return writer.amount(found.extra), writer.time(found.extra_until)
+    return formatter.amount(balance.extra), formatter.time(balance.extra_until)
 
 
-def _share(amount: int, limit: int | None) -> float | None:
+def _percent_of(amount: int, limit: int | None) -> float | None:
     if limit is None:
         return None
     return round(min(100.0, amount * 100 / limit), 2) if limit else 100.0
 
 
-def _alert(is_full: bool, there: Sequence[int], found: Balance, writer: Writer) -> str | None:
-    if is_full and not found.amount:
+def _format_alert(is_full: bool, crossed: Sequence[int], balance: Balance, formatter: Formatter) -> str | None:
+    if is_full and not balance.amount:
         return "Budget exhausted. Raise the limit to start new paid jobs."
     if is_full:
-        return f"Budget exhausted until {writer.time(found.window.ends_at)}. Raise the limit to start paid jobs sooner."
-    return f"Reached {max(there)}% of the limit." if there else None
+        return f"Budget exhausted until {formatter.time(balance.window.ends_at)}. Raise the limit to start paid jobs sooner."
+    return f"Reached {max(crossed)}% of the limit." if crossed else None
 
 
-def _forecast(expected: Forecast, found: Balance, writer: Writer) -> str:
-    window = "day" if found.key.period is Period.DAY else "month"
-    if not expected.high:
+def _format_forecast(forecast: Forecast, balance: Balance, formatter: Formatter) -> str:
+    window = "day" if balance.key.period is Period.DAY else "month"
+    if not forecast.high:
         return f"No spending so far, and none forecast for the rest of the {window}."
-    low, middle, high = (writer.amount(one).usd for one in (expected.low, expected.expected, expected.high))
-    words = f"Forecast: about {middle} by the end of the {window} (likely {low} to {high})."
-    meets = expected.reaches_limit_at
-    if meets is not None and meets > writer.now:
-        words += f" Expected to reach the limit at about {writer.time(meets)}."
-    return words
+    low, middle, high = (formatter.amount(amount).usd for amount in (forecast.low, forecast.expected, forecast.high))
+    message = f"Forecast: about {middle} by the end of the {window} (likely {low} to {high})."
+    limit_reached_at = forecast.reaches_limit_at
+    if limit_reached_at is not None and limit_reached_at > formatter.now:
+        message += f" Expected to reach the limit at about {formatter.time(limit_reached_at)}."
+    return message
 
 
-def by_hour(day: Window, spent: Mapping[str, Sequence[int]], writer: Writer) -> list[HourSeen]:
+def hour_views(day: Window, spent: Mapping[str, Sequence[int]], formatter: Formatter) -> list[HourView]:
     """Each hour of a day, those that are ahead too."""
-    begins = hours_of(day)
-    clock = [f"{moment.astimezone(writer.zone):%H:%M}" for moment in begins]
+    begins = hour_starts(day)
+    labels = [f"{moment.astimezone(formatter.zone):%H:%M}" for moment in begins]
     sums = [sum(column) for column in zip(*spent.values(), strict=True)] or [0] * len(begins)
     return [
-        HourSeen(
-            label=f"{label} {moment.astimezone(writer.zone):%Z}" if clock.count(label) > 1 else label,
-            amount=writer.amount(amount),
-            usd=float(to_usd(amount, writer.usd_per_credit)),
-            is_ahead=moment > writer.now,
+        HourView(
+            label=f"{label} {moment.astimezone(formatter.zone):%Z}" if labels.count(label) > 1 else label,
+            amount=formatter.amount(amount),
+            usd=float(to_usd(amount, formatter.usd_per_credit)),
+            is_future=moment > formatter.now,
         )
-        for moment, label, amount in zip(begins, clock, sums, strict=True)
+        for moment, label, amount in zip(begins, labels, sums, strict=True)
     ]
 
 
-def by_tenant(spent: Mapping[str, Sequence[int]], writer: Writer) -> tuple[list[TenantSeen], tuple[int, Amount] | None]:
+def tenant_views(
+    spent: Mapping[str, Sequence[int]], formatter: Formatter
+) -> tuple[list[TenantView], tuple[int, Amount] | None]:
     """The tenants for whom most was settled, and the rest in one."""
-    sums = sorted(((sum(hours), name) for name, hours in spent.items()), key=lambda one: (-one[0], one[1]))
-    whole = sum(amount for amount, _ in sums) or 1
-    rest = [amount for amount, _ in sums[MOST_TENANTS:]]
+    sums = sorted(((sum(hours), name) for name, hours in spent.items()), key=lambda pair: (-pair[0], pair[1]))
+    total = sum(amount for amount, _ in sums) or 1
+    rest = [amount for amount, _ in sums[MAX_TENANTS:]]
     shown = [
-        TenantSeen(name, writer.amount(amount), round(amount * 100 / whole)) for amount, name in sums[:MOST_TENANTS]
+        TenantView(name, formatter.amount(amount), round(amount * 100 / total)) for amount, name in sums[:MAX_TENANTS]
     ]
-    return shown, (len(rest), writer.amount(sum(rest))) if rest else None
+    return shown, (len(rest), formatter.amount(sum(rest))) if rest else None
 
 
-def drift(found: Drift, writer: Writer) -> DriftSeen:
+def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
     """A drift as it is shown."""
-    attempt = found.attempt
-    explained = found.explained_at
-    return DriftSeen(
-        drift_id=found.drift_id,
-        kind=KINDS[DriftKind(found.kind)],
+    attempt = drift.attempt
+    explained = drift.explained_at
+    return DriftView(
+        drift_id=drift.drift_id,
+        kind=DRIFT_LABELS[DriftKind(drift.kind)],
         job_id=attempt.job_id,
         tenant=attempt.job.tenant,
-        priced=writer.amount(found.priced),
-        billed=None if found.billed is None else writer.amount(found.billed),
-        settled=None if attempt.billed is None else writer.amount(attempt.billed),
+        priced=formatter.amount(drift.priced),
+        billed=None if drift.billed is None else formatter.amount(drift.billed),
+        settled=None if attempt.billed is None else formatter.amount(attempt.billed),
         is_assumed=attempt.assumed,
-        at=writer.time(found.at),
-        asked_again=None if found.due_at is None else writer.time(found.due_at),
-        explained=None if explained is None else f"{writer.time(explained)} by {found.explained_by or 'the provider'}",
-        explanation=found.explanation,
+        at=formatter.time(drift.at),
+        next_check=None if drift.due_at is None else formatter.time(drift.due_at),
+        explained=None
+        if explained is None
+        else f"{formatter.time(explained)} by {drift.explained_by or 'the provider'}",
+        explanation=drift.explanation,
     )

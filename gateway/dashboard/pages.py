@@ -11,45 +11,38 @@ import falcon.asgi
 import structlog
 
 from domain.errors import OrderRefused
-from gateway.dashboard.frame import NONE, Look, Page, frame, go_to, one_of
-from gateway.dashboard.html import render, show
-from gateway.dashboard.job_pages import JOBS, JobCancelled, JobPage, JobResult, JobRetried, JobsPage
-from gateway.dashboard.money import Reader, Today, Writer, drift, today
+from gateway.dashboard.frame import NO_OPERATIONS, Page, PageLoader, layout_context, redirect, single_param
+from gateway.dashboard.html import render, send_html
+from gateway.dashboard.job_pages import JOBS_PATH, CancelJobAction, JobPage, JobResult, JobsPage, RetryJobAction
+from gateway.dashboard.money import Formatter, MoneyOverview, Viewer, drift_view, load_overview
 from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, WebhooksPage
-from gateway.dashboard.session import (
-    HOME,
-    FailedLogins,
-    Sessions,
-    read_form,
-    safe_next,
-    session_of,
-)
+from gateway.dashboard.session import HOME, FailedLogins, Sessions, current_session, read_form, safe_next_path
 from gateway.dashboard.static import StaticFile
 from gateway.dependencies import Dependencies
-from gateway.http.auth import MAX_TOKEN, Guarded, bearer_of
-from gateway.http.problems import Problem, sentence
+from gateway.http.auth import MAX_TOKEN_LENGTH, Resource, bearer_of
+from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
-from gateway.v1.money.drifts import MOST_WORDS, DriftDesk, word_of
-from gateway.webhooks.rejections import Rejections
+from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, parse_note
+from gateway.webhooks.rejections import RejectionLog
 from models.admin.tokens import Bearer, Scope, find_bearer
 from models.money import drifts
 
-REFUSED: Final = "Invalid API token. Check that it is complete and has not expired or been revoked."
+INVALID_TOKEN_MESSAGE: Final = "Invalid API token. Check that it is complete and has not expired or been revoked."
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
-def pages(dependencies: Dependencies, sessions: Sessions, rejections: Rejections) -> dict[str, Guarded]:
+def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections: RejectionLog) -> dict[str, Resource]:
     """Every page: template to resource."""
     return {
         HOME: MoneyPage(dependencies),
-        "/dashboard/money": MoneyPart(dependencies),
+        "/dashboard/money": MoneyFragment(dependencies),
         "/dashboard/drifts/{drift_id:int(min=1,max=9223372036854775807)}": DriftPage(dependencies),
-        JOBS: JobsPage(dependencies),
-        f"{JOBS}/{{job_id:uuid}}": JobPage(dependencies),
-        f"{JOBS}/{{job_id:uuid}}/cancel": JobCancelled(dependencies),
-        f"{JOBS}/{{job_id:uuid}}/retry": JobRetried(dependencies),
-        f"{JOBS}/{{job_id:uuid}}/result": JobResult(dependencies),
+        JOBS_PATH: JobsPage(dependencies),
+        f"{JOBS_PATH}/{{job_id:uuid}}": JobPage(dependencies),
+        f"{JOBS_PATH}/{{job_id:uuid}}/cancel": CancelJobAction(dependencies),
+        f"{JOBS_PATH}/{{job_id:uuid}}/retry": RetryJobAction(dependencies),
+        f"{JOBS_PATH}/{{job_id:uuid}}/result": JobResult(dependencies),
         "/dashboard/service": ServicePage(dependencies),
         "/dashboard/dead-letters": DeadLettersPage(dependencies),
         "/dashboard/webhooks": WebhooksPage(dependencies, rejections),
@@ -63,7 +56,7 @@ class LogIn:
     """``/dashboard/login``."""
 
     scopes: Mapping[str, Scope] | None = None
-    operations = NONE
+    operations = NO_OPERATIONS
 
     def __init__(self, dependencies: Dependencies, sessions: Sessions) -> None:
         self._pool, self._clock, self._sessions = dependencies.pool, dependencies.clock, sessions
@@ -71,7 +64,7 @@ class LogIn:
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """The form."""
-        show(resp, _log_in_page(safe_next(one_of(req, "next"))))
+        send_html(resp, _render_login(safe_next_path(single_param(req, "next"))))
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Open a session for a token that is in force; what is wrong with another one is not said.
@@ -84,21 +77,24 @@ class LogIn:
         # Looked at and counted without a pause between: many at once would all be let try.
         wait_s = self._failed.wait_s(address)
         if wait_s:
-            words = f"Too many failed logins. Try again in {wait_s} s."
-            raise Problem(429, "too_many_logins", words, headers={"Retry-After": str(wait_s)})
-        self._failed.count(address)
-        bearer, wanted = await self._bearer(fields.get("token", "").strip()), safe_next(fields.get("next"))
+            message = f"Too many failed logins. Try again in {wait_s} s."
+            raise Problem(429, "too_many_logins", message, headers={"Retry-After": str(wait_s)})
+        self._failed.record_attempt(address)
+        bearer, next_path = (
+            await self._authenticate(fields.get("token", "").strip()),
+            safe_next_path(fields.get("next")),
+        )
         if bearer is None:
             log.warning("login rejected")
-            show(resp, _log_in_page(wanted, REFUSED), 403)
+            send_html(resp, _render_login(next_path, INVALID_TOKEN_MESSAGE), 403)
             return
-        self._failed.forgive(address)
+        self._failed.record_success(address)
         self._sessions.open(bearer, req, resp)
         log.info("logged in", token=bearer.name)
-        go_to(resp, wanted)
+        redirect(resp, next_path)
 
-    async def _bearer(self, token: str) -> Bearer | None:
-        if not 0 < len(token) <= MAX_TOKEN:
+    async def _authenticate(self, token: str) -> Bearer | None:
+        if not 0 < len(token) <= MAX_TOKEN_LENGTH:
             return None
         return await run_in(self._pool, lambda: find_bearer(token, self._clock()))
 
@@ -107,7 +103,7 @@ class LogOut:
     """``POST /dashboard/logout``."""
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.READ}
-    operations = NONE
+    operations = NO_OPERATIONS
 
     def __init__(self, sessions: Sessions) -> None:
         self._sessions = sessions
@@ -118,40 +114,42 @@ class LogOut:
         Raises:
             Problem: as for `read_form`.
         """
-        await read_form(req, session_of(req))
+        await read_form(req, current_session(req))
         self._sessions.end(resp)
-        go_to(resp, "/dashboard/login")
+        redirect(resp, "/dashboard/login")
 
 
 class MoneyPage:
     """``GET /dashboard``."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
-    operations = NONE
+    operations = NO_OPERATIONS
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._dependencies = dependencies
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Today's money."""
-        said = await run_in(self._dependencies.pool, self._look, bearer_of(req))
-        explained = one_of(req, "explained") or ""
+        overview = await run_in(self._dependencies.pool, self._load, bearer_of(req))
+        explained = single_param(req, "explained") or ""
         notice = (
             f"Explanation saved for discrepancy {explained}." if explained.isdecimal() and len(explained) < 20 else None
         )
-        show(resp, render("money.html", today=said, notice=notice, **frame(req, said.open_drifts)))
+        send_html(
+            resp, render("money.html", today=overview, notice=notice, **layout_context(req, overview.open_drifts))
+        )
 
-    def _look(self, bearer: Bearer) -> Today:
-        return today(bearer, self._dependencies.clock(), self._dependencies.settings)
+    def _load(self, bearer: Bearer) -> MoneyOverview:
+        return load_overview(bearer, self._dependencies.clock(), self._dependencies.settings)
 
 
-class MoneyPart(MoneyPage):
+class MoneyFragment(MoneyPage):
     """``GET /dashboard/money``: the part of the page that changes, which the page itself asks for."""
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """The same figures, without the frame."""
-        said = await run_in(self._dependencies.pool, self._look, bearer_of(req))
-        show(resp, render("money_part.html", today=said, counts={"drifts": said.open_drifts}))
+        overview = await run_in(self._dependencies.pool, self._load, bearer_of(req))
+        send_html(resp, render("money_part.html", today=overview, counts={"drifts": overview.open_drifts}))
 
 
 class DriftPage(Page):
@@ -161,7 +159,7 @@ class DriftPage(Page):
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
-        self._desk = DriftDesk(dependencies)
+        self._drifts = DriftService(dependencies)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """A drift; with the form that explains it for an admin.
@@ -169,7 +167,7 @@ class DriftPage(Page):
         Raises:
             NotFound: there is no such drift that the session sees.
         """
-        await self._show(req, resp, "drift.html", _look_at_drift(drift_id, {}))
+        await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, {}))
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """Explain it, as ``POST /v1/drifts/{drift_id}/explain`` does.
@@ -178,30 +176,32 @@ class DriftPage(Page):
             Problem: as for `read_form`.
             NotFound: there is no such drift.
         """
-        fields = await read_form(req, session_of(req))
+        fields = await read_form(req, current_session(req))
         try:
-            word = word_of(fields.get("explanation"), _credits(fields.get("billed_credits", "")))
-            await run_in(self._dependencies.pool, self._desk.explain, drift_id, word, bearer_of(req))
+            explanation = parse_note(fields.get("explanation"), _parse_credits(fields.get("billed_credits", "")))
+            await run_in(self._dependencies.pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
         except OrderRefused as error:
-            await self._show(req, resp, "drift.html", _look_at_drift(drift_id, fields), fault=sentence(str(error)))
+            await self._render_page(
+                req, resp, "drift.html", _drift_loader(drift_id, fields), form_error=capitalize_detail(str(error))
+            )
             return
-        go_to(resp, f"{HOME}?explained={drift_id}#drifts")
+        redirect(resp, f"{HOME}?explained={drift_id}#drifts")
 
 
-def _look_at_drift(drift_id: int, fields: Mapping[str, str]) -> Look:
-    def look(reader: Reader, writer: Writer) -> dict[str, Any]:
-        found = drifts.get(drift_id, tenant=reader.bearer.sees, user_id=reader.user_id)
-        seen = {"drift": drift(found, writer), "may_explain": reader.is_admin}
-        return {**seen, "fields": fields, "most_words": MOST_WORDS}
+def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
+    def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+        row = drifts.get_drift(drift_id, tenant=viewer.bearer.visible_tenant, user_id=viewer.user_id)
+        context = {"drift": drift_view(row, formatter), "may_explain": viewer.is_admin}
+        return {**context, "fields": fields, "most_words": MAX_EXPLANATION_LENGTH}
 
-    return look
-
-
-def _log_in_page(wanted: str, fault: str | None = None) -> str:
-    return render("login.html", wanted=wanted, fault=fault)
+    return load
 
 
-def _credits(text: str) -> object:
+def _render_login(next_path: str, form_error: str | None = None) -> str:
+    return render("login.html", wanted=next_path, fault=form_error)
+
+
+def _parse_credits(text: str) -> object:
     """The amount in a field of a form: nothing if it is empty, and what it is not otherwise refuses itself."""
     try:
         return Decimal(text.strip()) if text.strip() else None

@@ -11,28 +11,28 @@ import falcon.asgi
 from domain.clock import parse_utc
 from domain.errors import OrderRefused
 from domain.ratelimit.breaker import BreakerState
-from domain.ratelimit.policy import limits_of
+from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode
-from gateway.dashboard.frame import Page, go_to
-from gateway.dashboard.money import Reader, Writer
-from gateway.dashboard.session import read_form, session_of
+from gateway.dashboard.frame import Page, redirect
+from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.problems import Problem, sentence
+from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
-from gateway.v1.admin.dead_letters import DeadLetterDesk
+from gateway.v1.admin.dead_letters import DeadLetterService
 from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.operations import ModeResource, check_mode
-from gateway.webhooks.rejections import Rejections
-from models.admin.rejected_webhooks import counts, latest
+from gateway.webhooks.rejections import RejectionLog
+from models.admin.rejected_webhooks import count_rejections, latest_rejections
 from models.admin.tokens import Scope
 from models.db.database import server_now
-from models.ratelimit.breakers import view_breakers
-from models.ratelimit.status import view_limits, view_waiting
+from models.ratelimit.breakers import list_breakers
+from models.ratelimit.status import list_limits, list_waiting_jobs
 
-MOST_WAITING: Final = 50
-MOST_LETTERS: Final = 100
-MOST_REJECTED: Final = 100
+MAX_WAITING: Final = 50
+MAX_LETTERS: Final = 100
+MAX_REJECTED: Final = 100
 MODES: Final[Mapping[Mode, str]] = {
     Mode.REAL: "LlamaParse parses every document",
     Mode.HYBRID: "LlamaParse, with the local parser as a fallback during outages",
@@ -51,7 +51,7 @@ class ServicePage(Page):
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Who parses, how the provider is, what limits now, and who waits."""
-        await self._show(req, resp, "service.html", self._look)
+        await self._render_page(req, resp, "service.html", self._load)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Switch the mode, or set a limit, whichever form was sent.
@@ -59,41 +59,41 @@ class ServicePage(Page):
         Raises:
             Problem: as for `read_form`.
         """
-        fields, pool = await read_form(req, session_of(req)), self._dependencies.pool
+        fields, pool = await read_form(req, current_session(req)), self._dependencies.pool
         try:
             if "mode" in fields:
-                done, mode = "mode", _mode(fields["mode"])
+                done, mode = "mode", _parse_mode(fields["mode"])
                 check_mode(mode, self._dependencies.settings)
                 await run_in(pool, self._mode.switch, mode, bearer_of(req).name)
             else:
                 done, body = "limits", {fields.get("limit", ""): fields.get("value", "").strip() or "default"}
                 await run_in(pool, self._limits.apply, body, bearer_of(req))
         except (OrderRefused, Problem) as error:
-            words = error.detail if isinstance(error, Problem) else str(error)
-            await self._show(req, resp, "service.html", self._look, fault=sentence(words))
+            message = error.detail if isinstance(error, Problem) else str(error)
+            await self._render_page(req, resp, "service.html", self._load, form_error=capitalize_detail(message))
             return
-        go_to(resp, f"/dashboard/service?done={done}")
+        redirect(resp, f"/dashboard/service?done={done}")
 
-    def _look(self, reader: Reader, writer: Writer) -> dict[str, Any]:
+    def _load(self, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         mode, now = self._mode.show(), server_now()
         return {
             "mode": mode,
             "modes": MODES,
-            "used": USED,
+            "used": BREAKER_LABELS,
             "endpoints": [
-                (view, writer.time(view.breaker.opened_at) if view.breaker.opened_at is not None else None)
-                for view in view_breakers(now)
+                (view, formatter.time(view.breaker.opened_at) if view.breaker.opened_at is not None else None)
+                for view in list_breakers(now)
             ],
-            "limits": view_limits(limits_of(self._dependencies.settings), now),
+            "limits": list_limits(configured_limits(self._dependencies.settings), now),
             "waiting": [
-                (one, "" if one.at is None else writer.time(one.at))
-                for one in view_waiting(MOST_WAITING, tenant=reader.bearer.sees)
+                (job, "" if job.at is None else formatter.time(job.at))
+                for job in list_waiting_jobs(MAX_WAITING, tenant=viewer.bearer.visible_tenant)
             ],
-            "is_admin": reader.is_admin,
+            "is_admin": viewer.is_admin,
         }
 
 
-USED: Final = {
+BREAKER_LABELS: Final = {
     BreakerState.CLOSED: "available",
     BreakerState.HALF_OPEN: "testing recovery",
     BreakerState.OPEN: "stopped",
@@ -101,7 +101,7 @@ USED: Final = {
 """An endpoint's breaker, in the words of who looks at the endpoint."""
 
 
-def _mode(text: str) -> Mode:
+def _parse_mode(text: str) -> Mode:
     try:
         return Mode(text)
     except ValueError:
@@ -115,7 +115,7 @@ class DeadLettersPage(Page):
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
-        self._desk = DeadLetterDesk(dependencies)
+        self._dead_letters = DeadLetterService(dependencies)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Messages that were refused or failed, with what a replay can cost.
@@ -124,13 +124,16 @@ class DeadLettersPage(Page):
             StoreUnavailable: RabbitMQ can't be asked now.
         """
 
-        def look(reader: Reader, writer: Writer) -> dict[str, Any]:
-            said = self._desk.list(MOST_LETTERS)
-            times = {one["id"]: "" if one["at"] is None else writer.time(parse_utc(one["at"])) for one in said["items"]}
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            listing = self._dead_letters.list(MAX_LETTERS)
+            times = {
+                letter["id"]: "" if letter["at"] is None else formatter.time(parse_utc(letter["at"]))
+                for letter in listing["items"]
+            }
             has_broker = self._dependencies.settings.amqp_url is not None
-            return {"letters": said["items"], "times": times, "totals": said["counts"], "has_broker": has_broker}
+            return {"letters": listing["items"], "times": times, "totals": listing["counts"], "has_broker": has_broker}
 
-        await self._show(req, resp, "dead_letters.html", look)
+        await self._render_page(req, resp, "dead_letters.html", load)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Send one again, or drop it.
@@ -139,12 +142,12 @@ class DeadLettersPage(Page):
             Problem: as for `read_form`; 422, no such thing can be done.
             NotFound: it is gone already.
         """
-        fields = await read_form(req, session_of(req))
-        work = {"replay": self._desk.replay, "drop": self._desk.drop}.get(fields.get("do", ""))
-        if work is None:
+        fields = await read_form(req, current_session(req))
+        action = {"replay": self._dead_letters.replay, "drop": self._dead_letters.drop}.get(fields.get("do", ""))
+        if action is None:
             raise Problem(422, "unknown_action", "Unknown action. Use 'replay' or 'drop'.")
-        await run_in(self._dependencies.pool, work, fields.get("letter", ""), bearer_of(req))
-        go_to(resp, f"/dashboard/dead-letters?done={'replayed' if fields['do'] == 'replay' else 'dropped'}")
+        await run_in(self._dependencies.pool, action, fields.get("letter", ""), bearer_of(req))
+        redirect(resp, f"/dashboard/dead-letters?done={'replayed' if fields['do'] == 'replay' else 'dropped'}")
 
 
 class WebhooksPage(Page):
@@ -152,18 +155,18 @@ class WebhooksPage(Page):
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
 
-    def __init__(self, dependencies: Dependencies, rejections: Rejections) -> None:
+    def __init__(self, dependencies: Dependencies, rejections: RejectionLog) -> None:
         super().__init__(dependencies)
         self._rejections = rejections
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Webhooks that were not let in: how many for each reason, and the last of them."""
-        await self._rejections.keep_waiting()
+        await self._rejections.flush()
 
-        def look(reader: Reader, writer: Writer) -> dict[str, Any]:
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             return {
-                "totals": counts(),
-                "rejected": [(writer.time(row.at), row) for row in latest(MOST_REJECTED)],
+                "totals": count_rejections(),
+                "rejected": [(formatter.time(row.at), row) for row in latest_rejections(MAX_REJECTED)],
             }
 
-        await self._show(req, resp, "webhooks.html", look)
+        await self._render_page(req, resp, "webhooks.html", load)

@@ -33,20 +33,20 @@ from models.admin.tokens import Bearer
 
 COOKIE: Final = "parsegate_session"
 HOME: Final = "/dashboard"
-LOG_IN: Final = "/dashboard/login"
-LASTS: Final = timedelta(hours=12)
-AHEAD: Final = timedelta(minutes=1)
+LOGIN_PATH: Final = "/dashboard/login"
+SESSION_LIFETIME: Final = timedelta(hours=12)
+MAX_CLOCK_SKEW: Final = timedelta(minutes=1)
 """How far the clocks of two hosts may differ: a session from further ahead is refused."""
-LONG_AGO: Final = datetime.fromtimestamp(0, UTC)
+EPOCH: Final = datetime.fromtimestamp(0, UTC)
 PURPOSE: Final = "parsegate-dashboard-session"
 FORM_KEY: Final = "form_key"
 """The field of every form that says which session it belongs to."""
-FOREIGN_FORM: Final = "This form belongs to another session. Reload the page and try again."
-MAX_COOKIE: Final = 1000
-MAX_FORM: Final = 16 * 1024
+FOREIGN_FORM_MESSAGE: Final = "This form belongs to another session. Reload the page and try again."
+MAX_COOKIE_CHARS: Final = 1000
+MAX_FORM_BYTES: Final = 16 * 1024
 MAX_FIELDS: Final = 10
 _NEXT: Final = re.compile(r"/dashboard(/[\w/-]*)?(\?[\w=&-]*)?", re.ASCII)
-_NEVER_NEXT: Final = (LOG_IN, "/dashboard/logout", "/dashboard/static")
+_NEVER_NEXT: Final = (LOGIN_PATH, "/dashboard/logout", "/dashboard/static")
 
 
 @dataclass(frozen=True)
@@ -79,12 +79,16 @@ class Sessions:
         Raises:
             BadSetting: there is no secret key to seal it with.
         """
-        said = {"token": bearer.token_id.hex, "at": int(self._clock().timestamp()), "form": secrets.token_urlsafe(24)}
-        sealed = seal(self._keys, said, PURPOSE).translate(_TO_URL).rstrip("=")
+        payload = {
+            "token": bearer.token_id.hex,
+            "at": int(self._clock().timestamp()),
+            "form": secrets.token_urlsafe(24),
+        }
+        sealed = seal(self._keys, payload, PURPOSE).translate(_TO_URL).rstrip("=")
         resp.set_cookie(
             COOKIE,
             sealed,
-            max_age=int(LASTS.total_seconds()),
+            max_age=int(SESSION_LIFETIME.total_seconds()),
             path=HOME,
             secure=req.scheme == "https",
             http_only=True,
@@ -93,32 +97,32 @@ class Sessions:
 
     def end(self, resp: falcon.asgi.Response) -> None:
         """Let the browser forget its session."""
-        resp.set_cookie(COOKIE, "", expires=LONG_AGO, path=HOME, secure=False, http_only=True, same_site="Strict")
+        resp.set_cookie(COOKIE, "", expires=EPOCH, path=HOME, secure=False, http_only=True, same_site="Strict")
 
-    def of(self, req: falcon.asgi.Request) -> Session | None:
+    def from_request(self, req: falcon.asgi.Request) -> Session | None:
         """The session that a request belongs to; None without one, or if it is forged, foreign or over."""
         cookies = req.get_cookie_values(COOKIE) or []
         return self.read(cookies[0]) if len(cookies) == 1 else None
 
     def read(self, cookie: str) -> Session | None:
         """The session that a cookie holds; None as for `of`."""
-        if not 0 < len(cookie) <= MAX_COOKIE:
+        if not 0 < len(cookie) <= MAX_COOKIE_CHARS:
             return None
         sealed = cookie.translate(_FROM_URL) + "=" * (-len(cookie) % 4)
         try:
-            said = unseal(self._keys, sealed, PURPOSE)
+            payload = unseal(self._keys, sealed, PURPOSE)
         except BadSetting:
             return None
-        session = Session(UUID(said["token"]), datetime.fromtimestamp(said["at"], UTC), said["form"])
+        session = Session(UUID(payload["token"]), datetime.fromtimestamp(payload["at"], UTC), payload["form"])
         age = self._clock() - session.logged_in_at
-        return session if -AHEAD <= age < LASTS else None
+        return session if -MAX_CLOCK_SKEW <= age < SESSION_LIFETIME else None
 
 
 _TO_URL: Final = str.maketrans("+/", "-_")
 _FROM_URL: Final = str.maketrans("-_", "+/")
 
 
-def session_of(req: falcon.asgi.Request) -> Session:
+def current_session(req: falcon.asgi.Request) -> Session:
     """The session of a request that was let in."""
     session: Session = req.context.session
     return session
@@ -135,25 +139,25 @@ async def read_form(req: falcon.asgi.Request, session: Session | None) -> dict[s
     """
     if media_type(req) != "application/x-www-form-urlencoded":
         raise Problem(415, "unsupported_media_type", "Send the form as application/x-www-form-urlencoded.")
-    body = await read_body(req, MAX_FORM)
+    body = await read_body(req, MAX_FORM_BYTES)
     try:
-        said = parse_qsl(
+        pairs = parse_qsl(
             body.decode("ascii"),
             keep_blank_values=True,
             strict_parsing=bool(body),
             errors="strict",
             max_num_fields=MAX_FIELDS,
         )
-        for _, value in said:
+        for _, value in pairs:
             check_text(value)
     except ValueError:
         raise Problem(400, "malformed_form", "The form data is invalid. Reload the page and try again.") from None
-    fields = dict(said)
-    if len(fields) != len(said):
+    fields = dict(pairs)
+    if len(fields) != len(pairs):
         raise Problem(400, "malformed_form", "The form has a duplicate field. Send each field once.")
     key = fields.pop(FORM_KEY, "")
     if session is not None and not hmac.compare_digest(key.encode(), session.form_key.encode()):
-        raise Problem(403, "foreign_form", FOREIGN_FORM)
+        raise Problem(403, "foreign_form", FOREIGN_FORM_MESSAGE)
     return fields
 
 
@@ -165,33 +169,33 @@ def check_origin(req: falcon.asgi.Request) -> None:
     """
     if req.method in {"GET", "HEAD", "OPTIONS"}:
         return
-    origin, fetched = header_text(req, "Origin"), header_text(req, "Sec-Fetch-Site")
+    origin, fetch_site = header_text(req, "Origin"), header_text(req, "Sec-Fetch-Site")
     # The scheme is the browser's: a proxy that ends TLS may not have said which it was.
-    is_own = origin is None or origin.partition("://")[2] == header_text(req, "Host")
-    if not is_own or fetched not in {None, "same-origin"} or (origin is None and fetched is None):
+    is_same_host = origin is None or origin.partition("://")[2] == header_text(req, "Host")
+    if not is_same_host or fetch_site not in {None, "same-origin"} or (origin is None and fetch_site is None):
         raise Problem(403, "foreign_origin", "Cross-origin request rejected. Submit the form from the dashboard.")
 
 
-def ask_to_log_in(req: falcon.asgi.Request) -> falcon.HTTPStatus:
+def login_redirect(req: falcon.asgi.Request) -> falcon.HTTPStatus:
     """The answer for who has no session: to log-in, and from there back to where they wanted to go."""
     if header_text(req, "HX-Request") == "true":
-        place = (header_text(req, "HX-Current-URL") or "").partition("#")[0].partition("://")[2]
-        wanted = f"/{place.partition('/')[2]}"
+        location = (header_text(req, "HX-Current-URL") or "").partition("#")[0].partition("://")[2]
+        next_path = f"/{location.partition('/')[2]}"
     else:
-        wanted = req.relative_uri if req.method == "GET" else HOME
-    wanted = safe_next(wanted)
-    place = LOG_IN if wanted == HOME else f"{LOG_IN}?next={quote(wanted, safe='/')}"
+        next_path = req.relative_uri if req.method == "GET" else HOME
+    next_path = safe_next_path(next_path)
+    location = LOGIN_PATH if next_path == HOME else f"{LOGIN_PATH}?next={quote(next_path, safe='/')}"
     if header_text(req, "HX-Request") == "true":
-        return falcon.HTTPStatus(204, headers={"HX-Redirect": place})
-    return falcon.HTTPStatus(303, headers={"Location": place})
+        return falcon.HTTPStatus(204, headers={"HX-Redirect": location})
+    return falcon.HTTPStatus(303, headers={"Location": location})
 
 
-def safe_next(wanted: str | None) -> str:
+def safe_next_path(next_path: str | None) -> str:
     """Where to go after log-in: a page under `HOME`, or `HOME` itself whatever else was asked for."""
-    is_page = wanted is not None and len(wanted) <= 500 and _NEXT.fullmatch(wanted)
-    if wanted is None or not is_page or wanted.startswith(_NEVER_NEXT):
+    is_page = next_path is not None and len(next_path) <= 500 and _NEXT.fullmatch(next_path)
+    if next_path is None or not is_page or next_path.startswith(_NEVER_NEXT):
         return HOME
-    return wanted
+    return next_path
 
 
 class FailedLogins:
@@ -204,44 +208,44 @@ class FailedLogins:
         monotonic: seconds on a clock that never goes back.
     """
 
-    PLACES: Final = 4096
-    MOST: Final = 10
+    BUCKETS: Final = 4096
+    MAX_FAILURES: Final = 10
     WINDOW_S: Final = 60
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic, self._seed = monotonic, secrets.token_bytes(16)
-        self._counts, self._window = bytearray(self.PLACES), 0
+        self._counts, self._window = bytearray(self.BUCKETS), 0
 
     def wait_s(self, address: str) -> int:
         """Seconds until this address may try again; 0 if it may now."""
         now = self._monotonic()
-        self._turn(now)
-        if self._counts[self._place(address)] < self.MOST:
+        self._advance_window(now)
+        if self._counts[self._bucket(address)] < self.MAX_FAILURES:
             return 0
         return ceil((self._window + 1) * self.WINDOW_S - now)
 
-    def count(self, address: str) -> None:
+    def record_attempt(self, address: str) -> None:
         """One more begins; it counts as failed before it is looked at, or many at once would all be let try."""
-        self._turn(self._monotonic())
-        place = self._place(address)
-        self._counts[place] = min(self.MOST, self._counts[place] + 1)
+        self._advance_window(self._monotonic())
+        bucket = self._bucket(address)
+        self._counts[bucket] = min(self.MAX_FAILURES, self._counts[bucket] + 1)
 
-    def forgive(self, address: str) -> None:
+    def record_success(self, address: str) -> None:
         """It did not fail."""
-        place = self._place(address)
-        self._counts[place] = max(0, self._counts[place] - 1)
+        bucket = self._bucket(address)
+        self._counts[bucket] = max(0, self._counts[bucket] - 1)
 
-    def _turn(self, now: float) -> None:
+    def _advance_window(self, now: float) -> None:
         window = int(now // self.WINDOW_S)
         if window != self._window:
-            self._counts, self._window = bytearray(self.PLACES), window
+            self._counts, self._window = bytearray(self.BUCKETS), window
 
-    def _place(self, address: str) -> int:
-        digest = blake2b(_neighbourhood(address), key=self._seed, digest_size=4).digest()
-        return int.from_bytes(digest) % self.PLACES
+    def _bucket(self, address: str) -> int:
+        digest = blake2b(_address_key(address), key=self._seed, digest_size=4).digest()
+        return int.from_bytes(digest) % self.BUCKETS
 
 
-def _neighbourhood(address: str) -> bytes:
+def _address_key(address: str) -> bytes:
     """An address, or the network of one of IPv6: one household has more of those than we could count."""
     try:
         parsed: Any = ip_address(address)

@@ -25,7 +25,7 @@ TYPES: Final[Mapping[str, str]] = {
     "uplot.min.js": "text/javascript; charset=utf-8",
     "uplot-licence.txt": "text/plain; charset=utf-8",
 }
-FOR_GOOD: Final = "public, max-age=31536000, immutable"
+CACHE_FOREVER: Final = "public, max-age=31536000, immutable"
 """The address has a hash of the content: another content is at another address."""
 
 
@@ -70,7 +70,7 @@ class StaticFile:
         asset = ASSETS.get(name)
         if asset is None or asset.digest != digest:
             raise NotFound("File not found. Reload the page.")
-        resp.set_header("Cache-Control", FOR_GOOD)
+        resp.set_header("Cache-Control", CACHE_FOREVER)
         resp.etag = asset.digest
         if req.if_none_match and any(tag in ("*", asset.digest) for tag in req.if_none_match):
             resp.status = falcon.HTTP_304

@@ -16,8 +16,8 @@ import falcon.asgi
 
 from domain.clock import Clock
 from domain.settings import Rate
-from gateway.dashboard.session import Session, Sessions, ask_to_log_in, check_origin
-from gateway.http.middleware import VOUCHED, header_text, is_page, route_of
+from gateway.dashboard.session import Session, Sessions, check_origin, login_redirect
+from gateway.http.middleware import ON_AUTHENTICATED, header_text, is_dashboard, route_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation
@@ -26,10 +26,10 @@ from models.admin.tokens import Bearer, Scope, find_bearer, find_bearer_by_id
 CACHE_S: Final = 2.0
 """How long a token that was just found may go on after it was revoked; the interface promises less than 5 s."""
 CACHE_SIZE: Final = 1000
-MAX_TOKEN: Final = 200
+MAX_TOKEN_LENGTH: Final = 200
 
 
-class Guarded(Protocol):
+class Resource(Protocol):
     """A resource that says who may use it.
 
     `scopes` maps methods to the scope they need; a method that is not in it needs `admin`. None: everybody may.
@@ -40,7 +40,7 @@ class Guarded(Protocol):
     operations: Mapping[str, Operation]
 
 
-class Rates:
+class TokenRateLimiter:
     """How much each token sends, counted in windows one after the other.
 
     Args:
@@ -52,11 +52,11 @@ class Rates:
         self._counts: dict[Rate, tuple[int, Counter[UUID]]] = {limit: (0, Counter()) for limit in limits}
 
     @property
-    def words(self) -> str:
+    def detail(self) -> str:
         """The limits, for people."""
         return ", ".join(f"{limit.count:,} requests in {limit.seconds} s" for limit in self._limits)
 
-    def wait_s(self, token_id: UUID) -> float:
+    def count_request(self, token_id: UUID) -> float:
         """Count a request; seconds until the token may send one again, 0 if it may send this one."""
         now, waits = self._monotonic(), [0.0]
         for limit in self._limits:
@@ -88,11 +88,11 @@ class Authentication:
         sessions: Sessions,
     ) -> None:
         self._pool, self._clock, self._monotonic, self._sessions = pool, clock, monotonic, sessions
-        self._rates = Rates(limits, monotonic)
-        self._known: OrderedDict[bytes | UUID, tuple[float, Bearer]] = OrderedDict()
+        self._rates = TokenRateLimiter(limits, monotonic)
+        self._cache: OrderedDict[bytes | UUID, tuple[float, Bearer]] = OrderedDict()
 
     async def process_resource(
-        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, resource: Guarded, params: dict[str, Any]
+        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, resource: Resource, params: dict[str, Any]
     ) -> None:
         """Before the resource, and before a byte of the body is read.
 
@@ -101,33 +101,35 @@ class Authentication:
             HTTPStatus: on the dashboard, without a session in force: to log-in.
             StoreUnavailable: the token can't be looked up now.
         """
-        if is_page(route_of(req)):
+        if is_dashboard(route_of(req)):
             check_origin(req)
         if resource.scopes is None:
             req.context.look_again = None
             return
-        bearer = await self._sender(req)
+        bearer = await self._authenticate(req)
         needed = resource.scopes.get(req.method, Scope.ADMIN)
-        if not bearer.may(needed):
+        if not bearer.has_scope(needed):
             raise Problem(403, "scope_missing", f"This request requires a token with the {needed.value!r} scope.")
-        wait_s = self._rates.wait_s(bearer.token_id)
+        wait_s = self._rates.count_request(bearer.token_id)
         if wait_s:
-            words = f"This token exceeded its rate limit of {self._rates.words}. Retry after the delay in Retry-After."
-            raise Problem(429, "too_many_requests", words, headers={"Retry-After": str(ceil(wait_s))})
-        if (vouch := req.scope.get(VOUCHED)) is not None:
-            vouch(bearer.token_id)
+            detail = (
+                f"This token exceeded its rate limit of {self._rates.detail}. Retry after the delay in Retry-After."
+            )
+            raise Problem(429, "too_many_requests", detail, headers={"Retry-After": str(ceil(wait_s))})
+        if (on_authenticated := req.scope.get(ON_AUTHENTICATED)) is not None:
+            on_authenticated(bearer.token_id)
         req.context.bearer = bearer
-        req.context.look_again = partial(self._sender, req, known_for_s=0.0)
+        req.context.look_again = partial(self._authenticate, req, known_for_s=0.0)
 
-    async def _sender(self, req: falcon.asgi.Request, known_for_s: float = CACHE_S) -> Bearer:
+    async def _authenticate(self, req: falcon.asgi.Request, known_for_s: float = CACHE_S) -> Bearer:
         """Who sends a request, by a token that was in force so many seconds ago, or later."""
-        return await (self._visitor if is_page(route_of(req)) else self._bearer)(req, known_for_s)
+        return await (self._from_cookie if is_dashboard(route_of(req)) else self._from_header)(req, known_for_s)
 
-    async def _bearer(self, req: falcon.asgi.Request, known_for_s: float) -> Bearer:
+    async def _from_header(self, req: falcon.asgi.Request, known_for_s: float) -> Bearer:
         scheme, _, token = (header_text(req, "Authorization") or "").partition(" ")
         token = token.strip()
         bearer = None
-        if scheme.lower() == "bearer" and 0 < len(token) <= MAX_TOKEN:
+        if scheme.lower() == "bearer" and 0 < len(token) <= MAX_TOKEN_LENGTH:
             bearer = await self._find(sha256(token.encode()).digest(), partial(find_bearer, token), known_for_s)
         if bearer is None:
             raise Problem(
@@ -138,31 +140,31 @@ class Authentication:
             )
         return bearer
 
-    async def _visitor(self, req: falcon.asgi.Request, known_for_s: float) -> Bearer:
+    async def _from_cookie(self, req: falcon.asgi.Request, known_for_s: float) -> Bearer:
         """Whoever's session it is; a cookie opens nothing but the dashboard, and a bearer token not the dashboard."""
-        session = self._sessions.of(req)
-        bearer = None if session is None else await self._of_session(session, known_for_s)
+        session = self._sessions.from_request(req)
+        bearer = None if session is None else await self._from_session(session, known_for_s)
         if bearer is None:
-            raise ask_to_log_in(req)
+            raise login_redirect(req)
         req.context.session = session
         return bearer
 
-    async def _of_session(self, session: Session, known_for_s: float) -> Bearer | None:
+    async def _from_session(self, session: Session, known_for_s: float) -> Bearer | None:
         return await self._find(session.token_id, partial(find_bearer_by_id, session.token_id), known_for_s)
 
     async def _find(
         self, key: bytes | UUID, look_up: Callable[[datetime], Bearer | None], known_for_s: float
     ) -> Bearer | None:
         now = self._monotonic()
-        found_at, bearer = self._known.get(key, (0.0, None))
+        found_at, bearer = self._cache.get(key, (0.0, None))
         if bearer is not None and now - found_at < known_for_s:
             return bearer
         bearer = await run_in(self._pool, lambda: look_up(self._clock()))
-        self._known.pop(key, None)
+        self._cache.pop(key, None)
         if bearer is not None:
-            self._known[key] = now, bearer
-            if len(self._known) > CACHE_SIZE:
-                self._known.popitem(last=False)
+            self._cache[key] = now, bearer
+            if len(self._cache) > CACHE_SIZE:
+                self._cache.popitem(last=False)
         return bearer
 
 

@@ -18,21 +18,21 @@ def visible_job(job_id: UUID, bearer: Bearer) -> Job:
         NotFound: the same words whether there is none or it is another tenant's.
         Problem: 410, its document was deleted.
     """
-    job = job_or_remains(job_id, bearer)
+    job = visible_or_deleted_job(job_id, bearer)
     if job.document.deleted_at is not None:
         members = {"erasure": f"/v1/documents/{job_id}/erasure"}
         raise Problem(410, "document_deleted", "The job's document was deleted.", members=members)
     return job
 
 
-def job_or_remains(job_id: UUID, bearer: Bearer) -> Job:
+def visible_or_deleted_job(job_id: UUID, bearer: Bearer) -> Job:
     """The same, also if its document was deleted.
 
     Raises:
         NotFound: as with `visible_job`.
     """
     job = find_job(job_id)
-    if job is None or bearer.sees not in (None, job.tenant):
+    if job is None or bearer.visible_tenant not in (None, job.tenant):
         raise NotFound(f"Job {job_id} not found.")
     return job
 

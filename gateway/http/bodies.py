@@ -8,57 +8,57 @@ from typing import Any
 import falcon.asgi
 
 from domain.wire.strict_json import MAX_DEPTH, NotFinite, check_text, parse_json
-from gateway.http.middleware import check_token_again, header_text, raw_headers
+from gateway.http.middleware import header_text, raw_headers, recheck_token
 from gateway.http.problems import Problem
-from models.storage.store import CHUNK
+from models.storage.store import CHUNK_BYTES
 
 __all__ = [
     "MAX_DEPTH",
-    "Allowance",
+    "ByteQuota",
     "NotFinite",
     "check_text",
     "declared_length",
     "in_chunks",
-    "json_of",
     "media_type",
     "parse_json",
+    "parse_json_body",
     "read_body",
     "read_json",
     "read_json_body",
 ]
 
 
-class Allowance:
+class ByteQuota:
     """How many bytes may be kept at once.
 
     Args:
         most: for all that share it together.
     """
 
-    def __init__(self, most: int) -> None:
-        self._left = most
+    def __init__(self, max_bytes: int) -> None:
+        self._remaining = max_bytes
 
-    def take(self, size: int) -> None:
+    def acquire(self, size: int) -> None:
         """Before so many bytes are kept.
 
         Raises:
             Problem: 503, too many others are being sent.
         """
-        if size > self._left:
+        if size > self._remaining:
             raise Problem(
                 503,
                 "too_many_bodies",
                 "The gateway is receiving too many request bodies. Try again shortly.",
                 headers={"Retry-After": "5"},
             )
-        self._left -= size
+        self._remaining -= size
 
-    def give_back(self, size: int) -> None:
+    def release(self, size: int) -> None:
         """They are not kept any more, or somebody vouches for them now."""
-        self._left += size
+        self._remaining += size
 
 
-async def read_body(req: falcon.asgi.Request, max_bytes: int, allowance: Allowance | None = None) -> bytes:
+async def read_body(req: falcon.asgi.Request, max_bytes: int, quota: ByteQuota | None = None) -> bytes:
     """The whole body, of a sender whose token is in force still.
 
     Args:
@@ -74,17 +74,17 @@ async def read_body(req: falcon.asgi.Request, max_bytes: int, allowance: Allowan
     body = bytearray()
     try:
         async for chunk in req.stream:
-            if allowance is not None:
-                allowance.take(len(chunk))
+            if quota is not None:
+                quota.acquire(len(chunk))
             body += chunk
             if len(body) > max_bytes:
                 raise _too_large(max_bytes)
     finally:
-        if allowance is not None:
-            allowance.give_back(len(body))
+        if quota is not None:
+            quota.release(len(body))
     if declared is not None and len(body) != declared:
         raise Problem(400, "body_incomplete", "The request body is shorter than its Content-Length.")
-    await check_token_again(req)
+    await recheck_token(req)
     return bytes(body)
 
 
@@ -94,7 +94,7 @@ async def in_chunks(stream: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
     async for piece in stream:
         pieces.append(piece)
         size += len(piece)
-        if size >= CHUNK:
+        if size >= CHUNK_BYTES:
             yield b"".join(pieces)
             pieces, size = [], 0
     if pieces:
@@ -110,7 +110,7 @@ async def read_json(req: falcon.asgi.Request, max_bytes: int, usage: str) -> Any
     Raises:
         Problem: 415, 400; 413 as for `read_body`.
     """
-    return json_of(await read_json_body(req, max_bytes, usage))
+    return parse_json_body(await read_json_body(req, max_bytes, usage))
 
 
 async def read_json_body(req: falcon.asgi.Request, max_bytes: int, usage: str) -> bytes:
@@ -120,7 +120,7 @@ async def read_json_body(req: falcon.asgi.Request, max_bytes: int, usage: str) -
     return await read_body(req, max_bytes)
 
 
-def json_of(body: bytes) -> Any:
+def parse_json_body(body: bytes) -> Any:
     """What a body says.
 
     Raises:

@@ -14,7 +14,7 @@ from gateway.http.problems import RETRY_AFTER_S, Problem
 from models.admin.tokens import Bearer
 
 
-class Places:
+class ConcurrencyLimit:
     """Places in this process.
 
     Args:
@@ -23,8 +23,8 @@ class Places:
         reason, words: of the problem that those get who find none.
     """
 
-    def __init__(self, most: int, most_a_token: int, reason: str, words: str) -> None:
-        self._most, self._most_a_token, self._reason, self._words = most, most_a_token, reason, words
+    def __init__(self, total: int, per_token: int, reason: str, detail: str) -> None:
+        self._most, self._most_a_token, self._reason, self._words = total, per_token, reason, detail
         self._by_token, self._by_tenant = Counter[UUID](), Counter[str]()
 
     def check(self, bearer: Bearer) -> None:
@@ -41,7 +41,7 @@ class Places:
             raise Problem(503, self._reason, self._words, headers={"Retry-After": str(RETRY_AFTER_S)})
 
     @contextmanager
-    def held(self, bearer: Bearer) -> Iterator[None]:
+    def acquire(self, bearer: Bearer) -> Iterator[None]:
         """Have a place, whether there is one or not: `check` comes first where there may be none."""
         self._by_token[bearer.token_id] += 1
         self._by_tenant[bearer.tenant] += 1

@@ -22,13 +22,13 @@ from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.openapi.description import Parameter
 from models.db.database import transaction
-from models.jobs.idempotency import begin_key, end_key, hold_key
+from models.jobs.idempotency import acquire_key, bind_key, release_key
 
-MAX_KEY: Final = 255
+MAX_KEY_LENGTH: Final = 255
 _PRINTABLE: Final = "!-~\u00a1-\u00ac\u00ae-\u00ff"
-KEY: Final = Parameter(
+IDEMPOTENCY_KEY: Final = Parameter(
     "Idempotency-Key",
-    Annotated[str, Field(pattern=f"^[{_PRINTABLE}]([ {_PRINTABLE}]{{0,{MAX_KEY - 2}}}[{_PRINTABLE}])?$")],
+    Annotated[str, Field(pattern=f"^[{_PRINTABLE}]([ {_PRINTABLE}]{{0,{MAX_KEY_LENGTH - 2}}}[{_PRINTABLE}])?$")],
     "Makes the request safe to retry. "
     "The same key with the same request returns the same response, whatever has happened to the job since.",
     "header",
@@ -44,13 +44,15 @@ def derived_id(req: falcon.asgi.Request) -> UUID | None:
     if not raw_headers(req, b"idempotency-key"):
         return None
     key = header_text(req, "Idempotency-Key")
-    if key is None or not 0 < len(key) <= MAX_KEY or not key.isprintable():
-        raise Problem(400, "bad_idempotency_key", f"Send one Idempotency-Key of 1 to {MAX_KEY} printable characters.")
+    if key is None or not 0 < len(key) <= MAX_KEY_LENGTH or not key.isprintable():
+        raise Problem(
+            400, "bad_idempotency_key", f"Send one Idempotency-Key of 1 to {MAX_KEY_LENGTH} printable characters."
+        )
     return uuid5(bearer_of(req).token_id, key)
 
 
 @contextmanager
-def holding(key_id: UUID | None, stands_for: str, now: datetime) -> Iterator[None]:
+def idempotent_transaction(key_id: UUID | None, stands_for: str, now: datetime) -> Iterator[None]:
     """A transaction that makes what a request asks for, and holds the request's key, if it has one, to it.
 
     Args:
@@ -62,20 +64,20 @@ def holding(key_id: UUID | None, stands_for: str, now: datetime) -> Iterator[Non
     """
     with transaction():
         if key_id is not None:
-            hold_key(key_id, stands_for, now)
+            bind_key(key_id, stands_for, now)
         yield
 
 
-class InFlight:
+class InFlightKeys:
     """Keys whose first request is still being worked on: here and, where there may be several, at every gateway."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._ids: set[UUID] = set()
         self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._is_alone = dependencies.settings.amqp_url is None
+        self._is_embedded = dependencies.settings.amqp_url is None
 
     @asynccontextmanager
-    async def hold(self, req: falcon.asgi.Request) -> AsyncIterator[None]:
+    async def lock(self, req: falcon.asgi.Request) -> AsyncIterator[None]:
         """For as long as the request is worked on.
 
         Raises:
@@ -90,24 +92,24 @@ class InFlight:
             raise _in_flight()
         self._ids.add(key_id)
         try:
-            async with self._held_everywhere(key_id):
+            async with self._lock_in_database(key_id):
                 yield
         finally:
             self._ids.discard(key_id)
 
     @asynccontextmanager
-    async def _held_everywhere(self, key_id: UUID) -> AsyncIterator[None]:
-        if self._is_alone:
+    async def _lock_in_database(self, key_id: UUID) -> AsyncIterator[None]:
+        if self._is_embedded:
             yield
             return
-        if not await run_in(self._pool, lambda: begin_key(key_id, self._clock())):
+        if not await run_in(self._pool, lambda: acquire_key(key_id, self._clock())):
             raise _in_flight()
         try:
             yield
         finally:
-            await run_in(self._pool, end_key, key_id)
+            await run_in(self._pool, release_key, key_id)
 
 
 def _in_flight() -> Problem:
-    words = "A request with this Idempotency-Key is still in progress. Try again after it finishes."
-    return Problem(409, "request_in_flight", words, headers={"Retry-After": "1"})
+    detail = "A request with this Idempotency-Key is still in progress. Try again after it finishes."
+    return Problem(409, "request_in_flight", detail, headers={"Retry-After": "1"})

@@ -12,11 +12,11 @@ import structlog
 from opentelemetry.trace import SpanKind
 
 from domain.ids import UUID_TEXT, new_id
-from domain.telemetry.logs import Several
+from domain.telemetry.logs import CorrelationIds
 from domain.telemetry.traces import begin_span, is_traced
 from gateway.http.request_metrics import RequestTimes
 
-VOUCHED: Final = "parsegate.vouched"
+ON_AUTHENTICATED: Final = "parsegate.vouched"
 """In a request's scope: what is to be called with the id of the token in force that it has shown."""
 SECURITY_HEADERS: Final = {
     "X-Content-Type-Options": "nosniff",
@@ -83,7 +83,7 @@ class RequestLog:
     ) -> None:
         """The lines of requests that were worked on together, one for each correlation id, written at once."""
         seconds = self.monotonic() - started
-        self._times.note(method, route, status, seconds, len(ids))
+        self._times.observe(method, route, status, seconds, len(ids))
         if self._is_traced and route not in _UNTRACED:
             self._trace(method, route, status, seconds, ids)
         self._log.info(
@@ -93,17 +93,17 @@ class RequestLog:
             status=status,
             ms=round(seconds * 1000, 1),
             problem=problem,
-            correlation_id=ids[0] if len(ids) == 1 else Several(ids),
+            correlation_id=ids[0] if len(ids) == 1 else CorrelationIds(ids),
         )
 
     def _trace(self, method: str, route: str, status: int, seconds: float, ids: Sequence[str]) -> None:
-        said: dict[str, str | int] = {
+        attributes: dict[str, str | int] = {
             "http.request.method": method,
             "http.route": route,
             "http.response.status_code": status,
         }
         for request_id in ids:
-            begin_span(f"{method} {route}", request_id, SpanKind.SERVER, said, ago_s=seconds).end()
+            begin_span(f"{method} {route}", request_id, SpanKind.SERVER, attributes, elapsed_s=seconds).end()
 
 
 def route_of(req: falcon.asgi.Request) -> str:
@@ -111,7 +111,7 @@ def route_of(req: falcon.asgi.Request) -> str:
     return req.uri_template or req.path
 
 
-def is_page(path: str) -> bool:
+def is_dashboard(path: str) -> bool:
     """True for the dashboard: pages for people, who log in there, and whose errors are pages too."""
     return path == "/dashboard" or path.startswith("/dashboard/")
 
@@ -125,19 +125,19 @@ def correlation_id_of(scope: MutableMapping[str, Any]) -> str:
     """`correlation_id`, of an ASGI scope, which keeps it."""
     known: str | None = scope.get(_CORRELATION_ID)
     if known is None:
-        said = [value.decode("latin-1").lower() for value in values_of(scope, b"correlation-id")]
-        known = said[0] if len(said) == 1 and UUID_TEXT.fullmatch(said[0]) else trace_id_of(scope) or new_id()
+        values = [value.decode("latin-1").lower() for value in header_values(scope, b"correlation-id")]
+        known = values[0] if len(values) == 1 and UUID_TEXT.fullmatch(values[0]) else trace_id_of(scope) or new_id()
         scope[_CORRELATION_ID] = known
     return known
 
 
 def trace_id_of(scope: Mapping[str, Any]) -> str | None:
     """The trace that the caller's request belongs to (W3C Trace Context, `traceparent`), written as a UUID."""
-    said = [_TRACE_PARENT.fullmatch(value) for value in values_of(scope, b"traceparent")]
-    return str(UUID(said[0][1].decode())) if len(said) == 1 and said[0] is not None else None
+    matches = [_TRACE_PARENT.fullmatch(value) for value in header_values(scope, b"traceparent")]
+    return str(UUID(matches[0][1].decode())) if len(matches) == 1 and matches[0] is not None else None
 
 
-async def check_token_again(req: falcon.asgi.Request) -> None:
+async def recheck_token(req: falcon.asgi.Request) -> None:
     """Refuse a request whose token was revoked, or has expired, while its body came. Call it when all of that is here.
 
     Raises:
@@ -156,10 +156,10 @@ def raw_headers(req: falcon.asgi.Request, name: bytes) -> list[bytes]:
     Args:
         name: in lower case.
     """
-    return values_of(req.scope, name)
+    return header_values(req.scope, name)
 
 
-def values_of(scope: Mapping[str, Any], name: bytes) -> list[bytes]:
+def header_values(scope: Mapping[str, Any], name: bytes) -> list[bytes]:
     """`raw_headers`, of an ASGI scope."""
     headers: list[tuple[bytes, bytes]] = scope["headers"]
     return [value for header, value in headers if header == name]

@@ -14,11 +14,11 @@ from gateway.http.problems import Problem
 from gateway.openapi.description import Parameter
 
 _T = TypeVar("_T", bound=StrEnum)
-_TRUTHS: Final = {"true": True, "false": False}
+_BOOLEANS: Final = {"true": True, "false": False}
 
 
 @dataclass(frozen=True)
-class Whole:
+class IntParameter:
     """A whole number.
 
     Args:
@@ -27,59 +27,59 @@ class Whole:
     """
 
     name: str
-    usual: int
-    least: int
-    most: int
-    words: str
+    default: int
+    minimum: int
+    maximum: int
+    description: str
 
-    def of(self, req: falcon.asgi.Request) -> int:
+    def parse(self, req: falcon.asgi.Request) -> int:
         """What a request says.
 
         Raises:
             Problem: 400.
         """
-        said = once(req, self.name)
-        if said is None:
-            return self.usual
+        text = single_param(req, self.name)
+        if text is None:
+            return self.default
         # Python reads more than that as a number: signs, spaces, underscores, the digits of every script.
-        if not said.isascii() or not said.isdigit() or len(said) > 18 or not self.least <= int(said) <= self.most:
-            words = f"{self.name} must be a whole number from {self.least} to {self.most}."
-            raise Problem(400, "bad_parameter", words)
-        return int(said)
+        if not text.isascii() or not text.isdigit() or len(text) > 18 or not self.minimum <= int(text) <= self.maximum:
+            detail = f"{self.name} must be a whole number from {self.minimum} to {self.maximum}."
+            raise Problem(400, "bad_parameter", detail)
+        return int(text)
 
     @property
-    def described(self) -> Parameter:
+    def openapi(self) -> Parameter:
         """For ``/openapi.json``."""
-        kind = Annotated[int, Field(ge=self.least, le=self.most, json_schema_extra={"default": self.usual})]
-        return Parameter(self.name, kind, self.words)
+        kind = Annotated[int, Field(ge=self.minimum, le=self.maximum, json_schema_extra={"default": self.default})]
+        return Parameter(self.name, kind, self.description)
 
 
 @dataclass(frozen=True)
-class Truth:
+class BoolParameter:
     """Yes or no; no if it is left out."""
 
     name: str
-    words: str
+    description: str
 
-    def of(self, req: falcon.asgi.Request) -> bool:
+    def parse(self, req: falcon.asgi.Request) -> bool:
         """What a request says.
 
         Raises:
             Problem: 400.
         """
-        said = once(req, self.name)
-        if said is not None and said not in _TRUTHS:
+        text = single_param(req, self.name)
+        if text is not None and text not in _BOOLEANS:
             raise Problem(400, "bad_parameter", f"{self.name} must be true or false.")
-        return _TRUTHS.get(said or "", False)
+        return _BOOLEANS.get(text or "", False)
 
     @property
-    def described(self) -> Parameter:
+    def openapi(self) -> Parameter:
         """For ``/openapi.json``."""
-        return Parameter(self.name, bool, self.words)
+        return Parameter(self.name, bool, self.description)
 
 
 @dataclass(frozen=True)
-class Choice(Generic[_T]):
+class EnumParameter(Generic[_T]):
     """One of the members of an enumeration, by its value.
 
     Args:
@@ -88,58 +88,58 @@ class Choice(Generic[_T]):
 
     name: str
     kind: type[_T]
-    words: str
+    description: str
 
-    def of(self, req: falcon.asgi.Request) -> _T | None:
+    def parse(self, req: falcon.asgi.Request) -> _T | None:
         """What a request says; None if it is left out.
 
         Raises:
             Problem: 400.
         """
-        said = once(req, self.name)
+        text = single_param(req, self.name)
         try:
-            return None if said is None else self.kind(said)
+            return None if text is None else self.kind(text)
         except ValueError:
             raise Problem(400, "bad_parameter", f"{self.name} must be one of {', '.join(self.kind)}.") from None
 
     @property
-    def described(self) -> Parameter:
+    def openapi(self) -> Parameter:
         """For ``/openapi.json``."""
-        return Parameter(self.name, self.kind, self.words)
+        return Parameter(self.name, self.kind, self.description)
 
 
 @dataclass(frozen=True)
-class Uuid:
+class UuidParameter:
     """An id."""
 
     name: str
-    words: str
+    description: str
 
-    def of(self, req: falcon.asgi.Request) -> UUID | None:
+    def parse(self, req: falcon.asgi.Request) -> UUID | None:
         """What a request says; None if it is left out.
 
         Raises:
             Problem: 400.
         """
-        said = once(req, self.name)
+        text = single_param(req, self.name)
         try:
-            return None if said is None else UUID(said)
+            return None if text is None else UUID(text)
         except ValueError:
             raise Problem(400, "bad_parameter", f"{self.name} must be a UUID.") from None
 
     @property
-    def described(self) -> Parameter:
+    def openapi(self) -> Parameter:
         """For ``/openapi.json``."""
-        return Parameter(self.name, UUID, self.words)
+        return Parameter(self.name, UUID, self.description)
 
 
-def once(req: falcon.asgi.Request, name: str) -> str | None:
+def single_param(req: falcon.asgi.Request, name: str) -> str | None:
     """A parameter's text; None without it.
 
     Raises:
         Problem: 400, it comes more than once, and which one counts is not ours to guess.
     """
-    said = req.params.get(name)
-    if isinstance(said, list):
-        raise Problem(400, "bad_parameter", f"Parameter {name!r} was given {len(said)} times. Send it once.")
-    return said
+    text = req.params.get(name)
+    if isinstance(text, list):
+        raise Problem(400, "bad_parameter", f"Parameter {name!r} was given {len(text)} times. Send it once.")
+    return text

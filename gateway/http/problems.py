@@ -29,10 +29,10 @@ from domain.errors import (
     Waiting,
     WrongSchema,
 )
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.wire.signatures import BadSignature
-from gateway.dashboard.html import show_error
-from gateway.http.middleware import correlation_id, is_page, route_of
+from gateway.dashboard.html import send_error_page
+from gateway.http.middleware import correlation_id, is_dashboard, route_of
 from gateway.http.serializers import Id
 
 MEDIA_TYPE: Final = "application/problem+json"
@@ -64,7 +64,7 @@ class LlamaCloudProblem(TypedDict):
     correlation_id: NotRequired[Id]
 
 
-FIELD_NAMES: Final = frozenset({*Order.model_fields, "documents", "pages"})
+FIELD_NAMES: Final = frozenset({*Submission.model_fields, "documents", "pages"})
 """What a detail may begin with that is no word of a sentence."""
 RETRY_AFTER_S: Final = 5
 """What a caller is told to wait, in seconds, when we can't do it now."""
@@ -81,7 +81,7 @@ STATUS_BY_CLASS: Final[Mapping[type[ParsegateError], int]] = {
     Misconfigured: 500,
     WrongSchema: 503,
 }
-GENERAL_WORDS: Final[Mapping[int, str]] = {
+GENERIC_DETAILS: Final[Mapping[int, str]] = {
     500: "An internal error occurred. The operator can find it in the log by its correlation id.",
     503: (
         "The service is temporarily unavailable and did not accept the request. Try again later. "
@@ -116,7 +116,7 @@ class Problem(falcon.HTTPError):
         self.reason, self.detail, self.members = reason, detail, members or {}
 
 
-def install(app: falcon.asgi.App[Any, Any], refetch: Callable[[UUID], Awaitable[None]]) -> None:
+def add_error_handlers(app: falcon.asgi.App[Any, Any], refetch: Callable[[UUID], Awaitable[None]]) -> None:
     """Answer every error with problem details, and on the dashboard with a page.
 
     Args:
@@ -141,7 +141,7 @@ def status_of(error: ParsegateError) -> int:
     return STATUS_BY_REASON.get(error.reason, by_class)
 
 
-def sentence(detail: str) -> str:
+def capitalize_detail(detail: str) -> str:
     """The detail with a capital letter, unless it begins with the name of a field, which stays as it is."""
     first = detail.split(" ", 1)[0]
     is_name = not first.isalpha() or first in FIELD_NAMES
@@ -153,10 +153,10 @@ async def _on_http_error(
 ) -> None:
     status = error.status_code
     if isinstance(error, Problem):
-        _answer(req, resp, status, error.reason, error.detail, error.members)
+        _render(req, resp, status, error.reason, error.detail, error.members)
     else:
         reason = HTTPStatus(status).phrase.lower().replace(" ", "_").replace("-", "_")
-        _answer(req, resp, status, reason, error.description or HTTPStatus(status).description, {})
+        _render(req, resp, status, reason, error.description or HTTPStatus(status).description, {})
     if error.headers:
         resp.set_headers(error.headers)
 
@@ -170,7 +170,7 @@ async def _on_parsegate_error(
         status = 422
     if status >= 500:
         log.error("request failed", reason=error.reason, error=str(error), correlation_id=correlation_id(req))
-    _answer(req, resp, status, error.reason, GENERAL_WORDS.get(status, str(error)), {})
+    _render(req, resp, status, error.reason, GENERIC_DETAILS.get(status, str(error)), {})
     if isinstance(error, Misconfigured) and not isinstance(error, WrongSchema):
         resp.set_header("X-Should-Retry", "false")  # what the official SDK goes by: a person must act first
     elif status == 503:
@@ -183,10 +183,10 @@ async def _on_unexpected_error(
     req: falcon.asgi.Request, resp: falcon.asgi.Response, error: Exception, _params: dict[str, Any]
 ) -> None:
     log.error("unexpected error", exc_info=error, correlation_id=correlation_id(req))
-    _answer(req, resp, 500, "internal_error", GENERAL_WORDS[500], {})
+    _render(req, resp, 500, "internal_error", GENERIC_DETAILS[500], {})
 
 
-def _answer(
+def _render(
     req: falcon.asgi.Request,
     resp: falcon.asgi.Response,
     status: int,
@@ -194,28 +194,28 @@ def _answer(
     detail: str,
     members: Mapping[str, Any],
 ) -> None:
-    if is_page(route_of(req)):
+    if is_dashboard(route_of(req)):
         req.context.problem = reason
-        show_error(resp, status, sentence(detail), correlation_id(req))
+        send_error_page(resp, status, capitalize_detail(detail), correlation_id(req))
         return
     if is_llamacloud(route_of(req)):
-        said: Any = sentence(detail)
+        content: Any = capitalize_detail(detail)
         if status == 422:
-            said = [{"loc": members.get("loc", ["body"]), "msg": said, "type": reason}]
-        more = {"correlation_id": correlation_id(req)} if status >= 500 else {}
-        _finish(req, resp, status, reason, {"detail": said, **more})
+            content = [{"loc": members.get("loc", ["body"]), "msg": content, "type": reason}]
+        extra = {"correlation_id": correlation_id(req)} if status >= 500 else {}
+        _set_body(req, resp, status, reason, {"detail": content, **extra})
         resp.content_type = falcon.MEDIA_JSON
         return
     body = {
         "type": f"/problems/{reason}",
         "title": reason.replace("_", " ").capitalize(),
         "status": status,
-        "detail": sentence(detail),
+        "detail": capitalize_detail(detail),
         "instance": quote(req.path),
         "correlation_id": correlation_id(req),
         **members,
     }
-    _finish(req, resp, status, reason, body)
+    _set_body(req, resp, status, reason, body)
     resp.content_type = MEDIA_TYPE
 
 
@@ -224,7 +224,7 @@ def is_llamacloud(path: str) -> bool:
     return path.startswith(("/api/v2/", "/api/v1/beta/", "/api/parsing/", "/api/v1/parsing/"))
 
 
-def _finish(
+def _set_body(
     req: falcon.asgi.Request, resp: falcon.asgi.Response, status: int, reason: str, body: Mapping[str, Any]
 ) -> None:
     req.context.problem = reason

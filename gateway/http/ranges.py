@@ -10,7 +10,7 @@ from gateway.http.problems import Problem
 _RANGE: Final = re.compile(r"bytes=(\d{0,18})-(\d{0,18})")
 
 
-def asked_range(header: str | None, size: int) -> tuple[int, int] | None:
+def parse_range(header: str | None, size: int) -> tuple[int, int] | None:
     """The first and last byte that a `Range` header asks for; None for the whole.
 
     Args:
@@ -30,6 +30,6 @@ def asked_range(header: str | None, size: int) -> tuple[int, int] | None:
     else:
         first, last = max(0, size - int(match[2])), size - 1
     if first > last:
-        words = f"The requested range is outside the result, which has {size} bytes."
-        raise Problem(416, "range_not_satisfiable", words, headers={"Content-Range": f"bytes */{size}"})
+        detail = f"The requested range is outside the result, which has {size} bytes."
+        raise Problem(416, "range_not_satisfiable", detail, headers={"Content-Range": f"bytes */{size}"})
     return first, last

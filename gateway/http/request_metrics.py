@@ -13,7 +13,7 @@ from prometheus_client.core import HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 BUCKETS_S: Final = (0.005, 0.025, 0.1, 0.25, 1, 2.5, 10)
-KNOWN: Final = frozenset({"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS"})
+KNOWN_METHODS: Final = frozenset({"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS"})
 
 
 class RequestTimes(Collector):
@@ -31,10 +31,10 @@ class RequestTimes(Collector):
         GCCollector(registry=self.registry)
         self.registry.register(self)
 
-    def note(self, method: str, route: str, status: int, seconds: float, count: int = 1) -> None:
+    def observe(self, method: str, route: str, status: int, seconds: float, count: int = 1) -> None:
         """A request was answered, or `count` that took as long."""
         # A client may send any method: a series for each would never go away.
-        labels = (method if method in KNOWN else "other", route, str(status))
+        labels = (method if method in KNOWN_METHODS else "other", route, str(status))
         with self._lock:
             self._counts.setdefault(labels, [0] * (len(BUCKETS_S) + 1))[bisect_left(BUCKETS_S, seconds)] += count
             self._sums_s[labels] = self._sums_s.get(labels, 0.0) + seconds * count

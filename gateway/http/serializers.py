@@ -16,19 +16,19 @@ Time = Annotated[str, Field(json_schema_extra={"format": "date-time"})]
 """RFC 3339 in UTC."""
 
 
-def number(amount: Decimal) -> int | float:
+def json_number(amount: Decimal) -> int | float:
     """A JSON number."""
     return int(amount) if amount == amount.to_integral_value() else float(amount)
 
 
 def credits_number(amount: int) -> int | float:
     """Millicredits as credits."""
-    return number(to_credits(amount))
+    return json_number(to_credits(amount))
 
 
 def usd_number(amount: int, usd_per_credit: Decimal) -> int | float:
     """Millicredits as dollars."""
-    return number(to_usd(amount, usd_per_credit))
+    return json_number(to_usd(amount, usd_per_credit))
 
 
 @overload

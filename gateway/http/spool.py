@@ -11,15 +11,15 @@ from uuid import UUID
 from weakref import WeakValueDictionary
 
 from domain.errors import OrderRefused
-from domain.job.submission import size_limit
-from gateway.http.bodies import Allowance, in_chunks
+from domain.job.submission import describe_size_limit
+from gateway.http.bodies import ByteQuota, in_chunks
 from gateway.http.threads import run_in
 
-MOST_BYTES: Final = 2_000_000_000
+MAX_BYTES_PER_TOKEN: Final = 2_000_000_000
 """Of all copies for one token together, which need not even be one that may order."""
 
 
-class Copies:
+class Spool:
     """Copies in this process.
 
     Args:
@@ -27,13 +27,15 @@ class Copies:
         most_bytes: see `MOST_BYTES`; a document of the largest size always fits.
     """
 
-    def __init__(self, pool: ThreadPoolExecutor, max_bytes: int, *, most_bytes: int = MOST_BYTES) -> None:
+    def __init__(
+        self, pool: ThreadPoolExecutor, max_bytes: int, *, max_bytes_per_token: int = MAX_BYTES_PER_TOKEN
+    ) -> None:
         self._pool, self._max_bytes = pool, max_bytes
-        self._most_bytes = max(most_bytes, max_bytes)
-        self._rooms = WeakValueDictionary[UUID, Allowance]()
+        self._max_bytes_per_token = max(max_bytes_per_token, max_bytes)
+        self._quotas = WeakValueDictionary[UUID, ByteQuota]()
 
     @asynccontextmanager
-    async def of(self, stream: AsyncIterable[bytes], filename: str, token_id: UUID) -> AsyncIterator[IO[bytes]]:
+    async def write(self, stream: AsyncIterable[bytes], filename: str, token_id: UUID) -> AsyncIterator[IO[bytes]]:
         """A copy of what comes, for the length of the block.
 
         Raises:
@@ -41,16 +43,16 @@ class Copies:
             Problem: 503, the token's other copies are too large.
             OSError: it can't be written.
         """
-        room = self._rooms.setdefault(token_id, Allowance(self._most_bytes))
+        quota = self._quotas.setdefault(token_id, ByteQuota(self._max_bytes_per_token))
         copy: IO[bytes] = await run_in(self._pool, TemporaryFile)
         size = 0
         try:
             async for chunk in in_chunks(stream):
-                room.take(len(chunk))
+                quota.acquire(len(chunk))
                 size += len(chunk)
                 if size > self._max_bytes:
-                    words = f"File {filename!r} exceeds {size_limit(self._max_bytes)}."
-                    raise OrderRefused(words, reason="file_too_large")
+                    detail = f"File {filename!r} exceeds {describe_size_limit(self._max_bytes)}."
+                    raise OrderRefused(detail, reason="file_too_large")
                 await run_in(self._pool, copy.write, chunk)
             if not size:
                 raise OrderRefused(f"File {filename!r} is empty.", reason="file_empty")
@@ -59,4 +61,4 @@ class Copies:
             try:
                 await run_in(self._pool, copy.close)
             finally:
-                room.give_back(size)
+                quota.release(size)

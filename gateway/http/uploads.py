@@ -19,23 +19,23 @@ from falcon.asgi.multipart import BodyPart, MultipartForm
 from falcon.media.multipart import MultipartFormHandler, MultipartParseOptions
 
 from domain.errors import OrderRefused
-from domain.job.submission import safe_filename, size_limit
+from domain.job.submission import describe_size_limit, safe_filename
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, declared_length, in_chunks, media_type
-from gateway.http.concurrency_limit import Places
-from gateway.http.middleware import check_token_again, header_text
+from gateway.http.concurrency_limit import ConcurrencyLimit
+from gateway.http.middleware import header_text, recheck_token
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.openapi.description import FORM
 from gateway.v1.documents.submission import FIELDS
-from models.jobs.records import Content
+from models.jobs.records import StoredFile
 from models.storage.store import STAGING, Store, Writer
 
 MAX_PARTS: Final = 64
-MAX_FIELD: Final = 64 * 1024
+MAX_FIELD_BYTES: Final = 64 * 1024
 """Bytes of one text field."""
-MOST_AT_ONCE: Final = 512
-MOST_A_TOKEN: Final = 256
+MAX_CONCURRENT: Final = 512
+MAX_PER_TOKEN: Final = 256
 """Uploads of one token that may be under way at once on one route."""
 
 
@@ -53,7 +53,7 @@ class Upload:
     fields: dict[str, list[str]]
     filename: str | None
     path: str
-    content: Content
+    content: StoredFile
 
 
 Form = tuple[dict[str, list[str]], Upload | None]
@@ -61,14 +61,14 @@ Form = tuple[dict[str, list[str]], Upload | None]
 
 
 @dataclass
-class _Draft:
+class _PartialUpload:
     path: str = field(default_factory=lambda: f"{STAGING}/{uuid4()}")
     fields: dict[str, list[str]] = field(default_factory=dict)
     filename: str | None = None
     writer: Writer | None = None
 
 
-class UploadDesk:
+class UploadReceiver:
     """Receives uploads.
 
     Args:
@@ -87,10 +87,10 @@ class UploadDesk:
     ) -> None:
         self._store, self._pool, self._max_bytes, self._fields = store, pool, max_bytes, fields
         options = MultipartParseOptions()
-        options.max_body_part_count, options.max_body_part_buffer_size = max_parts, MAX_FIELD
+        options.max_body_part_count, options.max_body_part_buffer_size = max_parts, MAX_FIELD_BYTES
         self._handler = MultipartFormHandler(options)
-        words = "Too many uploads are in progress. Try again later."
-        self._places = Places(MOST_AT_ONCE, MOST_A_TOKEN, "too_many_uploads", words)
+        detail = "Too many uploads are in progress. Try again later."
+        self._limit = ConcurrencyLimit(MAX_CONCURRENT, MAX_PER_TOKEN, "too_many_uploads", detail)
 
     @asynccontextmanager
     async def receive(self, req: falcon.asgi.Request) -> AsyncIterator[Upload]:
@@ -111,18 +111,18 @@ class UploadDesk:
         """Like `receive`, for a form whose file is optional."""
         self._check_length(req)
         bearer = bearer_of(req)
-        self._places.check(bearer)
-        with self._places.held(bearer):
+        self._limit.check(bearer)
+        with self._limit.acquire(bearer):
             async with self._received(req) as form:
                 yield form
 
     @asynccontextmanager
     async def _received(self, req: falcon.asgi.Request) -> AsyncIterator[Form]:
-        draft = _Draft()
+        draft = _PartialUpload()
         try:
             await self._read_form(await self._form(req), draft)
             content = None if draft.writer is None else await run_in(self._pool, draft.writer.commit)
-            await check_token_again(req)
+            await recheck_token(req)
             yield draft.fields, None if content is None else Upload(draft.fields, draft.filename, draft.path, content)
         finally:
             if draft.writer is not None:
@@ -130,8 +130,8 @@ class UploadDesk:
 
     def _check_length(self, req: falcon.asgi.Request) -> None:
         declared = declared_length(req)
-        if declared is not None and declared > self._max_bytes + MAX_PARTS * MAX_FIELD:
-            raise OrderRefused(f"The file exceeds {size_limit(self._max_bytes)}.", reason="file_too_large")
+        if declared is not None and declared > self._max_bytes + MAX_PARTS * MAX_FIELD_BYTES:
+            raise OrderRefused(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
 
     async def _form(self, req: falcon.asgi.Request) -> MultipartForm:
         if media_type(req) != FORM:
@@ -140,7 +140,7 @@ class UploadDesk:
         assert isinstance(form, MultipartForm)
         return form
 
-    async def _read_form(self, form: MultipartForm, draft: _Draft) -> None:
+    async def _read_form(self, form: MultipartForm, draft: _PartialUpload) -> None:
         async for part in form:
             name, filename = part_names(part)
             if name == "file":
@@ -189,10 +189,10 @@ async def part_text(part: BodyPart, name: str) -> str:
         OrderRefused: it is not UTF-8, or a text that can't be stored.
     """
     try:
-        said = (await part.get_data()).decode()
-        check_text(said)
+        text = (await part.get_data()).decode()
+        check_text(text)
     except UnicodeDecodeError:
         raise OrderRefused(f"Field {name!r} is not valid UTF-8.") from None
     except ValueError as error:
         raise OrderRefused(f"Invalid field {name!r}: {error}") from None
-    return said
+    return text

@@ -16,82 +16,82 @@ from typing_extensions import TypedDict
 
 from domain.errors import OrderRefused
 from domain.job.reader_format import ReaderFormat
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.money.pricing import OPTIONS_SCHEMA, TIERS
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import json_of
-from gateway.http.middleware import check_token_again, header_text
+from gateway.http.bodies import parse_json_body
+from gateway.http.middleware import header_text, recheck_token
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload
-from gateway.llamacloud.budget import BudgetDesk
-from gateway.llamacloud.parameters import REFUSED, Metadata, order_of
-from gateway.llamacloud.views import parsed_id
-from gateway.llamacloud.webhooks import MOST, WebhookAsked, WebhookDesk
-from gateway.v1.documents.resource import FIRST_LOOK, place
-from gateway.v1.documents.submission import HttpUrl, OrderDesk
-from gateway.v1.money.page_counts import CountingDesk
+from gateway.llamacloud.budget import BudgetPrecheck
+from gateway.llamacloud.parameters import UNSUPPORTED_FIELDS, Metadata, parse_create_request
+from gateway.llamacloud.views import parse_id
+from gateway.llamacloud.webhooks import MAX_WEBHOOKS, WebhookParser, WebhookRequest
+from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload
+from gateway.v1.documents.submission import HttpUrl, SubmissionValidator
+from gateway.v1.money.page_counts import PageCounter
 from models.jobs.reader_jobs import set_format
-from models.jobs.records import Accepted, Content, accept_order, get_job
+from models.jobs.records import Accepted, StoredFile, accept_submission, get_job
 from models.jobs.redo import WITHOUT_RESULT
-from models.jobs.repeated_calls import made_once, was_made
+from models.jobs.repeated_calls import create_once, find_call_job
 from models.outbox.job_webhooks import Webhook, add_webhooks
 from models.storage.files import get_file
 from models.storage.store import STAGING
 from models.tables import Job
 
-REPEATS: Final = "x-stainless-retry-count"
+RETRY_COUNT_HEADER: Final = "x-stainless-retry-count"
 """The SDK's header: how often it has sent this call before."""
-REPEATED_WITHIN: Final = timedelta(minutes=30)
+RETRY_WINDOW: Final = timedelta(minutes=30)
 """How long after its call has failed a repeat may begin: the SDK waits for an answer, and then some seconds."""
-NAMELESS: Final = "document"
+DEFAULT_FILENAME: Final = "document"
 
 
-def _also(schema: dict[str, Any]) -> None:
+def _add_option_properties(schema: dict[str, Any]) -> None:
     """Options stand beside the order here; what is refused may be there if it says nothing."""
     properties = schema["properties"]
-    properties |= {name: one for name, one in OPTIONS_SCHEMA["properties"].items() if name not in properties}
-    properties |= {name: {"enum": [None, False, 0, "", [], {}]} for name in sorted(REFUSED)}
+    properties |= {name: option for name, option in OPTIONS_SCHEMA["properties"].items() if name not in properties}
+    properties |= {name: {"enum": [None, False, 0, "", [], {}]} for name in sorted(UNSUPPORTED_FIELDS)}
 
 
-class _Configured(TypedDict):
+class _CreateRequestBase(TypedDict):
     """What every create call says."""
 
-    __pydantic_config__ = ConfigDict(extra="forbid", json_schema_extra=_also)  # type: ignore[misc]
+    __pydantic_config__ = ConfigDict(extra="forbid", json_schema_extra=_add_option_properties)  # type: ignore[misc]
 
     tier: Annotated[str, Field(json_schema_extra={"enum": list(TIERS)})]
     version: str
     user_metadata: NotRequired[Metadata | None]
-    webhook_configurations: NotRequired[Annotated[list[WebhookAsked], Field(max_length=MOST)] | None]
+    webhook_configurations: NotRequired[Annotated[list[WebhookRequest], Field(max_length=MAX_WEBHOOKS)] | None]
     client_name: NotRequired[Any]
 
 
-class ByFile(_Configured):
+class ParseFileRequest(_CreateRequestBase):
     """A request to parse a previously uploaded file."""
 
     file_id: str
     source_url: NotRequired[None]
 
 
-class ByUrl(_Configured):
+class ParseUrlRequest(_CreateRequestBase):
     """A request to parse the file at a URL."""
 
     source_url: HttpUrl
     file_id: NotRequired[None]
 
 
-class Creation:
+class JobCreator:
     """Makes jobs out of create calls."""
 
-    def __init__(self, dependencies: Dependencies, counting: CountingDesk) -> None:
+    def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._nudge, self._monotonic = dependencies.nudge_job, dependencies.monotonic
-        self._in_turn = dependencies.read
-        self._orders, self._webhooks = OrderDesk(dependencies.settings), WebhookDesk(dependencies)
-        self._budget = BudgetDesk(dependencies, counting)
+        self._enqueue, self._monotonic = dependencies.nudge_job, dependencies.monotonic
+        self._read_bounded = dependencies.read
+        self._submissions, self._webhooks = SubmissionValidator(dependencies.settings), WebhookParser(dependencies)
+        self._budget = BudgetPrecheck(dependencies, counting)
 
-    async def by_reference(self, req: falcon.asgi.Request, body: bytes) -> Job:
+    async def from_reference(self, req: falcon.asgi.Request, body: bytes) -> Job:
         """A job for a file that was uploaded before, or for a URL.
 
         Raises:
@@ -100,39 +100,43 @@ class Creation:
             OrderRefused: 422.
             Problem: 402, no budget has room for it, and the policy is `reject`.
         """
-        said, fields, extras = await self._in_turn(req, len(body), lambda: self._read(json_of(body)))
-        file_id, url = said.get("file_id"), said.get("source_url")
+        request, fields, extras = await self._read_bounded(
+            req, len(body), lambda: self._parse_request(parse_json_body(body))
+        )
+        file_id, url = request.get("file_id"), request.get("source_url")
         if (file_id is None) == (url is None):
             raise OrderRefused("Specify exactly one of file_id and source_url.")
-        call = await self._call(req, said, "")
+        call = await self._identify_call(req, request, "")
         if url is not None:
-            return await self._by_url(req, call, url, fields, extras)
+            return await self._create_from_url(req, call, url, fields, extras)
         if not isinstance(file_id, str):
             raise OrderRefused("file_id must be a string.")
-        file = await run_in(self._pool, get_file, parsed_id(file_id), bearer_of(req).tenant)
-        order = self._orders.order(req, fields | {"filename": file.name, "document_id": str(uuid4())})
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
+        submission = self._submissions.validate(req, fields | {"filename": file.name, "document_id": str(uuid4())})
         staged = f"{STAGING}/{uuid4()}"
-        await run_in(self._pool, self._store.share, file.path, staged)
-        upload = Upload({}, file.name, staged, Content(file.sha256, file.bytes))
+        await run_in(self._pool, self._store.link, file.path, staged)
+        upload = Upload({}, file.name, staged, StoredFile(file.sha256, file.bytes))
         try:
-            await self._check_room(req, call, order, upload)
-            return await self._make(call, lambda: self._place(order, upload, extras, call.who), "check_budget")
+            await self._check_budget(req, call, submission, upload)
+            return await self._create_and_enqueue(
+                call, lambda: self._accept_upload(submission, upload, extras, call.who), "check_budget"
+            )
         finally:
             await run_in(self._pool, self._store.delete, staged)
 
-    async def by_upload(self, req: falcon.asgi.Request, upload: Upload, said: object) -> Job:
+    async def from_upload(self, req: falcon.asgi.Request, upload: Upload, request: object) -> Job:
         """A job for bytes that came with the call.
 
         Raises:
             OrderRefused: 422.
         """
-        said, fields, extras = self._read(said)
-        if said.get("file_id") is not None or said.get("source_url") is not None:
+        request, fields, extras = self._parse_request(request)
+        if request.get("file_id") is not None or request.get("source_url") is not None:
             raise OrderRefused("file_id and source_url cannot be combined with an upload.")
-        call = await self._call(req, said, _content_of(upload))
-        return await self._by_upload(req, call, upload, fields, extras)
+        call = await self._identify_call(req, request, _upload_fingerprint(upload))
+        return await self._create_from_upload(req, call, upload, fields, extras)
 
-    async def by_reader(
+    async def from_reader(
         self, req: falcon.asgi.Request, upload: Upload | None, request: dict[str, Any], reader_format: ReaderFormat
     ) -> Job:
         """A job for LlamaIndex's reader.
@@ -145,108 +149,122 @@ class Creation:
             OrderRefused: 422.
             Problem: 402, no budget has room for it, and the policy is `reject`.
         """
-        _, fields, extras = self._read(request)
+        _, fields, extras = self._parse_request(request)
         extras = replace(extras, reader_format=reader_format)
-        call = await self._call(req, request | reader_format.changes(), "" if upload is None else _content_of(upload))
+        call = await self._identify_call(
+            req, request | reader_format.changes(), "" if upload is None else _upload_fingerprint(upload)
+        )
         # The reader retries without saying so: any call that was made before may be a retry.
-        call = replace(call, is_repeat=True, stale=await run_in(self._pool, _stale_job, call))
+        call = replace(call, is_retry=True, stale_job_id=await run_in(self._pool, _find_stale_job, call))
         if upload is None:
-            return await self._by_url(req, call, request["source_url"], fields, extras)
-        return await self._by_upload(req, call, upload, fields, extras)
+            return await self._create_from_url(req, call, request["source_url"], fields, extras)
+        return await self._create_from_upload(req, call, upload, fields, extras)
 
-    async def _by_url(
+    async def _create_from_url(
         self, req: falcon.asgi.Request, call: _Call, url: object, fields: dict[str, Any], extras: Extras
     ) -> Job:
-        order = self._orders.order(req, fields | {"source_url": url, "document_id": str(uuid4())})
-        await self._check_room(req, call, order, None)
-        return await self._make(call, lambda: self._note(order, extras, call.who), "fetch_source")
+        submission = self._submissions.validate(req, fields | {"source_url": url, "document_id": str(uuid4())})
+        await self._check_budget(req, call, submission, None)
+        return await self._create_and_enqueue(
+            call, lambda: self._accept_url(submission, extras, call.who), "fetch_source"
+        )
 
-    async def _by_upload(
+    async def _create_from_upload(
         self, req: falcon.asgi.Request, call: _Call, upload: Upload, fields: dict[str, Any], extras: Extras
     ) -> Job:
-        order = self._orders.order(req, fields | {"filename": upload.filename or NAMELESS, "document_id": str(uuid4())})
-        await self._check_room(req, call, order, upload)
-        return await self._make(call, lambda: self._place(order, upload, extras, call.who), "check_budget")
+        submission = self._submissions.validate(
+            req, fields | {"filename": upload.filename or DEFAULT_FILENAME, "document_id": str(uuid4())}
+        )
+        await self._check_budget(req, call, submission, upload)
+        return await self._create_and_enqueue(
+            call, lambda: self._accept_upload(submission, upload, extras, call.who), "check_budget"
+        )
 
-    def _read(self, said: object) -> tuple[dict[str, Any], dict[str, Any], Extras]:
+    def _parse_request(self, request: object) -> tuple[dict[str, Any], dict[str, Any], Extras]:
         """What was said, as the object that it must be; the fields of its order, and what is beside that."""
-        fields, metadata, webhooks = order_of(said)
-        assert isinstance(said, dict)
-        return said, fields, Extras(metadata, self._webhooks.read(webhooks))
+        fields, metadata, webhooks = parse_create_request(request)
+        assert isinstance(request, dict)
+        return request, fields, Extras(metadata, self._webhooks.parse(webhooks))
 
-    async def _call(self, req: falcon.asgi.Request, said: Mapping[str, Any], content: str) -> _Call:
-        bearer, repeats = bearer_of(req), header_text(req, REPEATS) or ""
-        text = json.dumps([str(bearer.token_id), req.path, said, content], sort_keys=True)
-        is_repeat = repeats.isascii() and repeats.isdigit() and int(repeats[:9]) > 0
+    async def _identify_call(self, req: falcon.asgi.Request, request: Mapping[str, Any], content: str) -> _Call:
+        bearer, retry_count = bearer_of(req), header_text(req, RETRY_COUNT_HEADER) or ""
+        text = json.dumps([str(bearer.token_id), req.path, request, content], sort_keys=True)
+        is_retry = retry_count.isascii() and retry_count.isdigit() and int(retry_count[:9]) > 0
         # A body may have taken hours to come.
-        since_head = timedelta(seconds=self._monotonic() - req.context.started)
-        arrived_at = await run_in(self._pool, self._clock) - since_head
-        call = _Call(sha256(text.encode()).hexdigest(), bearer.name, is_repeat, arrived_at)
+        elapsed = timedelta(seconds=self._monotonic() - req.context.started)
+        arrived_at = await run_in(self._pool, self._clock) - elapsed
+        call = _Call(sha256(text.encode()).hexdigest(), bearer.name, is_retry, arrived_at)
         # What failed long ago came of another call that said the same.
-        return replace(call, stale=await run_in(self._pool, _stale_job, call, REPEATED_WITHIN)) if is_repeat else call
+        return (
+            replace(call, stale_job_id=await run_in(self._pool, _find_stale_job, call, RETRY_WINDOW))
+            if is_retry
+            else call
+        )
 
-    async def _check_room(self, req: falcon.asgi.Request, call: _Call, order: Order, upload: Upload | None) -> None:
+    async def _check_budget(
+        self, req: falcon.asgi.Request, call: _Call, submission: Submission, upload: Upload | None
+    ) -> None:
         """See `BudgetDesk.check`. A repeat gets the job that its call has made, whatever room there is by now."""
         try:
-            await self._budget.check(order, upload, call.who)
+            await self._budget.check(submission, upload, call.who)
         except Problem:
-            if not call.is_repeat:
+            if not call.is_retry:
                 raise
-            if await run_in(self._pool, was_made, call.sha256, call.arrived_at) in (None, call.stale):
+            if await run_in(self._pool, find_call_job, call.sha256, call.arrived_at) in (None, call.stale_job_id):
                 raise
         if upload is not None:
             # It was copied or counted meanwhile, which takes its time.
-            await check_token_again(req)
+            await recheck_token(req)
 
-    async def _make(self, call: _Call, make: Callable[[], UUID], actor: str) -> Job:
-        job, created = await run_in(self._pool, self._once, call, make)
+    async def _create_and_enqueue(self, call: _Call, create: Callable[[], UUID], actor: str) -> Job:
+        job, created = await run_in(self._pool, self._create_once, call, create)
         if created:
-            await self._nudge(actor, job)
+            await self._enqueue(actor, job)
         return job
 
-    def _once(self, call: _Call, make: Callable[[], UUID]) -> tuple[Job, bool]:
+    def _create_once(self, call: _Call, create: Callable[[], UUID]) -> tuple[Job, bool]:
         now = self._clock()
-        job_id, created = made_once(
-            call.sha256, make, is_repeat=call.is_repeat, arrived_at=call.arrived_at, now=now, stale=call.stale
+        job_id, created = create_once(
+            call.sha256, create, is_repeat=call.is_retry, arrived_at=call.arrived_at, now=now, stale=call.stale_job_id
         )
         return get_job(job_id), created
 
-    def _note(self, order: Order, extras: Extras, who: str) -> UUID:
+    def _accept_url(self, submission: Submission, extras: Extras, who: str) -> UUID:
         now = self._clock()
-        accepted = accept_order(
-            order, who=who, now=now, due_at=now + FIRST_LOOK, user_metadata=extras.metadata, token=who
+        accepted = accept_submission(
+            submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, user_metadata=extras.metadata, token=who
         )
-        return self._with_extras(accepted, extras)
+        return self._save_extras(accepted, extras)
 
-    def _place(self, order: Order, upload: Upload, extras: Extras, who: str) -> UUID:
+    def _accept_upload(self, submission: Submission, upload: Upload, extras: Extras, who: str) -> UUID:
         now = self._clock()
-        accepted = place(order, upload, self._store, who=who, now=now, user_metadata=extras.metadata)
-        return self._with_extras(accepted, extras)
+        accepted = accept_upload(submission, upload, self._store, who=who, now=now, user_metadata=extras.metadata)
+        return self._save_extras(accepted, extras)
 
-    def _with_extras(self, accepted: Accepted, extras: Extras) -> UUID:
+    def _save_extras(self, accepted: Accepted, extras: Extras) -> UUID:
         add_webhooks(accepted.job, extras.webhooks, self._clock())
         if extras.reader_format is not None:
             set_format(accepted.job.job_id, extras.reader_format)
         return accepted.job.job_id
 
 
-def _content_of(upload: Upload) -> str:
-    return f"{upload.content.sha256} {upload.filename or NAMELESS}"
+def _upload_fingerprint(upload: Upload) -> str:
+    return f"{upload.content.sha256} {upload.filename or DEFAULT_FILENAME}"
 
 
-def _stale_job(call: _Call, ago: timedelta = timedelta()) -> UUID | None:
+def _find_stale_job(call: _Call, min_age: timedelta = timedelta()) -> UUID | None:
     """The job that the same call has made before, if it serves nobody any more.
 
     Args:
         ago: since when it must have been so, before this call came.
     """
-    job_id = was_made(call.sha256, call.arrived_at)
+    job_id = find_call_job(call.sha256, call.arrived_at)
     job = None if job_id is None else get_job(job_id)
     if job is not None and job.reader_finished:
         return job_id
     if job is None or (job.document.deleted_at is None and job.state not in WITHOUT_RESULT):
         return None
-    return job_id if (job.finished_at or call.arrived_at) <= call.arrived_at - ago else None
+    return job_id if (job.finished_at or call.arrived_at) <= call.arrived_at - min_age else None
 
 
 @dataclass(frozen=True)
@@ -270,6 +288,6 @@ class _Call:
 
     sha256: str
     who: str
-    is_repeat: bool
+    is_retry: bool
     arrived_at: datetime
-    stale: UUID | None = None
+    stale_job_id: UUID | None = None

@@ -11,8 +11,8 @@ from pydantic import Field
 
 from domain.job.artifacts import FILES_PART, IMAGES_PART, LINK_FIELD, Artifact, has_links
 from gateway.http.problems import Problem
-from gateway.llamacloud.job_metadata import as_callers, identifies_job, job_metadata
-from gateway.v1.results.parts import NOT_ALWAYS_ON_FAST, ResultParts, lacks_on_fast
+from gateway.llamacloud.job_metadata import identifies_job, job_metadata, sanitize_metadata
+from gateway.v1.results.parts import OPTIONAL_ON_FAST_TIER, ResultParts, is_missing_on_fast_tier
 from models.storage.result_archive import ResultArchive
 from models.tables import Job
 
@@ -28,7 +28,7 @@ FILES: Final[Mapping[str, str]] = {
 """Expansions that describe one file, each with its key in `result_content_metadata`."""
 REBUILT_FILES: Final = ("text", "markdown", "items", "metadata")
 """Files that are made from the inline result if the provider described none under that key."""
-_OTHER_KEYS: Final[Mapping[str, str]] = {"md": "markdown", "fullText": "text_full", "json": "items"}
+_KEY_ALIASES: Final[Mapping[str, str]] = {"md": "markdown", "fullText": "text_full", "json": "items"}
 """The keys that some of the provider's documentation shows instead."""
 USAGE: Final = "usage"
 EXPANSIONS: Final = (*CONTENT, "job_metadata", *FILES, USAGE, IMAGES_PART, FILES_PART)
@@ -48,7 +48,7 @@ class ResultLinks:
     to_rebuilt: Callable[[str], str]
 
 
-def known_expansions(requested: Iterable[str]) -> list[str]:
+def validate_expansions(requested: Iterable[str]) -> list[str]:
     """The expansions, each once.
 
     Raises:
@@ -67,12 +67,12 @@ def check_available(job: Job, archive: ResultArchive | None, names: Iterable[str
         Problem: 400.
     """
     for name in names:
-        if lacks_on_fast(job, archive, name):
-            subject = NOT_ALWAYS_ON_FAST[name].capitalize()
+        if is_missing_on_fast_tier(job, archive, name):
+            subject = OPTIONAL_ON_FAST_TIER[name].capitalize()
             raise Problem(400, "not_on_fast", f"{subject} expansion is not available for FAST tier jobs.")
 
 
-def without_result(names: Sequence[str]) -> Fields:
+def null_fields(names: Sequence[str]) -> Fields:
     """The requested fields of a job that has no result: each is null."""
     return {FILES_PART if name in FILES else name: b"null" for name in names if name != USAGE}
 
@@ -91,13 +91,13 @@ def expand(parts: ResultParts, names: Sequence[str], image_filenames: Collection
     fields = _unrequested(parts, links)
     for name in names:
         if name in CONTENT:
-            fields[name] = parts.encoded(name) or b"null"
+            fields[name] = parts.read_json(name) or b"null"
         elif name == "job_metadata":
             page_count = parts.job.parsed_pages or len(parts.pages["pages"])
             fields[name] = _encode(job_metadata(parts.job, parts.archive, page_count))
         elif name == IMAGES_PART:
             fields[name] = _encode(_images(parts, image_filenames, links))
-        elif name in FILES and (described := _linked(parts, name, links)):
+        elif name in FILES and (described := _load_with_links(parts, name, links)):
             fields[name] = _encode(described)
     if files := _files(parts, names, links):
         fields[FILES_PART] = _encode(files)
@@ -119,16 +119,16 @@ def _unrequested(parts: ResultParts, links: ResultLinks) -> Fields:
         if name in EXPANSIONS or identifies_job(name):
             continue
         if name == "raw_parameters":
-            fields[name] = _encode(as_callers(archive.load_part(name), parts.job))
+            fields[name] = _encode(sanitize_metadata(archive.load_part(name), parts.job))
         elif has_links(name):
-            fields[name] = _encode(_linked(parts, name, links))
+            fields[name] = _encode(_load_with_links(parts, name, links))
         else:
             fields[name] = archive.read_part(name) or b"null"
     return fields
 
 
 def _images(parts: ResultParts, filenames: Collection[str], links: ResultLinks) -> dict[str, Any]:
-    stored = _linked(parts, IMAGES_PART, links) or {"images": [], "total_count": 0}
+    stored = _load_with_links(parts, IMAGES_PART, links) or {"images": [], "total_count": 0}
     if not filenames:
         return stored
     images = [image for image in stored.get("images") or () if image.get("filename") in filenames]
@@ -137,26 +137,26 @@ def _images(parts: ResultParts, filenames: Collection[str], links: ResultLinks) 
 
 def _files(parts: ResultParts, names: Sequence[str], links: ResultLinks) -> dict[str, Any]:
     """`result_content_metadata`. Keys without an expansion of their own, such as `grounded_items`, always come."""
-    stored = _linked(parts, FILES_PART, links)
+    stored = _load_with_links(parts, FILES_PART, links)
     keys = [FILES[name] for name in names if name in FILES]
     if FILES_PART in names:
         keys += REBUILT_FILES
-        keys += [_OTHER_KEYS.get(key, key) for key, entry in stored.items() if entry and entry.get("exists", True)]
+        keys += [_KEY_ALIASES.get(key, key) for key, entry in stored.items() if entry and entry.get("exists", True)]
     # Release 0.1 always had the keys of `REBUILT_FILES`, so another key for the same file does not replace them.
-    described = {*stored, *(_OTHER_KEYS.get(key) for key in stored if _OTHER_KEYS.get(key) not in REBUILT_FILES)}
+    described = {*stored, *(_KEY_ALIASES.get(key) for key in stored if _KEY_ALIASES.get(key) not in REBUILT_FILES)}
     undescribed = {key: _rebuilt_file(parts, key, links) for key in keys if key not in described}
     unrequested = set(FILES.values()) - set(keys)
-    return undescribed | {key: entry for key, entry in stored.items() if _OTHER_KEYS.get(key, key) not in unrequested}
+    return undescribed | {key: entry for key, entry in stored.items() if _KEY_ALIASES.get(key, key) not in unrequested}
 
 
 def _rebuilt_file(parts: ResultParts, key: str, links: ResultLinks) -> dict[str, Any]:
-    content = parts.encoded(key) if key in REBUILT_FILES else None
+    content = parts.read_json(key) if key in REBUILT_FILES else None
     if content is None:
         return {"size_bytes": 0, "exists": False, LINK_FIELD: None}
     return {"size_bytes": len(content), "exists": True, LINK_FIELD: links.to_rebuilt(key)}
 
 
-def _linked(parts: ResultParts, name: str, links: ResultLinks) -> Any:
+def _load_with_links(parts: ResultParts, name: str, links: ResultLinks) -> Any:
     stored = None if parts.archive is None else parts.archive.load_part_with_links(name, links.to_artifact)
     return {} if stored is None else stored
 

@@ -22,22 +22,29 @@ from gateway.http.bodies import parse_json
 from gateway.http.problems import Problem
 from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
-from gateway.http.uploads import Upload, UploadDesk
-from gateway.llamacloud.links import LIFETIME_S, MOST_LIFETIME_S, Links
-from gateway.llamacloud.parameters import MOST_PAGE, PAGES, ids, page_size, text, whole
-from gateway.llamacloud.views import FileSaid, file_view, parsed_id
-from gateway.openapi.description import EMPTY, FORM, JSON, Operation, Parameter, answer
+from gateway.http.uploads import Upload, UploadReceiver
+from gateway.llamacloud.links import LIFETIME_S, MAX_LIFETIME_S, LinkSigner
+from gateway.llamacloud.parameters import (
+    MAX_PAGE_SIZE,
+    PAGINATION_PARAMETERS,
+    id_list_param,
+    int_param,
+    page_size_param,
+    text_param,
+)
+from gateway.llamacloud.views import FileResponse, file_view, parse_id
+from gateway.openapi.description import FORM, JSON, NO_CONTENT, Operation, Parameter, json_response
 from gateway.v1.documents.submission import FILE
 from models.admin.tokens import Bearer, Scope
-from models.storage.files import ORDERS, WantedFiles, add_file, forget_file, get_file, list_files
+from models.storage.files import SORT_KEYS, FileFilter, add_file, delete_file, get_file, list_files
 from models.tables import UploadFile
 
 PURPOSES: Final = ("user_data", "parse", "extract", "split", "classify", "sheet", "agent_app")
 """SDK, `FileCreateParams.purpose`."""
 FIELDS: Final = frozenset({"purpose", "external_file_id", "project_id"})
 MAX_QUERY: Final = 64 * 1024
-MOST_NAME: Final = 255
-ExternalId = Annotated[str, Field(max_length=MOST_NAME)]
+MAX_EXTERNAL_ID_CHARS: Final = 255
+ExternalId = Annotated[str, Field(max_length=MAX_EXTERNAL_ID_CHARS)]
 
 
 class FileForm(BaseModel):
@@ -59,7 +66,7 @@ class FilesFilter(TypedDict, total=False):
     file_ids: list[str] | None
 
 
-class FilesAsked(TypedDict, total=False):
+class FileQueryRequest(TypedDict, total=False):
     """A file query: filters and pagination."""
 
     filter: FilesFilter | None
@@ -67,15 +74,15 @@ class FilesAsked(TypedDict, total=False):
     page_token: str | None
 
 
-class FilesSaid(TypedDict):
+class FileListResponse(TypedDict):
     """A page of files. `next_page_token` is null on the last page."""
 
-    items: list[FileSaid]
+    items: list[FileResponse]
     next_page_token: str | None
     total_size: None
 
 
-class LinkSaid(TypedDict):
+class DownloadUrlResponse(TypedDict):
     """A temporary download URL."""
 
     url: str
@@ -88,24 +95,26 @@ class Files:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT, "GET": Scope.READ}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("uploadFile", {200: answer(FileSaid)}, fails=(413, 415, 422), body={FORM: FileForm}),
+        "POST": Operation(
+            "uploadFile", {200: json_response(FileResponse)}, errors=(413, 415, 422), body={FORM: FileForm}
+        ),
         "GET": Operation(
             "listFiles",
-            {200: answer(FilesSaid)},
-            fails=(422,),
+            {200: json_response(FileListResponse)},
+            errors=(422,),
             parameters=[
-                Parameter("order_by", Literal[ORDERS], "The sort key. Default: `created_at`."),
+                Parameter("order_by", Literal[SORT_KEYS], "The sort key. Default: `created_at`."),
                 Parameter("external_file_id", str, "Return only files with this external id."),
                 Parameter("file_name", str, "Return only files with this name."),
                 Parameter("file_ids", list[str], "Return only files with these ids."),
-                *PAGES,
+                *PAGINATION_PARAMETERS,
             ],
         ),
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock, self._store = dependencies.pool, dependencies.clock, dependencies.store
-        self._uploads = UploadDesk(self._store, self._pool, dependencies.settings.max_file_bytes, FIELDS)
+        self._uploads = UploadReceiver(self._store, self._pool, dependencies.settings.max_file_bytes, FIELDS)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Upload a file.
@@ -119,23 +128,23 @@ class Files:
         """
         bearer = bearer_of(req)
         async with self._uploads.receive(req) as upload:
-            resp.media = await run_in(self._pool, self._keep, upload, bearer)
+            resp.media = await run_in(self._pool, self._save, upload, bearer)
 
-    def _keep(self, upload: Upload, bearer: Bearer) -> FileSaid:
-        said = {name: values[0] for name, values in upload.fields.items() if values[0]}
-        if said.get("purpose") not in PURPOSES:
+    def _save(self, upload: Upload, bearer: Bearer) -> FileResponse:
+        fields = {name: values[0] for name, values in upload.fields.items() if values[0]}
+        if fields.get("purpose") not in PURPOSES:
             raise OrderRefused(f"Invalid purpose. Use one of {', '.join(PURPOSES)}.")
-        external = said.get("external_file_id")
-        if external is not None and len(external) > MOST_NAME:
-            raise OrderRefused(f"external_file_id must have at most {MOST_NAME} characters.")
+        external_id = fields.get("external_file_id")
+        if external_id is not None and len(external_id) > MAX_EXTERNAL_ID_CHARS:
+            raise OrderRefused(f"external_file_id must have at most {MAX_EXTERNAL_ID_CHARS} characters.")
         file_id = uuid4()
         file = UploadFile(
             file_id=file_id,
             tenant=bearer.tenant,
             user_id=bearer.user_id,
             name=upload.filename or "document",
-            purpose=said["purpose"],
-            external_file_id=external,
+            purpose=fields["purpose"],
+            external_file_id=external_id,
             sha256=upload.content.sha256,
             bytes=upload.content.size,
             path=f"files/uploads/{file_id}",
@@ -150,15 +159,18 @@ class Files:
         Raises:
             Problem: 422.
         """
-        asked = text(req, "order_by")
-        order_by = ORDERS[0] if asked is None else asked
-        if order_by not in ORDERS:
-            raise Problem(422, "bad_parameter", f"Invalid order_by. Use one of {', '.join(ORDERS)}.")
-        wanted = WantedFiles(
-            bearer_of(req).tenant, text(req, "external_file_id"), ids(req, "file_ids"), text(req, "file_name")
+        requested_order = text_param(req, "order_by")
+        order_by = SORT_KEYS[0] if requested_order is None else requested_order
+        if order_by not in SORT_KEYS:
+            raise Problem(422, "bad_parameter", f"Invalid order_by. Use one of {', '.join(SORT_KEYS)}.")
+        file_filter = FileFilter(
+            bearer_of(req).tenant,
+            text_param(req, "external_file_id"),
+            id_list_param(req, "file_ids"),
+            text_param(req, "file_name"),
         )
-        size, token = page_size(req), text(req, "page_token")
-        resp.media = await run_in(self._pool, _page, wanted, order_by, size, token)
+        size, token = page_size_param(req), text_param(req, "page_token")
+        resp.media = await run_in(self._pool, _list_page, file_filter, order_by, size, token)
 
 
 class FilesQuery:
@@ -167,7 +179,11 @@ class FilesQuery:
     scopes: Mapping[str, Scope] | None = {"POST": Scope.READ}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
-            "queryFiles", {200: answer(FilesSaid)}, fails=(415, 422), parameters=PAGES[:1], body={JSON: FilesAsked}
+            "queryFiles",
+            {200: json_response(FileListResponse)},
+            errors=(415, 422),
+            parameters=PAGINATION_PARAMETERS[:1],
+            body={JSON: FileQueryRequest},
         )
     }
 
@@ -180,22 +196,22 @@ class FilesQuery:
         Raises:
             Problem: 400, 415, 422.
         """
-        said = await self._read_json(req, MAX_QUERY, 'Send a JSON body, such as {"filter": {...}}.')
-        asked = said.get("filter") if isinstance(said, dict) else said
-        asked = {} if isinstance(said, dict) and asked is None else asked
-        if not isinstance(said, dict) or not isinstance(asked, dict):
+        body = await self._read_json(req, MAX_QUERY, 'Send a JSON body, such as {"filter": {...}}.')
+        filters = body.get("filter") if isinstance(body, dict) else body
+        filters = {} if isinstance(body, dict) and filters is None else filters
+        if not isinstance(body, dict) or not isinstance(filters, dict):
             raise OrderRefused("The request body and its filter must be JSON objects.")
-        wanted = WantedFiles(
+        file_filter = FileFilter(
             bearer_of(req).tenant,
-            _text_of(asked, "external_file_id"),
-            _ids_of(asked),
-            _text_of(asked, "file_name"),
+            _string_field(filters, "external_file_id"),
+            _file_ids_field(filters),
+            _string_field(filters, "file_name"),
         )
-        usual, size, token = page_size(req), said.get("page_size"), _text_of(said, "page_token")
-        size = usual if size is None else size
+        default_size, size, token = page_size_param(req), body.get("page_size"), _string_field(body, "page_token")
+        size = default_size if size is None else size
         if not isinstance(size, int) or isinstance(size, bool) or size <= 0:
             raise OrderRefused("page_size must be a whole number greater than 0.")
-        resp.media = await run_in(self._pool, _page, wanted, "created_at", min(size, MOST_PAGE), token)
+        resp.media = await run_in(self._pool, _list_page, file_filter, "created_at", min(size, MAX_PAGE_SIZE), token)
 
 
 class FileItem:
@@ -203,8 +219,8 @@ class FileItem:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "DELETE": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("getFile", {200: answer(FileSaid)}, fails=(404,)),
-        "DELETE": Operation("deleteFile", {204: EMPTY}, fails=(403, 404)),
+        "GET": Operation("getFile", {200: json_response(FileResponse)}, errors=(404,)),
+        "DELETE": Operation("deleteFile", {204: NO_CONTENT}, errors=(403, 404)),
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -216,7 +232,7 @@ class FileItem:
         Raises:
             NotFound: 404.
         """
-        resp.media = file_view(await run_in(self._pool, get_file, parsed_id(file_id), bearer_of(req).tenant))
+        resp.media = file_view(await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant))
 
     async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
         """Delete a file.
@@ -227,19 +243,19 @@ class FileItem:
             NotFound: 404.
             Problem: 403, the token is bound to a user, and the file is not that user's.
         """
-        await run_in(self._pool, self._delete, parsed_id(file_id), bearer_of(req))
+        await run_in(self._pool, self._delete, parse_id(file_id), bearer_of(req))
         resp.status = falcon.HTTP_204
 
     def _delete(self, file_id: UUID | None, bearer: Bearer) -> None:
         file = get_file(file_id, bearer.tenant)
         check_user(file.user_id, bearer)
         self._store.delete(file.path)
-        forget_file(file)
+        delete_file(file)
 
 
 _EXPIRES: Final = Parameter(
     "expires_at_seconds",
-    Annotated[int, Field(ge=1, le=MOST_LIFETIME_S)],
+    Annotated[int, Field(ge=1, le=MAX_LIFETIME_S)],
     f"The lifetime of the URL in seconds. Default: {LIFETIME_S}.",
 )
 
@@ -249,10 +265,12 @@ class FileContent:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("getFileContent", {200: answer(LinkSaid)}, fails=(404, 422), parameters=[_EXPIRES])
+        "GET": Operation(
+            "getFileContent", {200: json_response(DownloadUrlResponse)}, errors=(404, 422), parameters=[_EXPIRES]
+        )
     }
 
-    def __init__(self, dependencies: Dependencies, links: Links) -> None:
+    def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
         self._pool, self._host_clock, self._links = dependencies.pool, dependencies.host_clock, links
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
@@ -262,32 +280,32 @@ class FileContent:
             NotFound: 404.
             Problem: 422.
         """
-        file = await run_in(self._pool, get_file, parsed_id(file_id), bearer_of(req).tenant)
-        seconds = whole(req, "expires_at_seconds", usual=LIFETIME_S, most=MOST_LIFETIME_S)
-        ends_at = self._host_clock() + timedelta(seconds=seconds)
-        url = self._links.to(req, "file", file.file_id, ends_at)
-        said: LinkSaid = {"url": url, "expires_at": time_text(ends_at), "form_fields": None}
-        resp.media = said
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
+        seconds = int_param(req, "expires_at_seconds", default=LIFETIME_S, maximum=MAX_LIFETIME_S)
+        expires_at = self._host_clock() + timedelta(seconds=seconds)
+        url = self._links.sign(req, "file", file.file_id, expires_at)
+        response: DownloadUrlResponse = {"url": url, "expires_at": time_text(expires_at), "form_fields": None}
+        resp.media = response
 
 
-def _page(wanted: WantedFiles, order_by: str, size: int, token: str | None) -> FilesSaid:
-    found = list_files(wanted, order_by, size + 1, None if token is None else _place_at(token, order_by))
-    shown = found[:size]
-    following = _token_of(shown[-1], order_by) if len(found) > size else None
-    return {"items": [file_view(file) for file in shown], "next_page_token": following, "total_size": None}
+def _list_page(file_filter: FileFilter, order_by: str, size: int, token: str | None) -> FileListResponse:
+    files = list_files(file_filter, order_by, size + 1, None if token is None else _decode_page_token(token, order_by))
+    page = files[:size]
+    next_token = _encode_page_token(page[-1], order_by) if len(files) > size else None
+    return {"items": [file_view(file) for file in page], "next_page_token": next_token, "total_size": None}
 
 
-def _token_of(file: UploadFile, order_by: str) -> str:
+def _encode_page_token(file: UploadFile, order_by: str) -> str:
     """What follows a file, which may be gone when that is asked for."""
     key = {"created_at": file.created_at.isoformat(), "name": file.name, "id": str(file.file_id)}[order_by]
     return urlsafe_b64encode(json.dumps([order_by, key, str(file.file_id)]).encode()).decode()
 
 
-def _place_at(token: str, order_by: str) -> tuple[Any, UUID]:
+def _decode_page_token(token: str, order_by: str) -> tuple[Any, UUID]:
     try:
         # Not ours alone: anybody may send one.
-        named, key, file_id = parse_json(urlsafe_b64decode(token.encode()))
-        if named != order_by or not isinstance(key, str):
+        token_order, key, file_id = parse_json(urlsafe_b64decode(token.encode()))
+        if token_order != order_by or not isinstance(key, str):
             raise ValueError("the token belongs to a different order_by")
         keys: Mapping[str, Callable[[str], Any]] = {"created_at": parse_utc, "name": str, "id": UUID}
         return keys[order_by](key), UUID(file_id)
@@ -299,17 +317,17 @@ def _place_at(token: str, order_by: str) -> tuple[Any, UUID]:
         ) from None
 
 
-def _text_of(said: Mapping[str, Any], name: str) -> str | None:
-    value = said.get(name)
+def _string_field(fields: Mapping[str, Any], name: str) -> str | None:
+    value = fields.get(name)
     if value is not None and not isinstance(value, str):
         raise OrderRefused(f"{name} must be a string.")
     return value
 
 
-def _ids_of(said: Mapping[str, Any]) -> Sequence[UUID] | None:
-    value = said.get("file_ids")
+def _file_ids_field(fields: Mapping[str, Any]) -> Sequence[UUID] | None:
+    value = fields.get("file_ids")
     if value is None:
         return None
-    if not isinstance(value, list) or not all(isinstance(one, str) for one in value):
+    if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
         raise OrderRefused("file_ids must be a list of strings.")
-    return [found for found in map(parsed_id, value) if found is not None]
+    return [parsed for parsed in map(parse_id, value) if parsed is not None]

@@ -23,7 +23,7 @@ _JOB_ID: Final = re.compile(r"(parse|original|source|cached)?jobid")
 def job_metadata(job: Job, archive: ResultArchive | None, page_count: int) -> dict[str, Any]:
     """The expansion `job_metadata`: the provider's entries, and Parsegate's own where it sent none."""
     stored = None if archive is None else archive.load_part("job_metadata")
-    provided: dict[str, Any] = as_callers(stored, job) if isinstance(stored, dict) else {}
+    provided: dict[str, Any] = sanitize_metadata(stored, job) if isinstance(stored, dict) else {}
     return {
         "job_pages": page_count,
         "tier": job.tier,
@@ -34,32 +34,32 @@ def job_metadata(job: Job, archive: ResultArchive | None, page_count: int) -> di
     }
 
 
-def as_callers(value: Any, job: Job, *, is_nested: bool = False) -> Any:
+def sanitize_metadata(value: Any, job: Job, *, is_nested: bool = False) -> Any:
     """`job_metadata` or `raw_parameters` with this job's name and id, and without private entries."""
     if isinstance(value, list):
-        return [as_callers(child, job, is_nested=True) for child in value]
+        return [sanitize_metadata(child, job, is_nested=True) for child in value]
     if not isinstance(value, dict):
         return value
-    shown: dict[str, Any] = {}
+    sanitized: dict[str, Any] = {}
     for key, child in value.items():
-        plain = _plain(key)
-        if _FILE_NAME.fullmatch(plain) or (plain == "name" and not is_nested):
-            shown[key] = child and job.document.filename
-        elif _JOB_ID.fullmatch(plain) or (plain == "id" and not is_nested):
-            shown[key] = child and str(job.job_id)
-        elif not _PRIVATE.search(plain):
-            shown[key] = as_callers(child, job, is_nested=True)
-    return shown
+        normalized = _normalize_key(key)
+        if _FILE_NAME.fullmatch(normalized) or (normalized == "name" and not is_nested):
+            sanitized[key] = child and job.document.filename
+        elif _JOB_ID.fullmatch(normalized) or (normalized == "id" and not is_nested):
+            sanitized[key] = child and str(job.job_id)
+        elif not _PRIVATE.search(normalized):
+            sanitized[key] = sanitize_metadata(child, job, is_nested=True)
+    return sanitized
 
 
 def identifies_job(key: str) -> bool:
     """True for a top-level field that would name the provider's job, or show something private about it."""
-    plain = _plain(key)
-    return plain in {"name", "id"} or any(
-        (_PRIVATE.search(plain), _FILE_NAME.fullmatch(plain), _JOB_ID.fullmatch(plain))
+    normalized = _normalize_key(key)
+    return normalized in {"name", "id"} or any(
+        (_PRIVATE.search(normalized), _FILE_NAME.fullmatch(normalized), _JOB_ID.fullmatch(normalized))
     )
 
 
-def _plain(key: str) -> str:
+def _normalize_key(key: str) -> str:
     """The provider mixes snake_case, camelCase and kebab-case."""
     return re.sub(r"[^a-z0-9]", "", key.lower())

@@ -16,40 +16,42 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import NotFound
-from domain.wire.signatures import HEX_FORM, derived_key
+from domain.wire.signatures import HEX_SIGNATURE_PATTERN, derive_key
 from gateway.dependencies import Dependencies
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.llamacloud.expansions import REBUILT_FILES, ResultLinks
-from gateway.llamacloud.views import parsed_id
-from gateway.openapi.description import JSON, Answer, Operation, Parameter
+from gateway.llamacloud.views import parse_id
+from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
 from gateway.v1.results.parts import open_parts
 from models.admin.tokens import Scope
 from models.jobs.records import get_job
-from models.jobs.redo import with_result
-from models.storage.files import find_file
-from models.storage.store import CHUNK, Store
+from models.jobs.redo import job_with_result
+from models.storage.files import get_file_of_any_tenant
+from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
 
 LIFETIME_S: Final = 3600
-MOST_LIFETIME_S: Final = 7 * 24 * 3600
+MAX_LIFETIME_S: Final = 7 * 24 * 3600
 BYTES: Final = "application/octet-stream"
 FILE: Final = "file"
 """The kind of a link to an uploaded file. A link to a result is an `ARTIFACT`, or one of `REBUILT_FILES`."""
 ARTIFACT: Final = "artifacts"
-_SIGNED: Final = (
+_SIGNATURE_PARAMETERS: Final = (
     Parameter(
         "ends",
         Annotated[str, Field(pattern="^[0-9]{1,11}$")],
         "When the link expires, as a Unix timestamp.",
         required=True,
     ),
-    Parameter("signature", Annotated[str, Field(pattern=f"^{HEX_FORM}$")], "The link's signature.", required=True),
+    Parameter(
+        "signature", Annotated[str, Field(pattern=f"^{HEX_SIGNATURE_PATTERN}$")], "The link's signature.", required=True
+    ),
 )
 
 
-class Links:
+class LinkSigner:
     """Makes and checks links.
 
     Args:
@@ -57,10 +59,12 @@ class Links:
     """
 
     def __init__(self, dependencies: Dependencies) -> None:
-        self._keys = [derived_key(key, "parsegate-links") for key in dependencies.settings.secret_key_bytes]
+        self._keys = [derive_key(key, "parsegate-links") for key in dependencies.settings.secret_key_bytes]
         self._public_url = dependencies.settings.public_url
 
-    def to(self, req: falcon.asgi.Request, kind: str, about: UUID, ends_at: datetime, name: str | None = None) -> str:
+    def sign(
+        self, req: falcon.asgi.Request, kind: str, resource_id: UUID, expires_at: datetime, name: str | None = None
+    ) -> str:
         """A URL that anybody may get until `ends_at`. Only an `ARTIFACT` has a `name`.
 
         Raises:
@@ -70,35 +74,37 @@ class Links:
             raise Problem(
                 503, "no_secret_key", "Download links require PARSEGATE_SECRET_KEY. Ask the operator to set it."
             )
-        ends = int(ends_at.timestamp())
-        signature = _signature(self._keys[0], kind, about, ends, name)
-        path = f"{kind}/{about}" if name is None else f"{kind}/{about}/{quote(name, safe='')}"
-        return f"{self._public_url or req.prefix}/downloads/{path}?ends={ends}&signature={signature}"
+        expires = int(expires_at.timestamp())
+        signature = _signature(self._keys[0], kind, resource_id, expires, name)
+        path = f"{kind}/{resource_id}" if name is None else f"{kind}/{resource_id}/{quote(name, safe='')}"
+        return f"{self._public_url or req.prefix}/downloads/{path}?ends={expires}&signature={signature}"
 
-    def to_result(self, req: falcon.asgi.Request, job_id: UUID, ends_at: datetime) -> ResultLinks:
+    def result_links(self, req: falcon.asgi.Request, job_id: UUID, expires_at: datetime) -> ResultLinks:
         """Makes the links to the files of a job's result."""
         return ResultLinks(
-            to_artifact=lambda artifact: self.to(req, ARTIFACT, job_id, ends_at, artifact.name),
-            to_rebuilt=lambda kind: self.to(req, kind, job_id, ends_at),
+            to_artifact=lambda artifact: self.sign(req, ARTIFACT, job_id, expires_at, artifact.name),
+            to_rebuilt=lambda kind: self.sign(req, kind, job_id, expires_at),
         )
 
-    def check(self, req: falcon.asgi.Request, kind: str, about: str, now: datetime, name: str | None = None) -> UUID:
+    def verify(
+        self, req: falcon.asgi.Request, kind: str, resource_id: str, now: datetime, name: str | None = None
+    ) -> UUID:
         """The id in a link that was signed here and has not expired.
 
         Raises:
             Problem: 403, the same words whatever is wrong.
         """
-        ends, signature = req.get_param("ends") or "", req.get_param("signature") or ""
-        in_time = ends.isascii() and ends.isdigit() and len(ends) < 12 and int(ends) > now.timestamp()
-        known, right = parsed_id(about), False
+        expires, signature = req.get_param("ends") or "", req.get_param("signature") or ""
+        is_unexpired = expires.isascii() and expires.isdigit() and len(expires) < 12 and int(expires) > now.timestamp()
+        parsed, is_valid = parse_id(resource_id), False
         for key in self._keys:
-            expected = _signature(key, kind, known, int(ends), name) if in_time and known else ""
-            right |= hmac.compare_digest(expected.encode(), signature.encode("utf-8", "replace"))
-        if known is None or not in_time or not right:
+            expected = _signature(key, kind, parsed, int(expires), name) if is_unexpired and parsed else ""
+            is_valid |= hmac.compare_digest(expected.encode(), signature.encode("utf-8", "replace"))
+        if parsed is None or not is_unexpired or not is_valid:
             raise Problem(
                 403, "link_refused", "The link is invalid or has expired. Get the job or file again for a new one."
             )
-        return known
+        return parsed
 
 
 class Downloads:
@@ -108,17 +114,17 @@ class Downloads:
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "download",
-            {200: Answer({BYTES: str, JSON: dict[str, Any]})},
-            fails=(403, 404),
+            {200: ResponseSpec({BYTES: str, JSON: dict[str, Any]})},
+            errors=(403, 404),
             parameters=[
                 Parameter("kind", Literal[(FILE, *REBUILT_FILES)], "The type of content to download.", "path"),
                 Parameter("about", UUID, "The file id or job id.", "path"),
-                *_SIGNED,
+                *_SIGNATURE_PARAMETERS,
             ],
         )
     }
 
-    def __init__(self, dependencies: Dependencies, links: Links) -> None:
+    def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
         self._pool, self._store, self._links = dependencies.pool, dependencies.store, links
         self._host_clock = dependencies.host_clock
 
@@ -129,15 +135,15 @@ class Downloads:
             Problem: 403.
             NotFound: 404, it is gone.
         """
-        known = self._links.check(req, kind, about, self._host_clock().astimezone(UTC))
+        verified_id = self._links.verify(req, kind, about, self._host_clock().astimezone(UTC))
         if kind == FILE:
             resp.content_type = BYTES
-            file = await run_in(self._pool, find_file, known)
+            file = await run_in(self._pool, get_file_of_any_tenant, verified_id)
             resp.content_length = file.bytes
-            resp.stream = chunks(self._pool, self._store, file.path)
+            resp.stream = stream_file(self._pool, self._store, file.path)
         else:
             resp.content_type = falcon.MEDIA_JSON
-            resp.data = await run_in(self._pool, _part, known, kind, self._store)
+            resp.data = await run_in(self._pool, _read_part, verified_id, kind, self._store)
 
 
 class ArtifactDownloads:
@@ -147,17 +153,17 @@ class ArtifactDownloads:
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "downloadArtifact",
-            {200: Answer(dict.fromkeys(SAFE_MEDIA_TYPES))},
-            fails=(403, 404),
+            {200: ResponseSpec(dict.fromkeys(SAFE_MEDIA_TYPES))},
+            errors=(403, 404),
             parameters=[
                 Parameter("job_id", UUID, "The job id.", "path"),
                 Parameter("name", str, "The artifact's name.", "path"),
-                *_SIGNED,
+                *_SIGNATURE_PARAMETERS,
             ],
         )
     }
 
-    def __init__(self, dependencies: Dependencies, links: Links) -> None:
+    def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
         self._dependencies, self._links = dependencies, links
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str, name: str) -> None:
@@ -167,36 +173,36 @@ class ArtifactDownloads:
             Problem: 403.
             NotFound: 404, it is gone.
         """
-        known = self._links.check(req, ARTIFACT, job_id, self._dependencies.host_clock().astimezone(UTC), name)
-        job = await run_in(self._dependencies.pool, _linked_job, known)
+        verified_id = self._links.verify(req, ARTIFACT, job_id, self._dependencies.host_clock().astimezone(UTC), name)
+        job = await run_in(self._dependencies.pool, _linked_job, verified_id)
         await send_artifact(resp, self._dependencies, job, lambda artifact: artifact.name == name)
         # Like the provider's links, it may be the source of an image on the user's own site.
         resp.set_header("Cross-Origin-Resource-Policy", "cross-origin")
 
 
-async def chunks(pool: ThreadPoolExecutor, store: Store, path: str) -> AsyncIterator[bytes]:
+async def stream_file(pool: ThreadPoolExecutor, store: Store, path: str) -> AsyncIterator[bytes]:
     """A file of the store, a piece at a time: however large it is, little of it is in memory."""
     with ExitStack() as stack:
         opened = await run_in(pool, stack.enter_context, store.open(path))
-        while piece := await run_in(pool, opened.read, CHUNK):
-            yield piece
+        while chunk := await run_in(pool, opened.read, CHUNK_BYTES):
+            yield chunk
 
 
 def _linked_job(job_id: UUID) -> Job:
     job = get_job(job_id)
     if job.document.deleted_at is not None:
         raise NotFound(f"The document of job {job_id} was deleted.")
-    return with_result(job)
+    return job_with_result(job)
 
 
-def _part(job_id: UUID, kind: str, store: Store) -> bytes:
+def _read_part(job_id: UUID, kind: str, store: Store) -> bytes:
     with open_parts(store, _linked_job(job_id)) as parts:
-        content = parts.encoded(kind)
+        content = parts.read_json(kind)
     if content is None:
         raise NotFound(f"The result of job {job_id} has no {kind}.")
     return content
 
 
-def _signature(key: bytes, kind: str, about: UUID, ends: int, name: str | None) -> str:
-    signed = f"{kind}:{about}:{ends}" if name is None else f"{kind}:{about}:{ends}:{name}"
+def _signature(key: bytes, kind: str, resource_id: UUID, expires: int, name: str | None) -> str:
+    signed = f"{kind}:{resource_id}:{expires}" if name is None else f"{kind}:{resource_id}:{expires}:{name}"
     return hmac.new(key, signed.encode("utf-8", "replace"), sha256).hexdigest()

@@ -14,151 +14,151 @@ from domain.errors import OrderRefused
 from domain.money.pricing import billable_pages, check_options
 from gateway.http.bodies import check_text
 from gateway.http.problems import Problem
-from gateway.llamacloud.views import MOST_METADATA, parsed_id
+from gateway.llamacloud.views import MAX_METADATA_ENTRIES, parse_id
 from gateway.openapi.description import Parameter
 
-USUAL_PAGE: Final = 50
-MOST_PAGE: Final = 1000
-PageSize = Annotated[int, Field(ge=1, le=MOST_PAGE)]
-PAGES: Final = (
-    Parameter("page_size", PageSize, f"Maximum number of items per page. Default: {USUAL_PAGE}."),
+DEFAULT_PAGE_SIZE: Final = 50
+MAX_PAGE_SIZE: Final = 1000
+PageSize = Annotated[int, Field(ge=1, le=MAX_PAGE_SIZE)]
+PAGINATION_PARAMETERS: Final = (
+    Parameter("page_size", PageSize, f"Maximum number of items per page. Default: {DEFAULT_PAGE_SIZE}."),
     Parameter("page_token", str, "The `next_page_token` of the previous page."),
 )
-MOST_KEY: Final = 64
-MOST_VALUE: Final = 512
-OWN_FIELDS: Final = frozenset(
+MAX_KEY_CHARS: Final = 64
+MAX_VALUE_CHARS: Final = 512
+NON_OPTION_FIELDS: Final = frozenset(
     {"tier", "file_id", "source_url", "user_metadata", "client_name", "webhook_configurations"}
 )
 """Members of a create call that are no option of the parse; `client_name` only says which program calls."""
 Metadata = Annotated[
-    dict[Annotated[str, Field(max_length=MOST_KEY)], Annotated[str, Field(max_length=MOST_VALUE)]],
-    Field(max_length=MOST_METADATA),
+    dict[Annotated[str, Field(max_length=MAX_KEY_CHARS)], Annotated[str, Field(max_length=MAX_VALUE_CHARS)]],
+    Field(max_length=MAX_METADATA_ENTRIES),
 ]
-REFUSED: Final[Mapping[str, str]] = {
+UNSUPPORTED_FIELDS: Final[Mapping[str, str]] = {
     "configuration_id": "Parsegate cannot price a saved configuration. Send its options instead.",
     "http_proxy": "Parsegate fetches documents itself and does not use the caller's proxy.",
     "webhook_configuration_ids": "Saved webhooks exist only in LlamaCloud. Send webhook_configurations instead.",
 }
 
 
-def order_of(said: object) -> tuple[dict[str, Any], dict[str, str] | None, object]:
+def parse_create_request(body: object) -> tuple[dict[str, Any], dict[str, str] | None, object]:
     """The fields of an order, the caller's metadata, and its webhooks as they came, out of a create call's JSON.
 
     Raises:
         OrderRefused: 422, a member is missing, malformed, or has no price.
     """
-    if not isinstance(said, dict):
+    if not isinstance(body, dict):
         raise OrderRefused("The request body must be a JSON object.")
-    given = {name: value for name, value in said.items() if value is not None}
-    for name, words in REFUSED.items():
+    given = {name: value for name, value in body.items() if value is not None}
+    for name, hint in UNSUPPORTED_FIELDS.items():
         if given.get(name):
-            raise OrderRefused(f"{name} is not supported. {words}", reason="not_priced")
+            raise OrderRefused(f"{name} is not supported. {hint}", reason="not_priced")
         given.pop(name, None)
     for name in ("tier", "version"):
         if not isinstance(given.get(name), str):
             raise OrderRefused(f"{name} is required.")
     if given.get("fast_options") == {}:
         del given["fast_options"]  # a member of the SDK's that says nothing yet
-    options = {name: value for name, value in given.items() if name not in OWN_FIELDS}
+    options = {name: value for name, value in given.items() if name not in NON_OPTION_FIELDS}
     ranges = options.get("page_ranges")
     if isinstance(ranges, dict) and isinstance(ranges.get("target_pages"), str):
         try:
             billable_pages(1, {"target_pages": ranges["target_pages"]})
         except OrderRefused as error:
-            at = {"loc": ["body", "page_ranges", "target_pages"]}
-            raise Problem(422, error.reason, str(error), members=at) from None
+            location = {"loc": ["body", "page_ranges", "target_pages"]}
+            raise Problem(422, error.reason, str(error), members=location) from None
     check_options(given["tier"], options)
-    metadata = _metadata(given.get("user_metadata"))
+    metadata = _parse_metadata(given.get("user_metadata"))
     return {"tier": given["tier"], "options": options}, metadata, given.get("webhook_configurations")
 
 
-def _metadata(said: object) -> dict[str, str] | None:
-    if said is None:
+def _parse_metadata(metadata: object) -> dict[str, str] | None:
+    if metadata is None:
         return None
-    if not isinstance(said, dict) or len(said) > MOST_METADATA:
-        raise OrderRefused(f"user_metadata must be an object with at most {MOST_METADATA} entries.")
-    for name, value in said.items():
-        if not isinstance(value, str) or len(name) > MOST_KEY or len(value) > MOST_VALUE:
+    if not isinstance(metadata, dict) or len(metadata) > MAX_METADATA_ENTRIES:
+        raise OrderRefused(f"user_metadata must be an object with at most {MAX_METADATA_ENTRIES} entries.")
+    for name, value in metadata.items():
+        if not isinstance(value, str) or len(name) > MAX_KEY_CHARS or len(value) > MAX_VALUE_CHARS:
             raise OrderRefused(
-                f"user_metadata must map keys of at most {MOST_KEY} characters to strings of at most {MOST_VALUE} "
+                f"user_metadata must map keys of at most {MAX_KEY_CHARS} characters to strings of at most {MAX_VALUE_CHARS} "
                 "characters."
             )
-    return dict(said)
+    return dict(metadata)
 
 
-def page_size(req: falcon.asgi.Request) -> int:
+def page_size_param(req: falcon.asgi.Request) -> int:
     """How many items a page has.
 
     Raises:
         Problem: 422.
     """
-    return whole(req, "page_size", usual=USUAL_PAGE, most=MOST_PAGE)
+    return int_param(req, "page_size", default=DEFAULT_PAGE_SIZE, maximum=MAX_PAGE_SIZE)
 
 
-def whole(req: falcon.asgi.Request, name: str, *, usual: int, most: int) -> int:
+def int_param(req: falcon.asgi.Request, name: str, *, default: int, maximum: int) -> int:
     """A whole number from 1 to `most`; `usual` if it is left out.
 
     Raises:
         Problem: 422.
     """
-    said = text(req, name)
-    if said is None:
-        return usual
-    if not said.isascii() or not said.isdigit() or len(said) > 9 or not 0 < int(said) <= most:
-        raise Problem(422, "bad_parameter", f"{name} must be a whole number from 1 to {most}.")
-    return int(said)
+    value = text_param(req, name)
+    if value is None:
+        return default
+    if not value.isascii() or not value.isdigit() or len(value) > 9 or not 0 < int(value) <= maximum:
+        raise Problem(422, "bad_parameter", f"{name} must be a whole number from 1 to {maximum}.")
+    return int(value)
 
 
-def texts(req: falcon.asgi.Request, name: str) -> list[str]:
+def list_param(req: falcon.asgi.Request, name: str) -> list[str]:
     """A list: repeated, with brackets or without, or comma-separated."""
-    found: list[str] = []
+    values: list[str] = []
     for key in (name, f"{name}[]"):
         for value in req.get_param_as_list(key, default=[]):
-            found += [part for part in value.split(",") if part]
-    for value in found:
+            values += [part for part in value.split(",") if part]
+    for value in values:
         _check(name, value)
-    return found
+    return values
 
 
-def ids(req: falcon.asgi.Request, name: str) -> Sequence[UUID] | None:
+def id_list_param(req: falcon.asgi.Request, name: str) -> Sequence[UUID] | None:
     """A list of ids; None if there is none. What can be no id of ours matches nothing."""
-    said = texts(req, name)
-    return [found for found in map(parsed_id, said) if found is not None] if said else None
+    values = list_param(req, name)
+    return [parsed for parsed in map(parse_id, values) if parsed is not None] if values else None
 
 
-def moment(req: falcon.asgi.Request, name: str) -> datetime | None:
+def time_param(req: falcon.asgi.Request, name: str) -> datetime | None:
     """A moment, RFC 3339; without an offset it is UTC, as programs leave it out.
 
     Raises:
         Problem: 422.
     """
-    said = text(req, name)
-    if said is None:
+    value = text_param(req, name)
+    if value is None:
         return None
     try:
         # A plus sign that was not escaped comes as a space. Between date and time any character will do.
-        found = datetime.fromisoformat(said.replace(" ", "+"))
-        return found.replace(tzinfo=UTC) if found.tzinfo is None else found.astimezone(UTC)
+        parsed = datetime.fromisoformat(value.replace(" ", "+"))
+        return parsed.replace(tzinfo=UTC) if parsed.tzinfo is None else parsed.astimezone(UTC)
     except (ValueError, OverflowError, TypeError):
         raise Problem(422, "bad_parameter", f"{name} must be a timestamp, such as 2026-11-25T18:00:00Z.") from None
 
 
-def text(req: falcon.asgi.Request, name: str) -> str | None:
+def text_param(req: falcon.asgi.Request, name: str) -> str | None:
     """A parameter's text.
 
     Raises:
         Problem: 422, it can't be read.
     """
-    said = req.params.get(name)
-    if isinstance(said, list):
-        raise Problem(422, "bad_parameter", f"Parameter {name!r} was given {len(said)} times. Send it once.")
-    if said is not None:
-        _check(name, said)
-    return said
+    value = req.params.get(name)
+    if isinstance(value, list):
+        raise Problem(422, "bad_parameter", f"Parameter {name!r} was given {len(value)} times. Send it once.")
+    if value is not None:
+        _check(name, value)
+    return value
 
 
-def _check(name: str, said: str) -> None:
+def _check(name: str, value: str) -> None:
     try:
-        check_text(said)
+        check_text(value)
     except ValueError as error:
         raise Problem(422, "bad_parameter", f"Invalid {name}: {error}") from None

@@ -23,25 +23,32 @@ from gateway.http.bodies import parse_json, read_json_body
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time
 from gateway.http.threads import run_in
-from gateway.http.uploads import UploadDesk
-from gateway.llamacloud.create import ByFile, ByUrl, Creation
-from gateway.llamacloud.expansions import Expansion, expand, join_fields, known_expansions, without_result
-from gateway.llamacloud.links import LIFETIME_S, Links
-from gateway.llamacloud.parameters import PAGES, ids, moment, page_size, text, texts
+from gateway.http.uploads import UploadReceiver
+from gateway.llamacloud.create import JobCreator, ParseFileRequest, ParseUrlRequest
+from gateway.llamacloud.expansions import Expansion, expand, join_fields, null_fields, validate_expansions
+from gateway.llamacloud.links import LIFETIME_S, LinkSigner
+from gateway.llamacloud.parameters import (
+    PAGINATION_PARAMETERS,
+    id_list_param,
+    list_param,
+    page_size_param,
+    text_param,
+    time_param,
+)
 from gateway.llamacloud.views import (
     STATES,
-    ParseJobSaid,
+    ParseJobResponse,
     Status,
     job_view,
-    parsed_id,
-    project_of,
-    told_credits,
-    with_own_metadata,
+    parse_id,
+    settled_credits,
+    tenant_project_id,
+    with_parsegate_metadata,
     with_warnings,
 )
-from gateway.openapi.description import FORM, JSON, Operation, Parameter, answer
+from gateway.openapi.description import FORM, JSON, Operation, Parameter, json_response
 from gateway.v1.documents.erasure import Eraser
-from gateway.v1.documents.filters import cursor_of, place_at
+from gateway.v1.documents.filters import decode_cursor, encode_cursor
 from gateway.v1.documents.submission import FILE
 from gateway.v1.results.completeness import HEADERS, completeness_headers
 from gateway.v1.results.parts import open_parts
@@ -49,16 +56,16 @@ from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
-from models.jobs.listing import Wanted, list_jobs
+from models.jobs.listing import JobFilter, list_jobs
 from models.jobs.records import find_job
-from models.jobs.redo import with_result
+from models.jobs.redo import job_with_result
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.tables import Job
 
 MAX_JSON: Final = 1024 * 1024
 USAGE: Final = 'Send a JSON body, such as {"tier": "cost_effective", "version": "latest", "file_id": "..."}.'
 LIFETIME: Final = timedelta(seconds=LIFETIME_S)
-_STATE: Final = {"Parsegate_State": "The job's state in the `/v1` API."}
+_STATE_HEADER: Final = {"Parsegate_State": "The job's state in the `/v1` API."}
 
 
 class UploadForm(BaseModel):
@@ -76,10 +83,10 @@ class UploadForm(BaseModel):
     ]
 
 
-class ParseJobsSaid(TypedDict):
+class ParseJobListResponse(TypedDict):
     """A page of jobs. `next_page_token` is null on the last page."""
 
-    items: list[ParseJobSaid]
+    items: list[ParseJobResponse]
     next_page_token: str | None
     total_size: None
 
@@ -90,7 +97,7 @@ class ExpandedJob(TypedDict):
     Fields that the provider always sends, such as `raw_parameters`, are passed through.
     """
 
-    job: ParseJobSaid
+    job: ParseJobResponse
     markdown: NotRequired[dict[str, Any] | None]
     text: NotRequired[dict[str, Any] | None]
     items: NotRequired[dict[str, Any] | None]
@@ -110,26 +117,26 @@ class ParseJobs:
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "createParseJob",
-            {200: answer(ParseJobSaid, **_STATE)},
-            fails=(402, 404, 415, 422),
-            body={JSON: ByFile | ByUrl},
+            {200: json_response(ParseJobResponse, **_STATE_HEADER)},
+            errors=(402, 404, 415, 422),
+            body={JSON: ParseFileRequest | ParseUrlRequest},
         ),
         "GET": Operation(
             "listParseJobs",
-            {200: answer(ParseJobsSaid)},
-            fails=(422,),
+            {200: json_response(ParseJobListResponse)},
+            errors=(422,),
             parameters=[
                 Parameter("status", Status, "Return only jobs with this status."),
                 Parameter("job_ids", list[str], "Return only jobs with these ids."),
                 Parameter("created_at_on_or_after", Time, "Return only jobs created at or after this time."),
                 Parameter("created_at_on_or_before", Time, "Return only jobs created at or before this time."),
-                *PAGES,
+                *PAGINATION_PARAMETERS,
             ],
         ),
     }
 
-    def __init__(self, dependencies: Dependencies, creation: Creation) -> None:
-        self._pool, self._creation = dependencies.pool, creation
+    def __init__(self, dependencies: Dependencies, creator: JobCreator) -> None:
+        self._pool, self._creator = dependencies.pool, creator
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Create a parse job (billable).
@@ -141,7 +148,7 @@ class ParseJobs:
             NotFound: 404, no such file.
             OrderRefused: 422.
         """
-        _answer(resp, await self._creation.by_reference(req, await read_json_body(req, MAX_JSON, USAGE)))
+        _send_job(resp, await self._creator.from_reference(req, await read_json_body(req, MAX_JSON, USAGE)))
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the tenant's parse jobs, newest first.
@@ -149,31 +156,31 @@ class ParseJobs:
         Raises:
             Problem: 422.
         """
-        status = text(req, "status")
+        status = text_param(req, "status")
         if status is not None and status not in STATES:
             raise Problem(422, "bad_parameter", f"Invalid status. Use one of {', '.join(STATES)}.")
-        wanted = Wanted(
+        job_filter = JobFilter(
             tenant=bearer_of(req).tenant,
             states=None if status is None else STATES[status],
-            job_ids=ids(req, "job_ids"),
-            since=moment(req, "created_at_on_or_after"),
-            until=moment(req, "created_at_on_or_before"),
+            job_ids=id_list_param(req, "job_ids"),
+            since=time_param(req, "created_at_on_or_after"),
+            until=time_param(req, "created_at_on_or_before"),
         )
-        size, token = page_size(req), text(req, "page_token")
-        place = None if token is None else place_at(token)
-        if token is not None and place is None:
+        size, token = page_size_param(req), text_param(req, "page_token")
+        cursor = None if token is None else decode_cursor(token)
+        if token is not None and cursor is None:
             raise Problem(
                 422, "bad_parameter", "Invalid page_token. Pass next_page_token from the previous page unchanged."
             )
-        found = await run_in(self._pool, lambda: list_jobs(wanted, size + 1, place))
-        completeness = await run_in(self._pool, completeness_by_job, found)
-        following = cursor_of(found[size - 1]) if len(found) > size else None
-        said: ParseJobsSaid = {
-            "items": [with_warnings(job_view(job), completeness[job.job_id]) for job in found[:size]],
-            "next_page_token": following,
+        jobs = await run_in(self._pool, lambda: list_jobs(job_filter, size + 1, cursor))
+        completeness = await run_in(self._pool, completeness_by_job, jobs)
+        next_token = encode_cursor(jobs[size - 1]) if len(jobs) > size else None
+        response: ParseJobListResponse = {
+            "items": [with_warnings(job_view(job), completeness[job.job_id]) for job in jobs[:size]],
+            "next_page_token": next_token,
             "total_size": None,
         }
-        resp.media = said
+        resp.media = response
 
 
 class ParseUpload:
@@ -183,16 +190,16 @@ class ParseUpload:
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "createParseJobOfUpload",
-            {200: answer(ParseJobSaid, **_STATE)},
-            fails=(402, 415, 422),
+            {200: json_response(ParseJobResponse, **_STATE_HEADER)},
+            errors=(402, 415, 422),
             body={FORM: UploadForm},
         )
     }
 
-    def __init__(self, dependencies: Dependencies, creation: Creation) -> None:
-        fields, most = frozenset({"configuration"}), dependencies.settings.max_file_bytes
-        self._uploads = UploadDesk(dependencies.store, dependencies.pool, most, fields)
-        self._creation, self._read = creation, dependencies.read
+    def __init__(self, dependencies: Dependencies, creator: JobCreator) -> None:
+        fields, max_bytes = frozenset({"configuration"}), dependencies.settings.max_file_bytes
+        self._uploads = UploadReceiver(dependencies.store, dependencies.pool, max_bytes, fields)
+        self._creator, self._read = creator, dependencies.read
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Upload a file and create a parse job (billable).
@@ -202,19 +209,19 @@ class ParseUpload:
             OrderRefused: 413, 422.
         """
         async with self._uploads.receive(req) as upload:
-            said = upload.fields.get("configuration")
-            if said is None or len(said) != 1:
+            configuration = upload.fields.get("configuration")
+            if configuration is None or len(configuration) != 1:
                 raise OrderRefused(
                     "The 'configuration' field is required. Send the parse options in it as a JSON string."
                 )
             try:
-                order = await self._read(req, len(said[0]), lambda: parse_json(said[0]))
+                request = await self._read(req, len(configuration[0]), lambda: parse_json(configuration[0]))
             except ValueError as error:
                 raise OrderRefused(f"Invalid configuration: {error}") from None
-            _answer(resp, await self._creation.by_upload(req, upload, order))
+            _send_job(resp, await self._creator.from_upload(req, upload, request))
 
 
-class DeletedSaid(TypedDict):
+class DeletedJobResponse(TypedDict):
     """A deleted job."""
 
     id: Id
@@ -228,17 +235,17 @@ class ParseJob:
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "getParseJob",
-            {200: replace(answer(ExpandedJob, **_STATE), optional_headers=HEADERS)},
-            fails=(400, 404, 422),
+            {200: replace(json_response(ExpandedJob, **_STATE_HEADER), optional_headers=HEADERS)},
+            errors=(400, 404, 422),
             parameters=[
                 Parameter("expand", list[Expansion], "The parts of the result to include."),
                 Parameter("image_filenames", str, "Comma-separated. List only these in `images_content_metadata`."),
             ],
         ),
-        "DELETE": Operation("deleteParseJob", {200: answer(DeletedSaid)}, fails=(400, 404)),
+        "DELETE": Operation("deleteParseJob", {200: json_response(DeletedJobResponse)}, errors=(400, 404)),
     }
 
-    def __init__(self, dependencies: Dependencies, links: Links) -> None:
+    def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
         self._eraser = Eraser(dependencies)
         self._pool, self._store, self._links = dependencies.pool, dependencies.store, links
         self._host_clock = dependencies.host_clock
@@ -250,8 +257,8 @@ class ParseJob:
             NotFound: 404.
             Problem: 400, an expansion that is not to be had.
         """
-        requested, filenames = texts(req, "expand"), {name.strip() for name in texts(req, "image_filenames")}
-        headers, resp.data = await run_in(self._pool, self._view, req, parsed_id(job_id), requested, filenames)
+        requested, filenames = list_param(req, "expand"), {name.strip() for name in list_param(req, "image_filenames")}
+        headers, resp.data = await run_in(self._pool, self._build_response, req, parse_id(job_id), requested, filenames)
         resp.content_type = falcon.MEDIA_JSON
         resp.set_headers(headers)
 
@@ -262,33 +269,33 @@ class ParseJob:
             NotFound: 404.
             Problem: 400, it has not ended.
         """
-        job = await run_in(self._pool, visible, parsed_id(job_id), bearer_of(req).tenant)
+        job = await run_in(self._pool, get_tenant_job, parse_id(job_id), bearer_of(req).tenant)
         if job.state not in FINAL:
             raise Problem(400, "job_has_not_ended", "Job is not in a terminal state and can't be deleted")
         await self._eraser.delete(req, job.job_id)
-        said: DeletedSaid = {"id": str(job.job_id), "project_id": project_of(job.tenant)}
-        resp.media = said
+        response: DeletedJobResponse = {"id": str(job.job_id), "project_id": tenant_project_id(job.tenant)}
+        resp.media = response
 
-    def _view(
+    def _build_response(
         self, req: falcon.asgi.Request, job_id: UUID | None, requested: Sequence[str], image_filenames: Collection[str]
     ) -> tuple[dict[str, str], bytes]:
         """The response's headers and body; made in the pool, since a result may be large."""
-        job = last = visible(job_id, bearer_of(req).tenant)
-        names = known_expansions(requested)
-        fields = without_result(names)
+        job = result_job = get_tenant_job(job_id, bearer_of(req).tenant)
+        names = validate_expansions(requested)
+        fields = null_fields(names)
         if job.state == JobState.COMPLETED:
             # What was done again for real is in the place of the earlier result.
-            last = with_result(job)
-            job.provenance = last.provenance
-            links = self._links.to_result(req, job.job_id, self._host_clock() + LIFETIME)
+            result_job = job_with_result(job)
+            job.provenance = result_job.provenance
+            links = self._links.result_links(req, job.job_id, self._host_clock() + LIFETIME)
             # A job's status stays available while its result can't be read.
             tolerated = () if fields else (ResultLost, StoreUnavailable)
-            with suppress(*tolerated), open_parts(self._store, last) as parts:
+            with suppress(*tolerated), open_parts(self._store, result_job) as parts:
                 fields = expand(parts, names, image_filenames, links)
-        completeness = completeness_of(last)
-        view = with_own_metadata(with_warnings(job_view(job), completeness), job)
+        completeness = completeness_of(result_job)
+        view = with_parsegate_metadata(with_warnings(job_view(job), completeness), job)
         if "usage" in names:
-            view["usage"] = {"credits": told_credits(job, job.state in FINAL and attempts.is_settled(job.job_id))}
+            view["usage"] = {"credits": settled_credits(job, job.state in FINAL and attempts.is_settled(job.job_id))}
         body = join_fields({"job": json.dumps(view).encode(), **fields})
         return _state_headers(job) | completeness_headers(completeness), body
 
@@ -298,7 +305,7 @@ class ParseCancel:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("cancelParseJob", {200: answer(ParseJobSaid, **_STATE)}, fails=(400, 404))
+        "POST": Operation("cancelParseJob", {200: json_response(ParseJobResponse, **_STATE_HEADER)}, errors=(400, 404))
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -313,10 +320,10 @@ class ParseCancel:
             Problem: 400, it has ended.
         """
         bearer = bearer_of(req)
-        _answer(resp, await run_in(self._pool, self._cancel, parsed_id(job_id), bearer))
+        _send_job(resp, await run_in(self._pool, self._cancel, parse_id(job_id), bearer))
 
     def _cancel(self, job_id: UUID | None, bearer: Bearer) -> Job:
-        job, now = visible(job_id, bearer.tenant), self._clock()
+        job, now = get_tenant_job(job_id, bearer.tenant), self._clock()
         check_user(job.document.user_id, bearer)
         if job.state in FINAL:
             raise Problem(400, "job_has_ended", "Job is already in a terminal state and can't be cancelled")
@@ -328,7 +335,7 @@ class ParseCancel:
             raise Problem(400, "job_has_ended", str(error)) from None
 
 
-def visible(job_id: UUID | None, tenant: str) -> Job:
+def get_tenant_job(job_id: UUID | None, tenant: str) -> Job:
     """A tenant's job, unless its document was deleted.
 
     Raises:
@@ -340,7 +347,7 @@ def visible(job_id: UUID | None, tenant: str) -> Job:
     return job
 
 
-def _answer(resp: falcon.asgi.Response, job: Job) -> None:
+def _send_job(resp: falcon.asgi.Response, job: Job) -> None:
     resp.media = job_view(job)
     resp.set_headers(_state_headers(job))
 

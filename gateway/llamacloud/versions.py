@@ -13,9 +13,9 @@ from domain.money.pricing import TIERS
 from domain.settings import Mode
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, answer
+from gateway.openapi.description import Operation, json_response
 from models.admin.parser_versions import read_versions
-from models.admin.runtime_settings import mode_in_force
+from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import Scope
 
 REFRESH_WAIT_S: Final = 3.0
@@ -26,7 +26,7 @@ FALLBACK: Final = {**{tier: ["latest"] for tier in TIERS}, "latest": dict.fromke
 """Served until the provider has answered once. ``latest`` is valid on every tier."""
 
 
-class VersionsSaid(TypedDict):
+class VersionsResponse(TypedDict):
     """The versions of each tier, newest first, and the latest version of each."""
 
     fast: list[str]
@@ -40,7 +40,9 @@ class ParseVersions:
     """``GET /api/v2/parse/versions``."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
-    operations: Mapping[str, Operation] = {"GET": Operation("listParseVersions", {200: answer(VersionsSaid)})}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("listParseVersions", {200: json_response(VersionsResponse)})
+    }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._dependencies = dependencies
@@ -65,5 +67,5 @@ class ParseVersions:
     def _read(self) -> tuple[Mapping[str, object], bool]:
         stored = read_versions()
         is_due = stored.is_due(self._dependencies.clock())
-        is_mock = mode_in_force(self._dependencies.configured_mode).mode is Mode.MOCK
+        is_mock = effective_mode(self._dependencies.configured_mode).mode is Mode.MOCK
         return stored.versions or FALLBACK, is_due and not is_mock

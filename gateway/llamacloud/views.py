@@ -31,14 +31,14 @@ STATUS: Final[Mapping[JobState, Status]] = {
     JobState.CANCELLED: "CANCELLED",
 }
 STATES: Final[Mapping[str, Sequence[JobState]]] = {
-    status: [state for state, named in STATUS.items() if named == status] for status in STATUS.values()
+    status: [state for state, mapped in STATUS.items() if mapped == status] for status in STATUS.values()
 }
-MOST_METADATA: Final = 16
+MAX_METADATA_ENTRIES: Final = 16
 """Entries of `user_metadata`."""
 MAX_METADATA_VALUE: Final = 512
 
 
-class FileSaid(TypedDict):
+class FileResponse(TypedDict):
     """An uploaded file."""
 
     id: Id
@@ -51,13 +51,13 @@ class FileSaid(TypedDict):
     purpose: str
 
 
-class CreditsSaid(TypedDict):
+class CreditsResponse(TypedDict):
     """A job's cost, or null until it is known."""
 
     credits: float | None
 
 
-class ParseJobSaid(TypedDict):
+class ParseJobResponse(TypedDict):
     """A parse job. `usage` appears on request. Incomplete results add `truncated`, `failed_pages` and `warnings`."""
 
     id: Id
@@ -69,23 +69,23 @@ class ParseJobSaid(TypedDict):
     name: str
     tier: str
     user_metadata: dict[str, str] | None
-    usage: NotRequired[CreditsSaid]
+    usage: NotRequired[CreditsResponse]
     truncated: NotRequired[bool]
     failed_pages: NotRequired[list[int] | None]
     warnings: NotRequired[list[str]]
 
 
-def project_of(tenant: str) -> str:
+def tenant_project_id(tenant: str) -> str:
     """The project that a tenant is to the SDK."""
     return str(uuid5(NAMESPACE_URL, f"parsegate-tenant:{tenant}"))
 
 
-def file_view(file: UploadFile) -> FileSaid:
+def file_view(file: UploadFile) -> FileResponse:
     """A file."""
     return {
         "id": str(file.file_id),
         "name": file.name,
-        "project_id": project_of(file.tenant),
+        "project_id": tenant_project_id(file.tenant),
         "external_file_id": file.external_file_id,
         "file_type": PurePosixPath(file.name).suffix.lstrip(".").lower() or None,
         "last_modified_at": time_text(file.created_at),
@@ -94,23 +94,23 @@ def file_view(file: UploadFile) -> FileSaid:
     }
 
 
-def job_view(job: Job) -> ParseJobSaid:
+def job_view(job: Job) -> ParseJobResponse:
     """A job as it is created, listed, got and cancelled; `usage` comes only where it is asked for."""
     status = STATUS[JobState(job.state)]
     return {
         "id": str(job.job_id),
-        "project_id": project_of(job.tenant),
+        "project_id": tenant_project_id(job.tenant),
         "status": status,
         "created_at": time_text(job.created_at),
         "updated_at": time_text(job.updated_at),
-        "error_message": _error(job) if status == "FAILED" else None,
+        "error_message": _error_message(job) if status == "FAILED" else None,
         "name": job.document.filename,
         "tier": job.tier,
         "user_metadata": job.user_metadata,
     }
 
 
-def _error(job: Job) -> str:
+def _error_message(job: Job) -> str:
     """The provider's own words, or its bare code. Parsegate's reasons come with their message."""
     reason = job.reason or "INTERNAL_ERROR"
     if reason.startswith("source_"):
@@ -120,12 +120,12 @@ def _error(job: Job) -> str:
     return reason if reason.isupper() or not job.message else f"{reason}: {job.message}"
 
 
-def with_warnings(view: ParseJobSaid, completeness: Completeness) -> ParseJobSaid:
+def with_warnings(view: ParseJobResponse, completeness: Completeness) -> ParseJobResponse:
     """A job with `truncated`, `failed_pages` and `warnings`, if its result is incomplete."""
     return {**view, **completeness} if completeness["warnings"] else view
 
 
-def with_own_metadata(view: ParseJobSaid, job: Job) -> ParseJobSaid:
+def with_parsegate_metadata(view: ParseJobResponse, job: Job) -> ParseJobResponse:
     """A job with its warnings and provenance in `user_metadata`, as far as there is room.
 
     That field is visible in every SDK, including those that drop unknown fields.
@@ -133,17 +133,17 @@ def with_own_metadata(view: ParseJobSaid, job: Job) -> ParseJobSaid:
     metadata = dict(view["user_metadata"] or {})
     warning = " ".join(view.get("warnings", ()))[:MAX_METADATA_VALUE]
     for key, value in (("parsegate_warning", warning), ("parsegate_provenance", job.provenance)):
-        if value and len(metadata) < MOST_METADATA:
+        if value and len(metadata) < MAX_METADATA_ENTRIES:
             metadata[key] = value
     return {**view, "user_metadata": metadata or view["user_metadata"]}
 
 
-def told_credits(job: Job, settled: bool) -> float | None:
+def settled_credits(job: Job, settled: bool) -> float | None:
     """What a job cost, once that is known."""
     return float(to_credits(job.cost)) if settled else None
 
 
-def parsed_id(text: str) -> UUID | None:
+def parse_id(text: str) -> UUID | None:
     """A job's or file's id out of a path; None for what can be none of ours."""
     try:
         return UUID(text) if len(text) == 36 else None

@@ -26,13 +26,13 @@ class Parameter:
 
     name: str
     type: Any
-    words: str
-    where: Literal["query", "header", "path"] = "query"
+    description: str
+    location: Literal["query", "header", "path"] = "query"
     required: bool = False
 
 
 @dataclass(frozen=True)
-class Answer:
+class ResponseSpec:
     """An answer that is no error.
 
     Args:
@@ -59,16 +59,16 @@ class Operation:
     """
 
     name: str
-    answers: Mapping[int, Answer]
-    fails: Sequence[int] = ()
+    responses: Mapping[int, ResponseSpec]
+    errors: Sequence[int] = ()
     parameters: Sequence[Parameter] = ()
     body: Mapping[str, Any] = field(default_factory=dict)
 
 
-def answer(shape: Any, **headers: str) -> Answer:
+def json_response(shape: Any, **headers: str) -> ResponseSpec:
     """JSON of a shape, with headers; ``_`` in their names stands for ``-``."""
-    return Answer({JSON: shape}, {name.replace("_", "-"): words for name, words in headers.items()})
+    return ResponseSpec({JSON: shape}, {name.replace("_", "-"): description for name, description in headers.items()})
 
 
-EMPTY: Final = Answer()
+NO_CONTENT: Final = ResponseSpec()
 """No body at all."""

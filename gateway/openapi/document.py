@@ -13,26 +13,26 @@ from uuid import UUID
 
 from pydantic import Field
 
-from gateway.http.auth import Guarded
-from gateway.http.middleware import is_page
+from gateway.http.auth import Resource
+from gateway.http.middleware import is_dashboard
 from gateway.http.problems import MEDIA_TYPE, LlamaCloudProblem, ProblemDetails, is_llamacloud
-from gateway.openapi.description import JSON, Answer, Operation, Parameter
-from gateway.openapi.schemas import COMES, GOES, Schemas
+from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
+from gateway.openapi.schemas import REQUEST_MODE, RESPONSE_MODE, Schemas
 from models.admin.tokens import Scope
 
 Json = dict[str, Any]
 
 VERSION: Final = "3.1.0"
 METHODS: Final = ("get", "put", "post", "delete", "patch")
-EVERYWHERE: Final = (500, 503)
+COMMON_ERRORS: Final = (500, 503)
 """Errors that any operation may end with: ours, and the store's."""
-WITH_TOKEN: Final = (401, 403, 429)
-WITH_BODY: Final = (400, 413)
+AUTH_ERRORS: Final = (401, 403, 429)
+BODY_ERRORS: Final = (400, 413)
 PROBLEMS: Final[Mapping[str, Mapping[str, Any]]] = {
     "Problem": {MEDIA_TYPE: ProblemDetails},
     "LlamaCloudProblem": {JSON: LlamaCloudProblem},
 }
-_PART: Final = re.compile(r"{(\w+)(?::(\w+)(?:\(min=(\d+),max=(\d+)\))?)?}")
+_TEMPLATE_FIELD: Final = re.compile(r"{(\w+)(?::(\w+)(?:\(min=(\d+),max=(\d+)\))?)?}")
 _HEADERS: Final[Mapping[int, Mapping[str, str]]] = {
     401: {"WWW-Authenticate": "The authentication scheme to use."},
     429: {"Retry-After": "Seconds to wait before retrying."},
@@ -45,18 +45,18 @@ _CORRELATION_ID: Final[Json] = {
 
 
 @dataclass(frozen=True)
-class Described:
+class RouteOperation:
     """An operation where it is in the table."""
 
     template: str
     method: str
-    resource: Guarded
+    resource: Resource
     operation: Operation
 
     @property
     def path(self) -> str:
         """The template as OpenAPI writes it."""
-        return _PART.sub(r"{\1}", self.template)
+        return _TEMPLATE_FIELD.sub(r"{\1}", self.template)
 
     @property
     def scope(self) -> Scope | None:
@@ -65,22 +65,22 @@ class Described:
         return None if scopes is None else scopes.get(self.method.upper(), Scope.ADMIN)
 
     @property
-    def fails(self) -> set[int]:
+    def error_statuses(self) -> set[int]:
         """The statuses of its errors."""
         always = {
-            *EVERYWHERE,
-            *(WITH_TOKEN if self.scope is not None else ()),
-            *(WITH_BODY if self.operation.body else ()),
+            *COMMON_ERRORS,
+            *(AUTH_ERRORS if self.scope is not None else ()),
+            *(BODY_ERRORS if self.operation.body else ()),
         }
-        return (always | {*self.operation.fails}) - set(self.operation.answers)
+        return (always | {*self.operation.errors}) - set(self.operation.responses)
 
     @property
-    def problem(self) -> str:
+    def problem_type(self) -> str:
         """The kind of its errors, of `PROBLEMS`."""
         return "LlamaCloudProblem" if is_llamacloud(self.path) else "Problem"
 
 
-def described(table: Mapping[str, Guarded]) -> Iterator[Described]:
+def iter_operations(table: Mapping[str, Resource]) -> Iterator[RouteOperation]:
     """Every operation of the table; the dashboard's pages, which are for people, are none.
 
     Raises:
@@ -88,33 +88,33 @@ def described(table: Mapping[str, Guarded]) -> Iterator[Described]:
     """
     for template, resource in table.items():
         for method in METHODS:
-            if not is_page(template) and hasattr(resource, f"on_{method}"):
-                yield Described(template, method, resource, resource.operations[method.upper()])
+            if not is_dashboard(template) and hasattr(resource, f"on_{method}"):
+                yield RouteOperation(template, method, resource, resource.operations[method.upper()])
 
 
-def document(table: Mapping[str, Guarded]) -> Json:
+def document(table: Mapping[str, Resource]) -> Json:
     """The document.
 
     Args:
         table: `gateway.app.routes`.
     """
-    about, schemas, names = metadata("parsegate"), Schemas(), set[str]()
+    package, schemas, names = metadata("parsegate"), Schemas(), set[str]()
     paths: dict[str, Json] = {}
-    for one in described(table):
-        name = one.operation.name
+    for route in iter_operations(table):
+        name = route.operation.name
         if name in names:
             # One resource on two routes: the longer one says what it has more.
-            parts = [part.title().replace("_", "") for part, *_ in _PART.findall(one.template)]
+            parts = [part.title().replace("_", "") for part, *_ in _TEMPLATE_FIELD.findall(route.template)]
             name = "By".join((name, *parts))
         names.add(name)
-        paths.setdefault(one.path, {})[one.method] = _operation(one, name, schemas)
+        paths.setdefault(route.path, {})[route.method] = _operation(route, name, schemas)
     return {
         "openapi": VERSION,
         "info": {
             "title": "Parsegate",
-            "version": about["Version"],
-            "summary": about["Summary"],
-            "license": {"name": about["License-Expression"], "identifier": about["License-Expression"]},
+            "version": package["Version"],
+            "summary": package["Summary"],
+            "license": {"name": package["License-Expression"], "identifier": package["License-Expression"]},
         },
         "servers": [{"url": "/"}],
         "paths": paths,
@@ -133,30 +133,35 @@ def document(table: Mapping[str, Guarded]) -> Json:
     }
 
 
-def _operation(one: Described, name: str, schemas: Schemas) -> Json:
-    summary, _, rest = _words(one).partition("\n\n")
-    needs = f"Requires a token with the `{one.scope}` scope." if one.scope is not None else "No token is required."
-    said: Json = {
+def _operation(route: RouteOperation, name: str, schemas: Schemas) -> Json:
+    summary, _, rest = _docstring(route).partition("\n\n")
+    auth_note = (
+        f"Requires a token with the `{route.scope}` scope." if route.scope is not None else "No token is required."
+    )
+    spec: Json = {
         "operationId": name,
-        "tags": [_tag(one.path)],
+        "tags": [_tag(route.path)],
         "summary": " ".join(summary.split()),
-        "description": "\n\n".join([*filter(None, [rest]), needs]),
-        "security": [] if one.scope is None else [{"token": []}],
-        "responses": _responses(one, schemas),
+        "description": "\n\n".join([*filter(None, [rest]), auth_note]),
+        "security": [] if route.scope is None else [{"token": []}],
+        "responses": _responses(route, schemas),
     }
-    if one.scope is not None:
-        said["x-required-scope"] = one.scope.value
-    parameters = [*_path_parameters(one, schemas), *(_parameter(each, schemas) for each in _others(one.operation))]
+    if route.scope is not None:
+        spec["x-required-scope"] = route.scope.value
+    parameters = [
+        *_path_parameters(route, schemas),
+        *(_parameter(parameter, schemas) for parameter in _non_path_parameters(route.operation)),
+    ]
     if parameters:
-        said["parameters"] = parameters
-    if one.operation.body:
-        said["requestBody"] = {"required": True, "content": _content(one.operation.body, schemas, COMES)}
-    return said
+        spec["parameters"] = parameters
+    if route.operation.body:
+        spec["requestBody"] = {"required": True, "content": _content(route.operation.body, schemas, REQUEST_MODE)}
+    return spec
 
 
-def _words(one: Described) -> str:
+def _docstring(route: RouteOperation) -> str:
     """The responder's docstring, up to what it raises."""
-    responder = getattr(one.resource, f"on_{one.method}")
+    responder = getattr(route.resource, f"on_{route.method}")
     return (inspect.getdoc(responder) or "").split("\n\nRaises:", 1)[0]
 
 
@@ -167,58 +172,62 @@ def _tag(path: str) -> str:
     return "webhooks" if "llamaparse" in parts else parts[1] if parts[0] == "v1" else "operation"
 
 
-def _path_parameters(one: Described, schemas: Schemas) -> Iterator[Json]:
-    known = {each.name: each for each in one.operation.parameters if each.where == "path"}
-    for name, converter, least, most in _PART.findall(one.template):
-        usual: Any = str
+def _path_parameters(route: RouteOperation, schemas: Schemas) -> Iterator[Json]:
+    declared = {parameter.name: parameter for parameter in route.operation.parameters if parameter.location == "path"}
+    for name, converter, minimum, maximum in _TEMPLATE_FIELD.findall(route.template):
+        default_type: Any = str
         if converter == "uuid":
-            usual = UUID
+            default_type = UUID
         elif converter == "int":
-            usual = Annotated[int, Field(ge=int(least), le=int(most))]
-        yield _parameter(known.get(name, Parameter(name, usual, "", "path")), schemas)
+            default_type = Annotated[int, Field(ge=int(minimum), le=int(maximum))]
+        yield _parameter(declared.get(name, Parameter(name, default_type, "", "path")), schemas)
 
 
-def _others(operation: Operation) -> Iterator[Parameter]:
-    return (each for each in operation.parameters if each.where != "path")
+def _non_path_parameters(operation: Operation) -> Iterator[Parameter]:
+    return (parameter for parameter in operation.parameters if parameter.location != "path")
 
 
 def _parameter(parameter: Parameter, schemas: Schemas) -> Json:
-    said: Json = {"name": parameter.name, "in": parameter.where, "schema": schemas.of(parameter.type, COMES)}
-    if parameter.words:
-        said["description"] = parameter.words
-    if parameter.required or parameter.where == "path":
-        said["required"] = True
-    return said
+    spec: Json = {"name": parameter.name, "in": parameter.location, "schema": schemas.add(parameter.type, REQUEST_MODE)}
+    if parameter.description:
+        spec["description"] = parameter.description
+    if parameter.required or parameter.location == "path":
+        spec["required"] = True
+    return spec
 
 
-def _responses(one: Described, schemas: Schemas) -> Json:
-    said = {status: _answer(status, each, schemas) for status, each in one.operation.answers.items()}
-    said |= {status: {"$ref": f"#/components/responses/{one.problem}{status}"} for status in one.fails}
-    return {str(status): said[status] for status in sorted(said)}
+def _responses(route: RouteOperation, schemas: Schemas) -> Json:
+    responses = {status: _response(status, response, schemas) for status, response in route.operation.responses.items()}
+    responses |= {
+        status: {"$ref": f"#/components/responses/{route.problem_type}{status}"} for status in route.error_statuses
+    }
+    return {str(status): responses[status] for status in sorted(responses)}
 
 
-def _problems(table: Mapping[str, Guarded], schemas: Schemas) -> Json:
+def _problems(table: Mapping[str, Resource], schemas: Schemas) -> Json:
     """The errors that operations refer to."""
-    kinds = sorted({(one.problem, status) for one in described(table) for status in one.fails})
+    kinds = sorted(
+        {(route.problem_type, status) for route in iter_operations(table) for status in route.error_statuses}
+    )
     return {
-        f"{kind}{status}": _answer(status, Answer(PROBLEMS[kind], _HEADERS.get(status, {})), schemas)
+        f"{kind}{status}": _response(status, ResponseSpec(PROBLEMS[kind], _HEADERS.get(status, {})), schemas)
         for kind, status in kinds
     }
 
 
-def _answer(status: int, answer: Answer, schemas: Schemas) -> Json:
-    said: Json = {
+def _response(status: int, response: ResponseSpec, schemas: Schemas) -> Json:
+    spec: Json = {
         "description": HTTPStatus(status).phrase,
         "headers": {"Correlation-Id": {"$ref": "#/components/headers/Correlation-Id"}}
         | {
-            name: {"description": words, "required": name in answer.headers, "schema": {"type": "string"}}
-            for name, words in {**answer.headers, **answer.optional_headers}.items()
+            name: {"description": description, "required": name in response.headers, "schema": {"type": "string"}}
+            for name, description in {**response.headers, **response.optional_headers}.items()
         },
     }
-    if answer.content:
-        said["content"] = _content(answer.content, schemas, GOES)
-    return said
+    if response.content:
+        spec["content"] = _content(response.content, schemas, RESPONSE_MODE)
+    return spec
 
 
 def _content(content: Mapping[str, Any], schemas: Schemas, mode: Any) -> Json:
-    return {media: {} if kind is None else {"schema": schemas.of(kind, mode)} for media, kind in content.items()}
+    return {media: {} if kind is None else {"schema": schemas.add(kind, mode)} for media, kind in content.items()}

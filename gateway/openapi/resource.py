@@ -11,9 +11,9 @@ from typing import Any
 import falcon
 import falcon.asgi
 
-from gateway.http.auth import Guarded
+from gateway.http.auth import Resource
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, answer
+from gateway.openapi.description import Operation, json_response
 from gateway.openapi.document import document
 from models.admin.tokens import Scope
 
@@ -26,19 +26,19 @@ class OpenApi:
     """
 
     scopes: Mapping[str, Scope] | None = None
-    operations: Mapping[str, Operation] = {"GET": Operation("getOpenApi", {200: answer(dict[str, Any])})}
+    operations: Mapping[str, Operation] = {"GET": Operation("getOpenApi", {200: json_response(dict[str, Any])})}
 
-    def __init__(self, pool: ThreadPoolExecutor, table: Mapping[str, Guarded]) -> None:
+    def __init__(self, pool: ThreadPoolExecutor, table: Mapping[str, Resource]) -> None:
         self._pool, self._table = pool, table
         self._content: bytes | None = None
-        self._writing = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get this OpenAPI 3.1 document."""
-        async with self._writing:  # once, however many ask at the same time
+        async with self._lock:  # once, however many ask at the same time
             # It takes most of a second, which the event loop has not.
-            self._content = self._content or await run_in(self._pool, self._write)
+            self._content = self._content or await run_in(self._pool, self._build)
         resp.data, resp.content_type = self._content, falcon.MEDIA_JSON
 
-    def _write(self) -> bytes:
+    def _build(self) -> bytes:
         return json.dumps(document(self._table)).encode()

@@ -10,12 +10,12 @@ from pydantic import TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
 Mode = Literal["validation", "serialization"]
-COMES: Final[Mode] = "validation"
-GOES: Final[Mode] = "serialization"
+REQUEST_MODE: Final[Mode] = "validation"
+RESPONSE_MODE: Final[Mode] = "serialization"
 REFERENCE: Final = "#/components/schemas/{model}"
 
 
-class _Untitled(GenerateJsonSchema):
+class _CompactGenerator(GenerateJsonSchema):
     """Without what says nothing: titles that repeat a field's name, and defaults of null."""
 
     def default_schema(self, schema: Any) -> JsonSchemaValue:
@@ -33,23 +33,25 @@ class _Untitled(GenerateJsonSchema):
 class Schemas:
     """Types that are described together, so that each of them has one name."""
 
-    _wanted: list[tuple[int, Mode, TypeAdapter[Any]]] = field(default_factory=list)
-    _slots: list[dict[str, Any]] = field(default_factory=list)
+    _pending: list[tuple[int, Mode, TypeAdapter[Any]]] = field(default_factory=list)
+    _placeholders: list[dict[str, Any]] = field(default_factory=list)
 
-    def of(self, kind: Any, mode: Mode) -> Mapping[str, Any]:
+    def add(self, kind: Any, mode: Mode) -> Mapping[str, Any]:
         """The schema of a type, as it comes or as it goes; `fill` writes into it."""
-        slot: dict[str, Any] = {}
-        self._wanted.append((len(self._slots), mode, TypeAdapter(kind)))
-        self._slots.append(slot)
-        return slot
+        placeholder: dict[str, Any] = {}
+        self._pending.append((len(self._placeholders), mode, TypeAdapter(kind)))
+        self._placeholders.append(placeholder)
+        return placeholder
 
     def fill(self) -> Mapping[str, Any]:
         """Write every schema that was asked for, and answer the named ones that they refer to."""
-        found, rest = TypeAdapter.json_schemas(self._wanted, ref_template=REFERENCE, schema_generator=_Untitled)
-        for (place, _), schema in found.items():
-            self._slots[place].update(_untitled(schema))
-        return {name: _untitled(schema) for name, schema in sorted(rest.get("$defs", {}).items())}
+        generated, definitions = TypeAdapter.json_schemas(
+            self._pending, ref_template=REFERENCE, schema_generator=_CompactGenerator
+        )
+        for (index, _), schema in generated.items():
+            self._placeholders[index].update(_without_title(schema))
+        return {name: _without_title(schema) for name, schema in sorted(definitions.get("$defs", {}).items())}
 
 
-def _untitled(schema: Mapping[str, Any]) -> dict[str, Any]:
+def _without_title(schema: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in schema.items() if name != "title"}

@@ -35,22 +35,24 @@ def publish_frames(
         headers: names of at most 255 bytes.
         frame_max: the most bytes of a frame that the broker takes.
     """
-    said = [text.encode() for text in (*headers.values(), message_id)]
-    head = _head(channel, queue, tuple(headers), tuple(map(len, said))) % (len(body).to_bytes(8), *said)
-    most = frame_max - spec.FRAME_HEADER_SIZE - spec.FRAME_END_SIZE
-    pieces = [body] if len(body) <= most else [body[at : at + most] for at in range(0, len(body), most)]
+    values = [text.encode() for text in (*headers.values(), message_id)]
+    head = _header_template(channel, queue, tuple(headers), tuple(map(len, values))) % (len(body).to_bytes(8), *values)
+    max_payload = frame_max - spec.FRAME_HEADER_SIZE - spec.FRAME_END_SIZE
+    pieces = (
+        [body] if len(body) <= max_payload else [body[at : at + max_payload] for at in range(0, len(body), max_payload)]
+    )
     return b"".join((head, *[_frame(spec.FRAME_BODY, channel, piece) for piece in pieces if piece]))
 
 
 @lru_cache(maxsize=1024)
-def _head(channel: int, queue: str, names: Sequence[str], lengths: Sequence[int]) -> bytes:
+def _header_template(channel: int, queue: str, names: Sequence[str], lengths: Sequence[int]) -> bytes:
     """The frames before a body, to be filled in with its length, the headers' texts and the message's id.
 
     Messages to a queue are alike but for these, whose lengths hardly change.
     """
-    method = pack(">HHH", *_PUBLISH, 0) + _short("") + _short(queue) + bytes([_MANDATORY])
+    method = pack(">HHH", *_PUBLISH, 0) + _short_string("") + _short_string(queue) + bytes([_MANDATORY])
     *texts, id_length = lengths
-    labels = [_short(name) + b"S" + pack(">I", length) for name, length in zip(names, texts, strict=True)]
+    labels = [_short_string(name) + b"S" + pack(">I", length) for name, length in zip(names, texts, strict=True)]
     table_length = sum(map(len, labels)) + sum(texts)
     # What stands before, between and after what is filled in.
     parts = [pack(">HH", _PUBLISH[0], 0), pack(">H", _PROPERTIES) + _TYPE + pack(">I", table_length)]
@@ -67,27 +69,27 @@ def _frame(kind: int, channel: int, payload: bytes) -> bytes:
     return pack(">BHI", kind, channel, len(payload)) + payload + _END
 
 
-def _short(text: str) -> bytes:
+def _short_string(text: str) -> bytes:
     encoded = text.encode()
     return bytes([len(encoded)]) + encoded
 
 
-class GatheringConnection(AsyncioConnection):  # type: ignore[misc]  # pika has no types
+class BatchingConnection(AsyncioConnection):  # type: ignore[misc]  # pika has no types
     """See above."""
 
-    def __init__(self, *args: Any, **said: Any) -> None:
-        self._gathered: list[bytes] = []
-        super().__init__(*args, **said)
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        self._pending: list[bytes] = []
+        super().__init__(*args, **kwargs)
 
-    def gather(self, frames: bytes) -> None:
+    def queue_frames(self, frames: bytes) -> None:
         """Send whole frames when the loop has done what it is at. What is gathered when the connection ends is lost."""
-        if not self._gathered:
+        if not self._pending:
             self.ioloop.call_soon(self.flush)
-        self._gathered.append(frames)
+        self._pending.append(frames)
 
     def flush(self) -> None:
         """Hand what is gathered to pika now."""
-        frames = b"".join(self._gathered)
-        self._gathered.clear()
+        frames = b"".join(self._pending)
+        self._pending.clear()
         if frames and self.is_open:
             self._adapter_emit_data(frames)

@@ -13,32 +13,32 @@ from pika import spec
 from pika.adapters.asyncio_connection import AsyncioConnection
 from pika.exceptions import AMQPError
 
-from domain.config.servers import CONNECT_TIMEOUT_S, amqp_address, broker_trouble, malformed_amqp_url
+from domain.config.servers import CONNECT_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
 from domain.errors import StoreUnavailable
 from domain.wire.messages import Message, declarations
-from gateway.publishing.amqp_frames import GatheringConnection, publish_frames
+from gateway.publishing.amqp_frames import BatchingConnection, publish_frames
 
 CLOSE_TIMEOUT_S: Final = 5.0
 
 
-class Verdict(Enum):
+class Outcome(Enum):
     """What became of one published message."""
 
-    TAKEN = "the broker confirmed it"
-    REFUSED = "the broker rejected it"
+    CONFIRMED = "the broker confirmed it"
+    REJECTED = "the broker rejected it"
     RETURNED = "its queue does not exist"
     LOST = "the connection was lost before the broker confirmed it"
-    LATE = "the broker did not confirm it in time"
+    TIMED_OUT = "the broker did not confirm it in time"
 
 
 def amqp_parameters(url: str) -> pika.URLParameters:
-    """What pika needs to know from ``amqp://user:password@host:port/vhost`` (see `domain.config.servers.amqp_address`).
+    """What pika needs to know from ``amqp://user:password@host:port/vhost`` (see `domain.config.servers.build_amqp_url`).
 
     Raises:
         BadSetting: malformed. The words never hold the URL, which has a password in it.
     """
     try:
-        return pika.URLParameters(amqp_address(url, name="parsegate gateway"))
+        return pika.URLParameters(build_amqp_url(url, name="parsegate gateway"))
     except (ValueError, TypeError):
         raise malformed_amqp_url() from None
 
@@ -55,12 +55,12 @@ class AmqpSession:
         self.closed: asyncio.Future[StoreUnavailable] = self._loop.create_future()
         self.blocked = False
         self.declared = 0
-        self._gone: asyncio.Future[None] = self._loop.create_future()
+        self._disconnected: asyncio.Future[None] = self._loop.create_future()
         self._declaring = asyncio.Lock()
         self._connection: Any = None
         self._channel: Any = None
         self._last_tag = 0
-        self._outstanding: dict[int, tuple[str, Callable[[Verdict], None]]] = {}
+        self._outstanding: dict[int, tuple[str, Callable[[Outcome], None]]] = {}
         self._returned: set[str] = set()
 
     @classmethod
@@ -79,7 +79,7 @@ class AmqpSession:
         except TimeoutError:
             raise StoreUnavailable("RabbitMQ did not respond in time") from None
         except AMQPError as error:
-            raise broker_trouble(error) from error
+            raise classify_broker_error(error) from error
         finally:
             if not opened:
                 session._end(StoreUnavailable("the RabbitMQ connection could not be fully opened"))
@@ -88,14 +88,14 @@ class AmqpSession:
     async def close(self) -> None:
         """Say goodbye to the broker, and wait for its answer for at most 5 seconds."""
         self._end(StoreUnavailable("the gateway closed the RabbitMQ connection"))
-        await asyncio.wait({self._gone}, timeout=CLOSE_TIMEOUT_S)
+        await asyncio.wait({self._disconnected}, timeout=CLOSE_TIMEOUT_S)
 
     @property
     def unconfirmed(self) -> int:
         """How many messages the broker has not given its verdict on; they are in memory."""
         return len(self._outstanding)
 
-    def publish(self, message: Message, body: bytes, settle: Callable[[Verdict], None]) -> None:
+    def publish(self, message: Message, body: bytes, settle: Callable[[Outcome], None]) -> None:
         """Send one persistent message to its queue.
 
         Args:
@@ -108,7 +108,7 @@ class AmqpSession:
         if not self._channel.is_open:
             raise self.closed.result() if self.closed.done() else StoreUnavailable("the RabbitMQ connection is closing")
         number, frame_max = self._channel.channel_number, self._connection.params.frame_max
-        self._connection.gather(
+        self._connection.queue_frames(
             publish_frames(number, message.queue_name, body, message.message_id, message.headers, frame_max)
         )
         self._last_tag += 1
@@ -133,40 +133,40 @@ class AmqpSession:
 
     async def _open(self, parameters: pika.URLParameters) -> None:
         self._connection = await self._connect(parameters)
-        self._connection.add_on_close_callback(self._on_gone)
+        self._connection.add_on_close_callback(self._on_disconnected)
         self._connection.add_on_connection_blocked_callback(lambda *_: self._set_blocked(True))
         self._connection.add_on_connection_unblocked_callback(lambda *_: self._set_blocked(False))
         channel_opened: asyncio.Future[Any] = self._loop.create_future()
-        self._channel = self._connection.channel(on_open_callback=_into(channel_opened))
-        self._channel.add_on_close_callback(lambda _channel, error: self._end(broker_trouble(error)))
+        self._channel = self._connection.channel(on_open_callback=_resolver(channel_opened))
+        self._channel.add_on_close_callback(lambda _channel, error: self._end(classify_broker_error(error)))
         self._channel.add_on_return_callback(self._on_return)
-        await self._until(channel_opened)
+        await self._wait_for(channel_opened)
         await self._call(self._channel.confirm_delivery, self._on_confirm)
 
     async def _connect(self, parameters: pika.URLParameters) -> Any:
-        answered: asyncio.Future[Any] = self._loop.create_future()
-        GatheringConnection.create_connection([parameters], on_done=_into(answered), custom_ioloop=self._loop)
+        reply: asyncio.Future[Any] = self._loop.create_future()
+        BatchingConnection.create_connection([parameters], on_done=_resolver(reply), custom_ioloop=self._loop)
         try:
-            await asyncio.wait({answered})
+            await asyncio.wait({reply})
         finally:
-            if not answered.done():
+            if not reply.done():
                 # pika can't give up a handshake without a failure inside it: this one runs out by its own limit.
-                answered.add_done_callback(_close_late)
-        if isinstance(answered.result(), BaseException):
-            raise broker_trouble(answered.result())
-        return answered.result()
+                reply.add_done_callback(_close_late)
+        if isinstance(reply.result(), BaseException):
+            raise classify_broker_error(reply.result())
+        return reply.result()
 
     async def _call(self, method: Callable[..., None], *args: Any, **kwargs: Any) -> None:
-        answered: asyncio.Future[Any] = self._loop.create_future()
+        reply: asyncio.Future[Any] = self._loop.create_future()
         try:
-            method(*args, **kwargs, callback=_into(answered))
+            method(*args, **kwargs, callback=_resolver(reply))
         except AMQPError as error:
-            raise broker_trouble(error) from error
-        await self._until(answered)
+            raise classify_broker_error(error) from error
+        await self._wait_for(reply)
 
-    async def _until(self, answered: asyncio.Future[Any]) -> None:
-        await asyncio.wait({answered, self.closed}, return_when=asyncio.FIRST_COMPLETED)
-        if not answered.done():
+    async def _wait_for(self, reply: asyncio.Future[Any]) -> None:
+        await asyncio.wait({reply, self.closed}, return_when=asyncio.FIRST_COMPLETED)
+        if not reply.done():
             raise self.closed.result()
 
     def _set_blocked(self, blocked: bool) -> None:
@@ -183,20 +183,20 @@ class AmqpSession:
             message_id, settle = self._outstanding.pop(tag, (None, None))
             if settle is None:
                 continue
-            verdict = Verdict.REFUSED if isinstance(method, spec.Basic.Nack) else Verdict.TAKEN
+            outcome = Outcome.REJECTED if isinstance(method, spec.Basic.Nack) else Outcome.CONFIRMED
             if message_id in self._returned:
                 self._returned.remove(message_id)
-                verdict = Verdict.RETURNED
-            settle(verdict)
+                outcome = Outcome.RETURNED
+            settle(outcome)
 
     def _on_return(self, _channel: Any, _method: Any, properties: Any, _body: bytes) -> None:
         # The broker says so before it acknowledges the same message (rabbitmq.com/confirms.html).
         self._returned.add(properties.message_id)
 
-    def _on_gone(self, _connection: Any, error: BaseException) -> None:
-        self._end(broker_trouble(error))
-        if not self._gone.done():
-            self._gone.set_result(None)
+    def _on_disconnected(self, _connection: Any, error: BaseException) -> None:
+        self._end(classify_broker_error(error))
+        if not self._disconnected.done():
+            self._disconnected.set_result(None)
 
     def _end(self, reason: StoreUnavailable) -> None:
         if not self.closed.done():
@@ -204,19 +204,19 @@ class AmqpSession:
         lost = [settle for _, settle in self._outstanding.values()]
         self._outstanding.clear()
         for settle in lost:
-            settle(Verdict.LOST)
+            settle(Outcome.LOST)
         if self._connection is not None and not (self._connection.is_closed or self._connection.is_closing):
             self._connection.close()
 
 
-def _into(future: asyncio.Future[Any]) -> Callable[[Any], None]:
-    def answer(value: Any) -> None:
+def _resolver(future: asyncio.Future[Any]) -> Callable[[Any], None]:
+    def resolve(value: Any) -> None:
         if not future.done():
             future.set_result(value)
 
-    return answer
+    return resolve
 
 
-def _close_late(answered: asyncio.Future[Any]) -> None:
-    if isinstance(answered.result(), AsyncioConnection):
-        answered.result().close()
+def _close_late(reply: asyncio.Future[Any]) -> None:
+    if isinstance(reply.result(), AsyncioConnection):
+        reply.result().close()

@@ -14,28 +14,28 @@ from uuid import UUID
 
 import structlog
 
-from domain.backoff import growing_wait_s
+from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.wire.messages import Message
 from gateway.http.threads import run_in
-from gateway.publishing.amqp_session import AmqpSession, Verdict, amqp_parameters
-from models.recovery.webhook_hints import outlast_event
+from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameters
+from models.recovery.webhook_hints import persist_event
 
-ANSWER_S: Final = 8.0
+SEND_TIMEOUT_S: Final = 8.0
 """Seconds in which a message is safe, or its sender told that it may not be: the provider gives up soon."""
-NUDGE_TIMEOUT_S: Final = 2.0
+BEST_EFFORT_TIMEOUT_S: Final = 2.0
 SOON_S: Final = 4.0
 """What is begun and not confirmed by then is sent again, with all the patience that there is."""
 HEAD_START: Final = timedelta(seconds=10)
 """An event makes its job due no sooner than that: its message, which may bring a result, is to come first."""
 FIRST_WAIT_S: Final = 0.5
-MOST_WAIT_S: Final = 10.0
+MAX_WAIT_S: Final = 10.0
 MAX_OUTSTANDING: Final = 1000
 """Unconfirmed messages of `send` and `nudge`, who wait for room then, and again as many of `begin`, who does not."""
-REPEAT_AFTER_S: Final = (0.05, 0.2)
+RETRY_DELAYS_S: Final = (0.05, 0.2)
 """A quorum queue that has just been declared refuses messages until it has a leader: what was refused is repeated."""
-LASTING_S: Final = 10.0
+RECONNECT_AFTER_S: Final = 10.0
 """For so long a queue refuses before a new connection is tried. A channel that first speaks to a queue while its
 leader's node is gone is refused until that is back, whoever leads meanwhile (RabbitMQ 3.10,
 `rabbit_fifo_client:enqueue`). A full queue refuses too, so it is not tried more often."""
@@ -44,14 +44,14 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 @asynccontextmanager
-async def in_time() -> AsyncIterator[None]:
+async def send_deadline() -> AsyncIterator[None]:
     """What makes an event safe has so long, and no longer.
 
     Raises:
         StoreUnavailable: it took longer; whether the event is safe is not known, and taking it twice is harmless.
     """
     try:
-        async with asyncio.timeout(ANSWER_S):
+        async with asyncio.timeout(SEND_TIMEOUT_S):
             yield
     except TimeoutError:
         raise StoreUnavailable("the event could not be stored in time") from None
@@ -95,10 +95,10 @@ class Batch:
         self._left, self._then, self._has_ended = size, then, False
         self._timer = asyncio.get_running_loop().call_later(SOON_S, self._end, False)
 
-    def settle(self, verdict: Verdict) -> None:
+    def settle(self, outcome: Outcome) -> None:
         """The broker's verdict on one of them."""
         self._left -= 1
-        if verdict is not Verdict.TAKEN:
+        if outcome is not Outcome.CONFIRMED:
             self._end(False)
         elif not self._left:
             self._end(True)
@@ -128,23 +128,23 @@ class AmqpPublisher:
         url: str,
         *,
         random: Random | None = None,
-        confirm_timeout_s: float = ANSWER_S,
+        confirm_timeout_s: float = SEND_TIMEOUT_S,
         max_outstanding: int = MAX_OUTSTANDING,
     ) -> None:
         self._parameters = amqp_parameters(url)
         self._random = random or Random()  # noqa: S311 (it only scatters waits)
         self._confirm_timeout_s = confirm_timeout_s
-        self._max_outstanding, self._room = max_outstanding, asyncio.Semaphore(max_outstanding)
+        self._max_outstanding, self._capacity = max_outstanding, asyncio.Semaphore(max_outstanding)
         self._session: AmqpSession | None = None
-        self._keeper: asyncio.Task[None] | None = None
+        self._connector: asyncio.Task[None] | None = None
         self._tried = threading.Event()
-        self._trouble: StoreUnavailable | None = None
+        self._error: StoreUnavailable | None = None
         self._is_stale = asyncio.Event()
-        self._refusals: dict[str, tuple[float, float]] = {}
+        self._rejections: dict[str, tuple[float, float]] = {}
         """By queue, the first and the last of those that follow each other, in the loop's time."""
 
     def __repr__(self) -> str:
-        return f"AmqpPublisher({self._where})"
+        return f"AmqpPublisher({self._address})"
 
     @property
     def ready(self) -> bool:
@@ -154,7 +154,7 @@ class AmqpPublisher:
     @property
     def is_running(self) -> bool:
         """True while somebody sees to the connection; False once that has ended, for whatever reason."""
-        return self._keeper is not None and not self._keeper.done()
+        return self._connector is not None and not self._connector.done()
 
     def check(self) -> None:
         """For another thread: wait until connecting was tried once, then say whether that helped.
@@ -164,18 +164,18 @@ class AmqpPublisher:
         """
         self._tried.wait()
         if not self.ready:
-            raise self._trouble or StoreUnavailable("RabbitMQ is blocking publishers because of a memory or disk alarm")
+            raise self._error or StoreUnavailable("RabbitMQ is blocking publishers because of a memory or disk alarm")
 
     async def start(self) -> None:
         """Begin to connect, and keep doing so until `stop`."""
-        self._keeper = asyncio.create_task(self._keep_connected())
-        self._keeper.add_done_callback(self._keeper_ended)
+        self._connector = asyncio.create_task(self._keep_connected())
+        self._connector.add_done_callback(self._on_connector_done)
 
     async def stop(self) -> None:
         """Disconnect. What is not confirmed by then raises in its `send`."""
-        if self._keeper is not None:
-            self._keeper.cancel()
-            await asyncio.wait({self._keeper})
+        if self._connector is not None:
+            self._connector.cancel()
+            await asyncio.wait({self._connector})
         session, self._session = self._session, None
         if session is not None:
             await session.close()
@@ -205,7 +205,7 @@ class AmqpPublisher:
     async def nudge(self, message: Message) -> None:
         """Publish if that is possible within two seconds; otherwise say so in the log."""
         try:
-            await self._publish(message, min(NUDGE_TIMEOUT_S, self._confirm_timeout_s))
+            await self._publish(message, min(BEST_EFFORT_TIMEOUT_S, self._confirm_timeout_s))
         except StoreUnavailable as error:
             job_id = message.kwargs.get("job_id")
             log.warning(
@@ -216,44 +216,44 @@ class AmqpPublisher:
             )
 
     async def _publish(self, message: Message, timeout_s: float) -> None:
-        ends_at, verdict = asyncio.get_running_loop().time() + timeout_s, Verdict.LOST
-        for pause_s in (*REPEAT_AFTER_S, None):
-            verdict = await self._publish_once(message, ends_at)
-            if verdict is Verdict.TAKEN:
-                self._refusals.pop(message.queue_name, None)
+        ends_at, outcome = asyncio.get_running_loop().time() + timeout_s, Outcome.LOST
+        for pause_s in (*RETRY_DELAYS_S, None):
+            outcome = await self._publish_once(message, ends_at)
+            if outcome is Outcome.CONFIRMED:
+                self._rejections.pop(message.queue_name, None)
                 return
-            if verdict in {Verdict.LOST, Verdict.LATE} or pause_s is None:
+            if outcome in {Outcome.LOST, Outcome.TIMED_OUT} or pause_s is None:
                 break
             await asyncio.sleep(pause_s)
-        if verdict is Verdict.REFUSED:
-            self._note_refusal(message.queue_name)
-        if verdict is Verdict.LATE:
+        if outcome is Outcome.REJECTED:
+            self._record_rejection(message.queue_name)
+        if outcome is Outcome.TIMED_OUT:
             raise StoreUnavailable(f"RabbitMQ did not confirm a message within {timeout_s:g} s")
-        raise StoreUnavailable(f"cannot publish to {message.queue_name}: {verdict.value}")
+        raise StoreUnavailable(f"cannot publish to {message.queue_name}: {outcome.value}")
 
-    def _note_refusal(self, queue: str) -> None:
+    def _record_rejection(self, queue: str) -> None:
         """Have a new connection opened if the queue has refused for long; the present one serves until then."""
         now = asyncio.get_running_loop().time()
-        first, last = self._refusals.get(queue, (now, now))
-        self._refusals[queue] = (first if now - last < LASTING_S else now), now
-        if now - self._refusals[queue][0] > LASTING_S:
+        first, last = self._rejections.get(queue, (now, now))
+        self._rejections[queue] = (first if now - last < RECONNECT_AFTER_S else now), now
+        if now - self._rejections[queue][0] > RECONNECT_AFTER_S:
             log.warning("broker keeps rejecting messages, reconnecting", queue=queue)
-            self._refusals.clear()
+            self._rejections.clear()
             self._is_stale.set()
 
-    async def _publish_once(self, message: Message, ends_at: float) -> Verdict:
+    async def _publish_once(self, message: Message, ends_at: float) -> Outcome:
         """Publish, and wait for the verdict until the loop's time is `ends_at`."""
         body = message.encode()
-        session = await self._with_room(ends_at)
+        session = await self._acquire_capacity(ends_at)
         if session is None:
-            return Verdict.LATE
+            return Outcome.TIMED_OUT
         seen, future = session.declared, asyncio.get_running_loop().create_future()
 
-        def settle(verdict: Verdict) -> None:
+        def settle(outcome: Outcome) -> None:
             # Room is made by the broker's verdict, not by who gives up waiting: what is unconfirmed uses memory.
-            self._room.release()
+            self._capacity.release()
             if not future.done():
-                future.set_result(verdict)
+                future.set_result(outcome)
 
         is_sent = False
         try:
@@ -261,39 +261,39 @@ class AmqpPublisher:
             is_sent = True
         finally:
             if not is_sent:
-                self._room.release()
+                self._capacity.release()
         try:
             async with asyncio.timeout_at(ends_at):
-                verdict: Verdict = await future
+                outcome: Outcome = await future
         except TimeoutError:
-            return Verdict.LATE
-        if verdict is Verdict.RETURNED:
+            return Outcome.TIMED_OUT
+        if outcome is Outcome.RETURNED:
             log.warning("queue missing, redeclaring the topology", queue=message.queue_name)
             try:
                 async with asyncio.timeout_at(ends_at):
                     await session.declare(seen)
             except TimeoutError:
-                return Verdict.LATE
-        return verdict
+                return Outcome.TIMED_OUT
+        return outcome
 
-    async def _with_room(self, ends_at: float) -> AmqpSession | None:
+    async def _acquire_capacity(self, ends_at: float) -> AmqpSession | None:
         """The session with room for one more unconfirmed message, which is taken; None if there is none in time."""
-        session = self._usable()
-        if not self._room.locked():
-            await self._room.acquire()
+        session = self._usable_session()
+        if not self._capacity.locked():
+            await self._capacity.acquire()
             return session
         try:
             async with asyncio.timeout_at(ends_at):
-                await self._room.acquire()
+                await self._capacity.acquire()
         except TimeoutError:
             return None
         try:
-            return self._usable()
+            return self._usable_session()
         except StoreUnavailable:
-            self._room.release()
+            self._capacity.release()
             raise
 
-    def _usable(self) -> AmqpSession:
+    def _usable_session(self) -> AmqpSession:
         if self._session is None or self._session.closed.done():
             raise StoreUnavailable("RabbitMQ is not connected")
         if self._session.blocked:
@@ -306,35 +306,35 @@ class AmqpPublisher:
             try:
                 session = await AmqpSession.open(self._parameters)
             except StoreUnavailable as error:
-                self._trouble = error
+                self._error = error
             else:
-                tries, self._trouble = 0, None
-                log.info("connected to RabbitMQ", where=self._where)
+                tries, self._error = 0, None
+                log.info("connected to RabbitMQ", where=self._address)
                 await self._use(session)
                 if not session.closed.done():
                     continue
-                self._trouble = session.closed.result()
+                self._error = session.closed.result()
             if self._session is not None and self._session.closed.done():
                 self._session = None
             self._tried.set()
-            wait_s = growing_wait_s(tries, first_s=FIRST_WAIT_S, most_s=MOST_WAIT_S, random=self._random)
-            reason = str(self._trouble)
-            words = (
+            wait_s = backoff_s(tries, first_s=FIRST_WAIT_S, max_s=MAX_WAIT_S, random=self._random)
+            reason = str(self._error)
+            event = (
                 "cannot connect to RabbitMQ, retrying"
                 if self._session is None
                 else "reconnect failed, keeping the old connection"
             )
-            log.warning(words, where=self._where, reason=reason, wait_s=round(wait_s, 1))
+            log.warning(event, where=self._address, reason=reason, wait_s=round(wait_s, 1))
             tries += 1
             await asyncio.sleep(wait_s)
 
     async def _use(self, session: AmqpSession) -> None:
         """Publish over this connection until it is closed or stale; what is under way over a former one may end."""
-        former, self._session = self._session, session
+        previous, self._session = self._session, session
         self._is_stale.clear()
         self._tried.set()
-        if former is not None:
-            await self._part_from(former, session)
+        if previous is not None:
+            await self._drain(previous, session)
         stale = asyncio.create_task(self._is_stale.wait())
         ends: set[asyncio.Future[Any]] = {session.closed, stale}
         try:
@@ -342,25 +342,25 @@ class AmqpPublisher:
         finally:
             stale.cancel()
 
-    async def _part_from(self, former: AmqpSession, session: AmqpSession) -> None:
+    async def _drain(self, previous: AmqpSession, session: AmqpSession) -> None:
         """Let what is under way over the former connection end; it serves on if the new one does not last so long."""
         try:
-            await asyncio.wait({session.closed}, timeout=ANSWER_S)
+            await asyncio.wait({session.closed}, timeout=SEND_TIMEOUT_S)
         finally:
-            if session.closed.done() and not former.closed.done():
-                self._session = former
+            if session.closed.done() and not previous.closed.done():
+                self._session = previous
             else:
-                await former.close()
+                await previous.close()
 
-    def _keeper_ended(self, keeper: asyncio.Task[None]) -> None:
-        error = None if keeper.cancelled() else keeper.exception()
+    def _on_connector_done(self, task: asyncio.Task[None]) -> None:
+        error = None if task.cancelled() else task.exception()
         if error is not None:
-            self._trouble = StoreUnavailable(f"the RabbitMQ reconnect task stopped: {error!r}")
-            log.error(str(self._trouble), exc_info=error)
+            self._error = StoreUnavailable(f"the RabbitMQ reconnect task stopped: {error!r}")
+            log.error(str(self._error), exc_info=error)
         self._tried.set()
 
     @property
-    def _where(self) -> str:
+    def _address(self) -> str:
         return f"{self._parameters.host}:{self._parameters.port}/{self._parameters.virtual_host}"
 
 
@@ -393,9 +393,9 @@ class EmbeddedPublisher:
         Raises:
             StoreUnavailable: the database is away.
         """
-        job_id, named = UUID(str(message.kwargs["job_id"])), message.kwargs.get("provider_job_id")
-        async with in_time():
-            await run_in(self._pool, lambda: outlast_event(job_id, named, self._clock() + HEAD_START))
+        job_id, provider_job_id = UUID(str(message.kwargs["job_id"])), message.kwargs.get("provider_job_id")
+        async with send_deadline():
+            await run_in(self._pool, lambda: persist_event(job_id, provider_job_id, self._clock() + HEAD_START))
         self._enqueue(message)
 
     def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:

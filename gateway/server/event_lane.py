@@ -18,13 +18,13 @@ from itertools import zip_longest
 from typing import Final
 
 from domain.ids import UUID_TEXT
-from domain.wire.signatures import EVENT_ROUTE, LC_FORM
-from gateway.app import events_of
+from domain.wire.signatures import EVENT_ROUTE, LC_SIGNATURE_PATTERN
+from gateway.app import webhook_intake
 from gateway.dependencies import Dependencies
 from gateway.http.middleware import SECURITY_HEADERS, RequestLog, trace_id_of
 from gateway.server.strict_http import HOST
-from gateway.server.timeouts import Patience, PatientProtocol
-from gateway.webhooks.intake import Asked, Events
+from gateway.server.timeouts import ConnectionLimits, TimeoutProtocol
+from gateway.webhooks.intake import Asked, WebhookIntake
 
 MOST: Final = 16
 """Events that are worked on together: the broker is at the first ones while the next ones are read."""
@@ -35,7 +35,7 @@ MOST_BYTES: Final = 16 * 1024
 
 _BEGINNING, _END = (part.encode() for part in f"POST {EVENT_ROUTE}".split("{job_id}"))
 _LINE: Final = re.compile(_BEGINNING + rb"(" + UUID_TEXT.pattern.encode() + rb")" + _END + rb" HTTP/1\.1\r\n")
-_SIGNATURE: Final = re.compile(rb"\r\n(?i:lc-signature):[\t ]*(" + LC_FORM.encode() + rb")\r\n")
+_SIGNATURE: Final = re.compile(rb"\r\n(?i:lc-signature):[\t ]*(" + LC_SIGNATURE_PATTERN.encode() + rb")\r\n")
 _HEADERS: Final = re.compile(rb"(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t\x20-\x7e]*\r\n)+")
 _ODD: Final = frozenset({b"expect", b"te", b"trailer", b"transfer-encoding", b"upgrade"})
 """Headers that change how a request is read, or answered."""
@@ -81,7 +81,7 @@ def _read_headers(headers: bytes) -> tuple[int, str] | None:
 class Lane:
     """Takes in what comes in one turn of the loop."""
 
-    def __init__(self, events: Events, log: RequestLog) -> None:
+    def __init__(self, events: WebhookIntake, log: RequestLog) -> None:
         self._events, self._log = events, log
         self._arrived: list[tuple[EventProtocol, bytes]] = []
 
@@ -130,20 +130,20 @@ class Lane:
 
 def lane_of(dependencies: Dependencies) -> Lane:
     """The gateway's."""
-    return Lane(events_of(dependencies), RequestLog(dependencies.monotonic, dependencies.times))
+    return Lane(webhook_intake(dependencies), RequestLog(dependencies.monotonic, dependencies.times))
 
 
-def protocol_with(patience: Patience, lane: Lane | None) -> type[EventProtocol]:
+def protocol_with(patience: ConnectionLimits, lane: Lane | None) -> type[EventProtocol]:
     """The protocol class for a server with this patience; without a lane every request goes the whole way."""
 
     class OfServer(EventProtocol):
         pass
 
-    OfServer.patience, OfServer.lane = patience, lane
+    OfServer.limits, OfServer.lane = patience, lane
     return OfServer
 
 
-class EventProtocol(PatientProtocol):
+class EventProtocol(TimeoutProtocol):
     """A connection."""
 
     lane: Lane | None = None
@@ -248,7 +248,7 @@ class EventProtocol(PatientProtocol):
         """True if nothing of a request is here, none is being answered, and answers are read."""
         # There is no cycle before the first request, whatever its annotation says.
         is_idle = self.cycle is None or self.cycle.response_complete  # type: ignore[redundant-expr]
-        return is_idle and not (self._in_head or self._in_body or self._is_over or self.flow.write_paused)
+        return is_idle and not (self._in_head or self._in_body or self._stopped_reading or self.flow.write_paused)
 
     def _release(self) -> bytes:
         """The lane has nothing of it any more; answers what came meanwhile."""

@@ -20,27 +20,27 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
-MOST_HEAD: Final = 64 * 1024
+MAX_HEAD_BYTES: Final = 64 * 1024
 """Bytes of a request's first line and headers, and of what is neither these nor its body."""
-MOST_FIELDS: Final = 256
+MAX_HEADERS: Final = 256
 """Header fields of a request: a head of tiny ones takes twenty times its size in memory."""
-MOST_AHEAD: Final = 256
+MAX_PIPELINED: Final = 256
 """Requests of a connection that wait for the answer to an earlier one (pipelining, RFC 9112 section 9.3.2)."""
-MOST_AHEAD_BYTES: Final = 256 * 1024
+MAX_PIPELINED_BYTES: Final = 256 * 1024
 """What may come while some wait."""
 
 BAD_REQUEST: Final = b"400 Bad Request"
 TOO_MANY_REQUESTS: Final = b"429 Too Many Requests"
 HEAD_TOO_LARGE: Final = b"431 Request Header Fields Too Large"
 REQUEST_TIMEOUT: Final = b"408 Request Timeout"
-_BARE_ANSWER: Final = b"HTTP/1.1 %s\r\nconnection: close\r\ncontent-length: 0\r\ncorrelation-id: %s\r\n\r\n"
+_EMPTY_RESPONSE: Final = b"HTTP/1.1 %s\r\nconnection: close\r\ncontent-length: 0\r\ncorrelation-id: %s\r\n\r\n"
 
 _VERSIONS: Final = ("1.0", "1.1")
 _TARGET: Final = re.compile(rb"/.*|https?://[^/].*", re.DOTALL | re.IGNORECASE)
 HOST: Final = re.compile(rb"(?:\[[0-9a-f:.]+\]|[0-9a-z._~!$&'()*+,;=%-]*)(?::\d{0,5})?", re.IGNORECASE)
 
 
-class _Refused(Exception):
+class _Rejected(Exception):
     """Raised out of the parser's callback: it then takes the request for malformed."""
 
 
@@ -49,104 +49,106 @@ class StrictProtocol(HttpToolsProtocol):
 
     _in_body = False
     """Between the end of a request's head and its own."""
-    _is_over = False
+    _stopped_reading = False
     """Nothing more is read."""
-    _loose = 0
+    _unparsed_bytes = 0
     """Bytes that came since the last head, piece of a body or end of a request."""
-    _ahead = 0
+    _pipelined_bytes = 0
     """Bytes that came since no request waited."""
-    _refusal = BAD_REQUEST
+    _error_status = BAD_REQUEST
     """The answer to a request at which the parser stops."""
-    _last_answer: bytes | None = None
+    _final_status: bytes | None = None
 
     def data_received(self, data: bytes) -> None:
-        if self._is_over:
+        if self._stopped_reading:
             return
-        self._loose += len(data)
-        self._ahead = len(data) + (self._ahead if self.pipeline else 0)
+        self._unparsed_bytes += len(data)
+        self._pipelined_bytes = len(data) + (self._pipelined_bytes if self.pipeline else 0)
         super().data_received(data)
-        if self._loose > MOST_HEAD and not self._is_over:
-            self.refuse(HEAD_TOO_LARGE)
+        if self._unparsed_bytes > MAX_HEAD_BYTES and not self._stopped_reading:
+            self.reject(HEAD_TOO_LARGE)
 
     def on_header(self, name: bytes, value: bytes) -> None:
         if self._in_body:
             return
-        if len(self.headers) >= MOST_FIELDS:
+        if len(self.headers) >= MAX_HEADERS:
             self._stop_reading(HEAD_TOO_LARGE)
         super().on_header(name, value)
 
     def on_headers_complete(self) -> None:
         self._check_head()
         # One that came in one piece was never seen half read.
-        if len(self.url) + sum(len(name) + len(value) for name, value in self.headers) > MOST_HEAD:
+        if len(self.url) + sum(len(name) + len(value) for name, value in self.headers) > MAX_HEAD_BYTES:
             self._stop_reading(HEAD_TOO_LARGE)
-        if self._is_too_far_ahead:
+        if self._is_pipeline_full:
             self._stop_reading(TOO_MANY_REQUESTS)
         super().on_headers_complete()
-        self._in_body, self._loose = True, 0
+        self._in_body, self._unparsed_bytes = True, 0
 
     def on_body(self, body: bytes) -> None:
         super().on_body(body)
-        self._loose = 0
+        self._unparsed_bytes = 0
 
     def on_message_complete(self) -> None:
         super().on_message_complete()
-        self._in_body, self._loose = False, 0
+        self._in_body, self._unparsed_bytes = False, 0
 
     def on_response_complete(self) -> None:
-        if self._last_answer is not None and not self.pipeline:
-            self._end(self._last_answer)
+        if self._final_status is not None and not self.pipeline:
+            self._close(self._final_status)
         else:
             super().on_response_complete()
 
     def send_400_response(self, msg: str) -> None:
-        self.refuse(self._refusal)
+        self.reject(self._error_status)
 
-    def refuse(self, status: bytes) -> None:
+    def reject(self, status: bytes) -> None:
         """Answer the request that is being read with this and nothing else, after those before it, and close."""
-        self._is_over = True
+        self._stopped_reading = True
         # There is none before the first head, whatever its annotation says.
-        is_answering = self.cycle is not None and not self.cycle.response_complete  # type: ignore[redundant-expr]
+        is_responding = self.cycle is not None and not self.cycle.response_complete  # type: ignore[redundant-expr]
         if self._in_body and not self.pipeline:
             # It is the one that is being answered.
             self.cycle.disconnected = True
             self.cycle.message_event.set()
-            self._end(None if self.cycle.response_started else status)
-        elif is_answering:
+            self._close(None if self.cycle.response_started else status)
+        elif is_responding:
             if self._in_body:
                 self.pipeline.popleft()
-            self._last_answer = status
+            self._final_status = status
         else:
-            self._end(status)
+            self._close(status)
 
     def _stop_reading(self, status: bytes) -> NoReturn:
-        self._refusal = status
-        raise _Refused
+        self._error_status = status
+        raise _Rejected
 
-    def _end(self, status: bytes | None) -> None:
+    def _close(self, status: bytes | None) -> None:
         if not self.transport.is_closing():
             if status is not None:
                 correlation_id = str(uuid4())
                 log.info("request", status=int(status[:3]), correlation_id=correlation_id)
-                self.transport.write(_BARE_ANSWER % (status, correlation_id.encode()))
+                self.transport.write(_EMPTY_RESPONSE % (status, correlation_id.encode()))
             self.transport.close()
 
     def _unsupported_upgrade_warning(self) -> None:
         """Called after a request that offers another protocol; the parser takes all that follows for that."""
-        self._is_over = True
+        self._stopped_reading = True
         self.cycle.keep_alive = False
 
     @property
-    def _is_too_far_ahead(self) -> bool:
-        return len(self.pipeline) >= MOST_AHEAD or (bool(self.pipeline) and self._ahead > MOST_AHEAD_BYTES)
+    def _is_pipeline_full(self) -> bool:
+        return len(self.pipeline) >= MAX_PIPELINED or (
+            bool(self.pipeline) and self._pipelined_bytes > MAX_PIPELINED_BYTES
+        )
 
     def _check_head(self) -> None:
         version, method = self.parser.get_http_version(), self.parser.get_method()
         hosts = [value for name, value in self.headers if name == b"host"]
         is_target = _TARGET.fullmatch(self.url) or (method, self.url) == (b"OPTIONS", b"*")
         if version not in _VERSIONS or method == b"CONNECT" or not is_target:
-            raise _Refused
+            raise _Rejected
         if len(hosts) != 1 and (version, hosts) != ("1.0", []):
-            raise _Refused
+            raise _Rejected
         if not all(HOST.fullmatch(host) for host in hosts):
-            raise _Refused
+            raise _Rejected

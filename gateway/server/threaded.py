@@ -15,9 +15,9 @@ import uvloop
 
 from domain.errors import ParsegateError, StoreUnavailable
 from gateway.server.event_lane import Lane, protocol_with
-from gateway.server.timeouts import Patience, usual_patience
+from gateway.server.timeouts import ConnectionLimits, default_limits
 
-STOP_S: Final = 10
+SHUTDOWN_TIMEOUT_S: Final = 10
 
 
 def bind(host: str, port: int) -> socket.socket:
@@ -68,14 +68,14 @@ class ServerThread:
         *,
         before: Callable[[], Awaitable[None]],
         after: Callable[[], Awaitable[None]],
-        patience: Patience | None = None,
+        limits: ConnectionLimits | None = None,
         lane: Lane | None = None,
         proxies: Sequence[str] = (),
     ) -> None:
         config = uvicorn.Config(
             app,
             loop="none",
-            http=protocol_with(patience or usual_patience(), lane),
+            http=protocol_with(limits or default_limits(), lane),
             ws="none",
             lifespan="off",
             log_config=None,
@@ -85,13 +85,13 @@ class ServerThread:
             proxy_headers=bool(proxies),
             forwarded_allow_ips=list(proxies),
             timeout_keep_alive=30,
-            timeout_graceful_shutdown=STOP_S,
+            timeout_graceful_shutdown=SHUTDOWN_TIMEOUT_S,
         )
         self._server = _Server(config)
         self._socket = listening
         self._before, self._after = before, after
         self._ready = threading.Event()
-        self._trouble: ParsegateError | None = None
+        self._error: ParsegateError | None = None
         self._thread = threading.Thread(target=self._run, name="gateway")
 
     @property
@@ -111,7 +111,7 @@ class ServerThread:
         self._ready.wait()
         if not self._server.started:
             self._thread.join()
-            raise self._trouble or StoreUnavailable("The gateway did not start. See the log for the cause.")
+            raise self._error or StoreUnavailable("The gateway did not start. See the log for the cause.")
 
     def stop(self) -> None:
         """Finish the requests under way, and stop."""
@@ -134,7 +134,7 @@ class ServerThread:
             while not self._server.started and not serving.done():
                 await asyncio.sleep(0.005)
         except ParsegateError as error:
-            self._trouble = error
+            self._error = error
             self._socket.close()
             return
         finally:

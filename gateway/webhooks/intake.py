@@ -10,7 +10,7 @@ import structlog
 
 from domain.clock import Clock
 from domain.ids import new_id
-from domain.wire.messages import MOST_TEXT, Message
+from domain.wire.messages import MAX_EVENT_FIELD_CHARS, Message
 from domain.wire.signatures import BadSignature, verify_lc
 from gateway.http.bodies import parse_json
 from gateway.http.problems import Problem
@@ -21,9 +21,9 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 EVENT_TYPES: Final = frozenset(
     f"parse.{name}" for name in ("pending", "running", "success", "error", "partial_success", "cancelled")
 )
-MEMBERS: Final = frozenset({"event_id", "event_type", "timestamp", "data"})
+KNOWN_MEMBERS: Final = frozenset({"event_id", "event_type", "timestamp", "data"})
 """What an event is known to have."""
-MOST_NAMES: Final = 10
+MAX_LOGGED_MEMBERS: Final = 10
 """Of its other members, that are told."""
 
 
@@ -41,7 +41,7 @@ class Asked(NamedTuple):
     request_id: str
 
 
-class Events:
+class WebhookIntake:
     """Reads events, and makes them safe.
 
     Args:
@@ -51,7 +51,7 @@ class Events:
     def __init__(self, secret_keys: Sequence[bytes], publisher: Publisher, clock: Clock) -> None:
         self._secret_keys, self._publisher, self._clock = secret_keys, publisher, clock
 
-    def read(self, job_id: str, signatures: Sequence[bytes], body: bytes) -> dict[str, Any]:
+    def verify(self, job_id: str, signatures: Sequence[bytes], body: bytes) -> dict[str, Any]:
         """The event in a body.
 
         Raises:
@@ -61,7 +61,7 @@ class Events:
         verify_lc(self._secret_keys, job_id, signatures, body)
         return _parse_event(body)
 
-    async def take(self, job_id: str, event: Mapping[str, Any], body: bytes, request_id: str) -> None:
+    async def publish(self, job_id: str, event: Mapping[str, Any], body: bytes, request_id: str) -> None:
         """Return once an event is safe.
 
         Args:
@@ -71,7 +71,7 @@ class Events:
             StoreUnavailable: it is not, or nobody knows; the provider repeats it.
         """
         await self._publisher.send(_message(job_id, event, body, request_id, self._now_ms()))
-        _record_unknown(event, job_id, request_id)
+        _log_unknown_names(event, job_id, request_id)
 
     def begin(self, asked: Sequence[Asked], then: Callable[[bool], None]) -> Sequence[str | None]:
         """Begin to take events in, all of them together.
@@ -94,7 +94,7 @@ class Events:
 
     def _read(self, asked: Asked) -> dict[str, Any] | None:
         try:
-            return self.read(asked.job_id, [asked.signature], asked.body)
+            return self.verify(asked.job_id, [asked.signature], asked.body)
         except (BadSignature, Problem):
             return None
 
@@ -102,7 +102,7 @@ class Events:
         if event is None or message is None:
             return None
         request_id = asked.request_id or message.message_id
-        _record_unknown(event, asked.job_id, request_id)
+        _log_unknown_names(event, asked.job_id, request_id)
         return request_id
 
     def _now_ms(self) -> int:
@@ -131,27 +131,29 @@ def _parse_event(body: bytes) -> dict[str, Any]:
 
 def _payload(job_id: str, event: Mapping[str, Any], body: bytes) -> dict[str, str]:
     data = event.get("data")
-    made = data.get("job_id") or data.get("id") if isinstance(data, dict) else None
-    said = {"job_id": job_id, "body_sha256": sha256(body).hexdigest()}
+    provider_job_id = data.get("job_id") or data.get("id") if isinstance(data, dict) else None
+    payload = {"job_id": job_id, "body_sha256": sha256(body).hexdigest()}
     for name, text in (
         ("event_id", event.get("event_id")),
         ("event_type", event.get("event_type")),
-        ("provider_job_id", made),
+        ("provider_job_id", provider_job_id),
     ):
         if isinstance(text, str):
-            said[name] = text[:MOST_TEXT]
-    return said
+            payload[name] = text[:MAX_EVENT_FIELD_CHARS]
+    return payload
 
 
-def _record_unknown(event: Mapping[str, Any], job_id: str, request_id: str) -> None:
+def _log_unknown_names(event: Mapping[str, Any], job_id: str, request_id: str) -> None:
     """Tell of names that we don't know: the provider's pages disagree on them, and any event is taken in."""
     name = event.get("event_type")
-    if event.keys() <= MEMBERS and isinstance(name, str) and name in EVENT_TYPES:
+    if event.keys() <= KNOWN_MEMBERS and isinstance(name, str) and name in EVENT_TYPES:
         return
     log.info(
         "webhook event has unknown names",
         job_id=job_id,
-        event_type=name[:MOST_TEXT] if isinstance(name, str) else None,
-        unknown_members=[other[:MOST_TEXT] for other in sorted(event.keys() - MEMBERS)[:MOST_NAMES]],
+        event_type=name[:MAX_EVENT_FIELD_CHARS] if isinstance(name, str) else None,
+        unknown_members=[
+            other[:MAX_EVENT_FIELD_CHARS] for other in sorted(event.keys() - KNOWN_MEMBERS)[:MAX_LOGGED_MEMBERS]
+        ],
         correlation_id=request_id,
     )

@@ -13,29 +13,29 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.ids import UUID_TEXT
-from domain.wire.signatures import LC_FORM, BadSignature, check_lc_form
-from gateway.http.bodies import Allowance, read_body
+from domain.wire.signatures import LC_SIGNATURE_PATTERN, BadSignature, check_lc_format
+from gateway.http.bodies import ByteQuota, read_body
 from gateway.http.middleware import correlation_id, raw_headers
 from gateway.http.problems import Problem
-from gateway.openapi.description import EMPTY, JSON, Operation, Parameter
-from gateway.webhooks.intake import Events
-from gateway.webhooks.rejections import Rejections
+from gateway.openapi.description import JSON, NO_CONTENT, Operation, Parameter
+from gateway.webhooks.intake import WebhookIntake
+from gateway.webhooks.rejections import RejectionLog
 from models.admin.tokens import Scope
 
-MAX_EVENT: Final = 1024 * 1024
+MAX_EVENT_BYTES: Final = 1024 * 1024
 """Bytes."""
-JOB: Final = Parameter(
+JOB_ID: Final = Parameter(
     "job_id", Annotated[str, Field(pattern=f"^{UUID_TEXT.pattern}$")], "The job id, in lower case.", "path"
 )
 _SIGNATURE: Final = Parameter(
     "LC-Signature",
-    Annotated[str, Field(pattern=f"^{LC_FORM}$")],
+    Annotated[str, Field(pattern=f"^{LC_SIGNATURE_PATTERN}$")],
     "The HMAC-SHA256 of the body, with the job's webhook secret.",
     "header",
     required=True,
 )
-_HELD: Final = {"contentMediaType": "application/json", "contentSchema": {"type": "object"}}
-Event = dict[str, Any] | Annotated[str, Field(json_schema_extra=_HELD)]
+_EMBEDDED_JSON: Final = {"contentMediaType": "application/json", "contentSchema": {"type": "object"}}
+Event = dict[str, Any] | Annotated[str, Field(json_schema_extra=_EMBEDDED_JSON)]
 """An object, or a string that holds one."""
 
 
@@ -48,11 +48,13 @@ class LlamaParseWebhook:
 
     scopes: Mapping[str, Scope] | None = None
     operations: Mapping[str, Operation] = {
-        "POST": Operation("takeEvent", {204: EMPTY}, fails=(401, 404), parameters=[JOB, _SIGNATURE], body={JSON: Event})
+        "POST": Operation(
+            "takeEvent", {204: NO_CONTENT}, errors=(401, 404), parameters=[JOB_ID, _SIGNATURE], body={JSON: Event}
+        )
     }
 
-    def __init__(self, events: Events, rejections: Rejections, allowance: Allowance) -> None:
-        self._events, self._rejections, self._allowance = events, rejections, allowance
+    def __init__(self, events: WebhookIntake, rejections: RejectionLog, quota: ByteQuota) -> None:
+        self._events, self._rejections, self._quota = events, rejections, quota
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Receive a webhook from the provider.
@@ -69,11 +71,11 @@ class LlamaParseWebhook:
             if not UUID_TEXT.fullmatch(job_id):
                 raise Problem(404, "not_found", "Route not found.")
             signatures = raw_headers(req, b"lc-signature")
-            check_lc_form(signatures)
-            body = await read_body(req, MAX_EVENT, self._allowance)
-            event = self._events.read(job_id, signatures, body)
+            check_lc_format(signatures)
+            body = await read_body(req, MAX_EVENT_BYTES, self._quota)
+            event = self._events.verify(job_id, signatures, body)
         except (BadSignature, Problem) as error:
-            self._rejections.note(req, getattr(error, "fault", error.reason), job_id=job_id, body=body)
+            self._rejections.record(req, getattr(error, "fault", error.reason), job_id=job_id, body=body)
             raise
-        await self._events.take(job_id, event, body, correlation_id(req))
+        await self._events.publish(job_id, event, body, correlation_id(req))
         resp.status = falcon.HTTP_204

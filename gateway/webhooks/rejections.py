@@ -20,26 +20,26 @@ from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from gateway.dependencies import Dependencies
 from gateway.http.middleware import correlation_id
-from gateway.http.parameters import Whole
+from gateway.http.parameters import IntParameter
 from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, answer
-from models.admin.rejected_webhooks import MOST_KEPT, Rejection, counts, keep, latest
+from gateway.openapi.description import Operation, json_response
+from models.admin.rejected_webhooks import MAX_KEPT, Rejection, count_rejections, latest_rejections, record_rejections
 from models.admin.tokens import Scope
 from models.service_tables import RejectedWebhook
 
 FLUSH_S: Final = 1.0
-LIMIT: Final = Whole("limit", 100, 1, MOST_KEPT, "Maximum number of rejected webhooks to return.")
-MOST_HEADERS: Final = 40
-MOST_TEXT: Final = 500
-MOST_SHOWN: Final = 4 * 1024
+LIMIT: Final = IntParameter("limit", 100, 1, MAX_KEPT, "Maximum number of rejected webhooks to return.")
+MAX_HEADERS: Final = 40
+MAX_TEXT_LENGTH: Final = 500
+MAX_HEADER_CHARACTERS: Final = 4 * 1024
 """Characters of all headers together: a flood costs no more than this for each."""
 SECRET_HEADERS: Final = frozenset({"authorization", "cookie", "proxy-authorization", "x-api-key"})
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
-class Rejections:
+class RejectionLog:
     """Collects rejections and keeps them a moment later.
 
     Args:
@@ -48,19 +48,19 @@ class Rejections:
 
     def __init__(self, pool: ThreadPoolExecutor, clock: Clock) -> None:
         self._pool, self._clock = pool, clock
-        self._waiting: deque[Rejection] = deque(maxlen=MOST_KEPT)
+        self._buffer: deque[Rejection] = deque(maxlen=MAX_KEPT)
         self._dropped: Counter[str] = Counter()
         self._flushing: asyncio.Task[None] | None = None
-        self._keeping = asyncio.Lock()
+        self._write_lock = asyncio.Lock()
 
-    def note(
+    def record(
         self,
         req: falcon.asgi.Request,
         reason: str,
         *,
         job_id: str | None = None,
         body: bytes | None = None,
-        said: Mapping[str, Any] | None = None,
+        payload: Mapping[str, Any] | None = None,
     ) -> None:
         """Remember a webhook that was rejected for `reason`. Call it in the event loop."""
         rejection = Rejection(
@@ -68,41 +68,41 @@ class Rejections:
             req.uri_template or "-",
             reason,
             None if job_id is None else _storable(job_id),
-            shown_headers(req),
-            said or {},
+            redacted_headers(req),
+            payload or {},
             None if body is None else sha256(body).hexdigest(),
             None if body is None else len(body),
         )
-        if len(self._waiting) == MOST_KEPT:
-            self._dropped[self._waiting[0].reason] += 1
-        self._waiting.append(rejection)
+        if len(self._buffer) == MAX_KEPT:
+            self._dropped[self._buffer[0].reason] += 1
+        self._buffer.append(rejection)
         log.warning("webhook rejected", reason=reason, job_id=rejection.job_id, correlation_id=correlation_id(req))
         if self._flushing is None:
-            self._flushing = asyncio.create_task(self._flush())
+            self._flushing = asyncio.create_task(self._flush_later())
 
-    async def _flush(self) -> None:
+    async def _flush_later(self) -> None:
         await asyncio.sleep(FLUSH_S)
         try:
-            await self.keep_waiting()
+            await self.flush()
         finally:
-            self._flushing = asyncio.create_task(self._flush()) if self._waiting else None
+            self._flushing = asyncio.create_task(self._flush_later()) if self._buffer else None
 
-    async def keep_waiting(self) -> None:
+    async def flush(self) -> None:
         """Keep what was rejected until now; what can't be kept counts the next time."""
-        async with self._keeping:
-            rejections, dropped = list(self._waiting), self._dropped
+        async with self._write_lock:
+            rejections, dropped = list(self._buffer), self._dropped
             if not rejections and not dropped:
                 return
-            self._waiting.clear()
+            self._buffer.clear()
             self._dropped = Counter()
             try:
-                await run_in(self._pool, keep, rejections, dropped)
+                await run_in(self._pool, record_rejections, rejections, dropped)
             except StoreUnavailable as error:
                 self._dropped += dropped + Counter(rejection.reason for rejection in rejections)
                 log.warning("cannot store rejected webhooks", count=len(rejections), error=str(error))
 
 
-class RejectionSaid(TypedDict):
+class RejectionResponse(TypedDict):
     """A rejected webhook. `headers` are name-value pairs as received. `said` is the readable part of the payload."""
 
     at: Time
@@ -115,11 +115,11 @@ class RejectionSaid(TypedDict):
     body_bytes: int | None
 
 
-class RejectionsSaid(TypedDict):
+class RejectionListResponse(TypedDict):
     """The number of rejected webhooks per reason, and the most recent ones."""
 
     counts: dict[str, int]
-    items: list[RejectionSaid]
+    items: list[RejectionResponse]
 
 
 class RejectedWebhooks:
@@ -128,11 +128,14 @@ class RejectedWebhooks:
     scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
-            "listRejectedWebhooks", {200: answer(RejectionsSaid)}, fails=(400,), parameters=[LIMIT.described]
+            "listRejectedWebhooks",
+            {200: json_response(RejectionListResponse)},
+            errors=(400,),
+            parameters=[LIMIT.openapi],
         )
     }
 
-    def __init__(self, dependencies: Dependencies, rejections: Rejections) -> None:
+    def __init__(self, dependencies: Dependencies, rejections: RejectionLog) -> None:
         self._pool, self._rejections = dependencies.pool, rejections
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -144,16 +147,16 @@ class RejectedWebhooks:
         Raises:
             Problem: 400, the number is malformed.
         """
-        most = LIMIT.of(req)
-        await self._rejections.keep_waiting()
-        resp.media = await run_in(self._pool, _show, most)
+        limit = LIMIT.parse(req)
+        await self._rejections.flush()
+        resp.media = await run_in(self._pool, _list_view, limit)
 
 
-def _show(most: int) -> RejectionsSaid:
-    return {"counts": dict(counts()), "items": [_view(row) for row in latest(most)]}
+def _list_view(limit: int) -> RejectionListResponse:
+    return {"counts": dict(count_rejections()), "items": [_view(row) for row in latest_rejections(limit)]}
 
 
-def _view(row: RejectedWebhook) -> RejectionSaid:
+def _view(row: RejectedWebhook) -> RejectionResponse:
     return {
         "at": time_text(row.at),
         "route": row.route,
@@ -166,24 +169,24 @@ def _view(row: RejectedWebhook) -> RejectionSaid:
     }
 
 
-def shown_headers(req: falcon.asgi.Request) -> list[tuple[str, str]]:
+def redacted_headers(req: falcon.asgi.Request) -> list[tuple[str, str]]:
     """A request's headers for people: as they came, cut, and without secrets."""
     headers: list[tuple[bytes, bytes]] = req.scope["headers"]
-    shown: list[tuple[str, str]] = []
-    left = MOST_SHOWN
-    for name, value in headers[:MOST_HEADERS]:
-        pair = name.decode("latin-1")[:MOST_TEXT], _shown(name.decode("latin-1"), value)
-        left -= len(pair[0]) + len(pair[1])
-        if left < 0:
+    redacted: list[tuple[str, str]] = []
+    remaining = MAX_HEADER_CHARACTERS
+    for name, value in headers[:MAX_HEADERS]:
+        pair = name.decode("latin-1")[:MAX_TEXT_LENGTH], _redact(name.decode("latin-1"), value)
+        remaining -= len(pair[0]) + len(pair[1])
+        if remaining < 0:
             break
-        shown.append(pair)
-    return shown
+        redacted.append(pair)
+    return redacted
 
 
-def _shown(name: str, value: bytes) -> str:
+def _redact(name: str, value: bytes) -> str:
     return "********" if name.lower() in SECRET_HEADERS else _storable(value.decode("latin-1"))
 
 
 def _storable(text: str) -> str:
     """Cut, and without NUL: PostgreSQL refuses it, and with it all that is kept in the same transaction."""
-    return text[:MOST_TEXT].replace("\0", "")
+    return text[:MAX_TEXT_LENGTH].replace("\0", "")

@@ -60,7 +60,7 @@ _REFUSED_V6: Final = tuple(
 )
 _NAT64: Final = IPv6Network("64:ff9b::/96")
 
-LONGEST_NAME: Final = 253
+MAX_HOST_LENGTH: Final = 253
 _HOST_NAME: Final = re.compile(r"(?!-)[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*", re.ASCII)
 _NUMBER: Final = re.compile(r"(.*\.)?(\d+|0x[0-9a-f]*)", re.ASCII)
 """What ends in a number is an address or nothing (https://url.spec.whatwg.org/#ends-in-a-number-checker): some
@@ -68,7 +68,7 @@ resolvers read one that is too large as a smaller one."""
 _LOOPBACK: Final = (IPv4Address("127.0.0.1"), IPv6Address("::1"))
 
 
-def _embedded(address: Address) -> IPv4Address | None:
+def _embedded_ipv4(address: Address) -> IPv4Address | None:
     """The IPv4 address that traffic to this IPv6 address ends at, if it is one of the forms that carry one."""
     if isinstance(address, IPv4Address):
         return None
@@ -79,15 +79,15 @@ def _embedded(address: Address) -> IPv4Address | None:
 
 def is_public(address: Address) -> bool:
     """Whether anyone on the internet could reach this address."""
-    carried = _embedded(address)
-    if carried is not None:
-        return is_public(carried)
+    embedded = _embedded_ipv4(address)
+    if embedded is not None:
+        return is_public(embedded)
     if isinstance(address, IPv4Address):
         return not any(address in network for network in _REFUSED_V4)
     return address in _GLOBAL_V6 and not any(address in network for network in _REFUSED_V6)
 
 
-def _literal(host: str) -> Address | None:
+def _parse_literal(host: str) -> Address | None:
     """The address that a host name spells, also as the C library reads it: ``127.1``, ``0x7f1``, ``2130706433``."""
     try:
         return ip_address(host)
@@ -144,8 +144,8 @@ class AddressGuard:
         if parsed.port is not None and not 0 < parsed.port < 65536:
             raise OrderRefused(f"the URL has the invalid port {parsed.port}")
         host = parsed.raw_host.decode("ascii").removesuffix(".")
-        address = _literal(host)
-        is_name = len(host) <= LONGEST_NAME and _HOST_NAME.fullmatch(host) and not _NUMBER.fullmatch(host)
+        address = _parse_literal(host)
+        is_name = len(host) <= MAX_HOST_LENGTH and _HOST_NAME.fullmatch(host) and not _NUMBER.fullmatch(host)
         if address is None and not is_name:
             raise OrderRefused("the URL has no valid host")
         if host in self._names:
@@ -155,7 +155,7 @@ class AddressGuard:
         else:
             refused = address is not None and not self._allows(address)
         if refused:
-            raise OrderRefused(self._sentence(host))
+            raise OrderRefused(self._refusal_message(host))
 
     def permitted(self, host: str, addresses: Sequence[str]) -> list[str]:
         """Those addresses of `host` that may be connected to, in their order.
@@ -166,18 +166,18 @@ class AddressGuard:
         name = host.lower().removesuffix(".")
         if name in self._names:
             return list(addresses)
-        good = [text for text in addresses if self._allows(ip_address(text))]
-        if addresses and not good:
-            raise OrderRefused(self._sentence(name))
-        return good
+        accepted = [text for text in addresses if self._allows(ip_address(text))]
+        if addresses and not accepted:
+            raise OrderRefused(self._refusal_message(name))
+        return accepted
 
     def _allows(self, address: Address) -> bool:
         # A zone (fe80::1%eth0) only ever stands with a link-local address, which is private.
-        forms = [form for form in (address, _embedded(address)) if form is not None]
+        forms = [form for form in (address, _embedded_ipv4(address)) if form is not None]
         return is_public(address) or any(form in network for form in forms for network in self._networks)
 
     @staticmethod
-    def _sentence(host: str) -> str:
+    def _refusal_message(host: str) -> str:
         return (
             f"the host {host} is private or reserved; an operator can allow it with the setting PARSEGATE_PRIVATE_HOSTS"
         )

@@ -34,9 +34,9 @@ Resolver = Callable[[str, int], Sequence[str]]
 """The addresses of a host, best first, as text. Raises OSError when there are none."""
 
 OPERATIONS: Final = ("connect", "read", "write", "pool")
-PASSED: Final = "the request exceeded its deadline"
+DEADLINE_EXCEEDED: Final = "the request exceeded its deadline"
 GRACE_S: Final = 30.0
-PACE_S: Final = 60.0
+RATE_WINDOW_S: Final = 60.0
 
 _HTTPX_ERRORS: Final[Mapping[type[Exception], type[httpx.TransportError]]] = {
     httpcore.ConnectTimeout: httpx.ConnectTimeout,
@@ -61,7 +61,7 @@ def system_resolver(host: str, port: int) -> list[str]:
     return list(dict.fromkeys(str(address[0]) for *_, address in found))
 
 
-class Pace:
+class MinimumRate:
     """How fast an answer must come: after `GRACE_S` seconds of waiting for it, in every further `PACE_S` of them.
 
     The time between reads, in which we are the slow ones, does not count.
@@ -72,19 +72,19 @@ class Pace:
 
     def __init__(self, bytes_per_s: float) -> None:
         self._bytes_per_s = bytes_per_s
-        self._received, self._waited_s, self._judged_s = 0, 0.0, 0.0
+        self._received, self._waited_s, self._checked_s = 0, 0.0, 0.0
 
-    def received(self, size: int, waited_s: float) -> None:
+    def record(self, size: int, waited_s: float) -> None:
         """Count what came, and how long it was waited for."""
         self._received += size
         self._waited_s += waited_s
-        passed_s = self._waited_s - self._judged_s
-        if not self._judged_s and passed_s >= GRACE_S:
-            self._received, self._judged_s = 0, self._waited_s
-        elif self._judged_s and passed_s >= PACE_S:
-            if self._received < self._bytes_per_s * passed_s:
+        elapsed_s = self._waited_s - self._checked_s
+        if not self._checked_s and elapsed_s >= GRACE_S:
+            self._received, self._checked_s = 0, self._waited_s
+        elif self._checked_s and elapsed_s >= RATE_WINDOW_S:
+            if self._received < self._bytes_per_s * elapsed_s:
                 raise httpcore.ReadTimeout(f"the response is slower than {self._bytes_per_s:,.0f} bytes per second")
-            self._received, self._judged_s = 0, self._waited_s
+            self._received, self._checked_s = 0, self._waited_s
 
 
 class TimeLimit(float):
@@ -95,11 +95,11 @@ class TimeLimit(float):
     """
 
     deadline: float
-    pace: Pace | None
+    min_rate: MinimumRate | None
 
-    def __new__(cls, timeout_s: float, deadline: float, pace: Pace | None = None) -> TimeLimit:
+    def __new__(cls, timeout_s: float, deadline: float, min_rate: MinimumRate | None = None) -> TimeLimit:
         limit = super().__new__(cls, timeout_s)
-        limit.deadline, limit.pace = deadline, pace
+        limit.deadline, limit.min_rate = deadline, min_rate
         return limit
 
 
@@ -114,20 +114,20 @@ def _limits(request: httpx.Request, clock: MonotonicClock) -> dict[str, float | 
     deadline = clock() + deadline_s
     if until is not None:
         deadline = min(deadline, until)
-    least: float | None = request.extensions.get("least_bytes_per_s")
-    pace = None if least is None else Pace(least)
+    min_bytes_per_s: float | None = request.extensions.get("least_bytes_per_s")
+    min_rate = None if min_bytes_per_s is None else MinimumRate(min_bytes_per_s)
     return {
-        operation: TimeLimit(deadline_s if timeout_s is None else min(timeout_s, deadline_s), deadline, pace)
+        operation: TimeLimit(deadline_s if timeout_s is None else min(timeout_s, deadline_s), deadline, min_rate)
         for operation, timeout_s in timeouts.items()
     }
 
 
-def _seconds_left(timeout: float | None, clock: MonotonicClock, passed: type[Exception]) -> float | None:
+def _seconds_left(timeout: float | None, clock: MonotonicClock, error_type: type[Exception]) -> float | None:
     if not isinstance(timeout, TimeLimit):
         return timeout
     left = timeout.deadline - clock()
     if left <= 0:
-        raise passed(PASSED)
+        raise error_type(DEADLINE_EXCEEDED)
     return min(float(timeout), left)
 
 
@@ -140,11 +140,11 @@ class _DeadlineStream(httpcore.NetworkStream):
 
     def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
         left = _seconds_left(timeout, self._clock, httpcore.ReadTimeout)
-        if not isinstance(timeout, TimeLimit) or timeout.pace is None:
+        if not isinstance(timeout, TimeLimit) or timeout.min_rate is None:
             return self._stream.read(max_bytes, left)
-        begun = self._clock()
+        started = self._clock()
         received = self._stream.read(max_bytes, left)
-        timeout.pace.received(len(received), self._clock() - begun)
+        timeout.min_rate.record(len(received), self._clock() - started)
         return received
 
     def write(self, buffer: bytes, timeout: float | None = None) -> None:
@@ -229,12 +229,12 @@ class _Backend(httpcore.NetworkBackend):
 
         threading.Thread(target=look_up, name=f"resolve {host}", daemon=True).start()
         try:
-            answer = found.get(timeout=seconds)
+            result = found.get(timeout=seconds)
         except queue.Empty:
             raise httpcore.ConnectTimeout(f"the DNS lookup of {host} timed out") from None
-        if isinstance(answer, OSError):
-            raise httpcore.ConnectError(f"cannot resolve {host}: {answer}")
-        return answer
+        if isinstance(result, OSError):
+            raise httpcore.ConnectError(f"cannot resolve {host}: {result}")
+        return result
 
 
 @contextmanager
@@ -248,15 +248,15 @@ def _as_httpx() -> Iterator[None]:
 class _Body(httpx.SyncByteStream):
     """The answer's body; closing it gives the connection back."""
 
-    def __init__(self, answer: httpcore.Response) -> None:
-        self._answer = answer
+    def __init__(self, response: httpcore.Response) -> None:
+        self._response = response
 
     def __iter__(self) -> Iterator[bytes]:
         with _as_httpx():
-            yield from self._answer.iter_stream()
+            yield from self._response.iter_stream()
 
     def close(self) -> None:
-        self._answer.close()
+        self._response.close()
 
 
 @functools.cache
@@ -320,12 +320,12 @@ class DeadlineTransport(httpx.BaseTransport):
             extensions={**request.extensions, "timeout": _limits(request, self._clock)},
         )
         with _as_httpx():
-            answer = self._pool.handle_request(outgoing)
+            response = self._pool.handle_request(outgoing)
         return httpx.Response(
-            status_code=answer.status,
-            headers=answer.headers,
-            stream=_Body(answer),
-            extensions=answer.extensions,
+            status_code=response.status,
+            headers=response.headers,
+            stream=_Body(response),
+            extensions=response.extensions,
         )
 
     def close(self) -> None:

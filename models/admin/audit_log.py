@@ -16,27 +16,29 @@ OPERATOR: Final = "the command line"
 """Who changes what by a command that uses the database itself: whoever may do that needs no token."""
 
 
-class What(StrEnum):
+class ChangeKind(StrEnum):
     """The kind of change recorded in the audit log."""
 
     BUDGET_LIMIT = "budget.limit"
     BUDGET_INCREASE = "budget.increase"
     MODE = "mode"
-    PACE_LIMIT = "limit"
+    RATE_LIMIT = "limit"
     TOKEN_CREATED = "token.created"
     TOKEN_REVOKED = "token.revoked"
     KEY_ROTATED = "secret_key.rotated"
     DRIFT_EXPLAINED = "drift.explained"
     ENDPOINT_ENABLED = "endpoint.enabled"
-    DELIVERY_AGAIN = "delivery.sent_again"
+    DELIVERY_RESENT = "delivery.sent_again"
     DOCUMENT_DELETED = "document.deleted"
     RESTORED = "database.restored"
-    STRAY_JOB = "provider.stray_job"
+    ORPHAN_JOB = "provider.stray_job"
     DEAD_LETTER_REPLAYED = "dead_letter.replayed"
     DEAD_LETTER_DROPPED = "dead_letter.dropped"
 
 
-def record_change(what: What, subject: str, *, who: str, now: datetime, before: Any = None, after: Any = None) -> None:
+def record_change(
+    what: ChangeKind, subject: str, *, who: str, now: datetime, before: Any = None, after: Any = None
+) -> None:
     """Put a change on record. Call it in the transaction that makes it.
 
     Args:
@@ -47,20 +49,20 @@ def record_change(what: What, subject: str, *, who: str, now: datetime, before: 
         Change.insert(at=now, who=who[:200], what=what, subject=subject[:500], before=before, after=after).execute()
 
 
-def is_on_record(what: What, subject: str) -> bool:
+def is_recorded(what: ChangeKind, subject: str) -> bool:
     """True if such a change is on record already."""
     with reading():
         return bool(Change.select().where(Change.what == what, Change.subject == subject).limit(1).exists())
 
 
-class Alike(NamedTuple):
-    """The same order under any id (`domain.job.duplicates.order_mark`), if it was put on record since a moment."""
+class DuplicateFilter(NamedTuple):
+    """The same order under any id (`domain.job.duplicates.submission_tag`), if it was put on record since a moment."""
 
-    mark: str
+    fingerprint: str
     since: datetime
 
 
-def find_strays(document_id: UUID, alike: Alike | None = None) -> Mapping[str, Mapping[str, str]]:
+def find_orphans(document_id: UUID, duplicates: DuplicateFilter | None = None) -> Mapping[str, Mapping[str, str]]:
     """The provider's jobs that were made for a document and that nobody here waited for, oldest first.
 
     Args:
@@ -69,17 +71,20 @@ def find_strays(document_id: UUID, alike: Alike | None = None) -> Mapping[str, M
     Returns:
         By each one's id: its `user_metadata`, its `status`, and the `base_url` at which it was seen.
     """
-    mark, since = alike or (document_id, datetime.fromtimestamp(0, UTC))
+    fingerprint, since = duplicates or (document_id, datetime.fromtimestamp(0, UTC))
     with reading():
-        return dict(_STRAYS.rows(f"%{document_id}%", f"%{mark}%", since))
+        return dict(_ORPHANS.rows(f"%{document_id}%", f"%{fingerprint}%", since))
 
 
-_SAID: Final[Any] = Change.after.cast("TEXT")
-_STRAYS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
+_AFTER_TEXT: Final[Any] = Change.after.cast("TEXT")
+_ORPHANS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
     # There are few: after a copy of the database was restored, if at all.
-    lambda about, mark, since: (
+    lambda document, fingerprint, since: (
         Change.select(Change.subject, Change.after)
-        .where(Change.what == What.STRAY_JOB, (_SAID**about) | (_SAID**mark) & (Change.at >= since))
+        .where(
+            Change.what == ChangeKind.ORPHAN_JOB,
+            (_AFTER_TEXT**document) | (_AFTER_TEXT**fingerprint) & (Change.at >= since),
+        )
         .order_by(Change.change_id)
         .tuples()
     ),
@@ -87,7 +92,7 @@ _STRAYS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
 )
 
 
-def list_changes(limit: int, *, what: What | None = None, before: int | None = None) -> Sequence[Change]:
+def list_changes(limit: int, *, what: ChangeKind | None = None, before: int | None = None) -> Sequence[Change]:
     """Changes, the newest first.
 
     Args:

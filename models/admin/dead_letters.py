@@ -16,21 +16,21 @@ import pika
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError, ChannelClosedByBroker
 
-from domain.config.servers import amqp_address, broker_trouble
+from domain.config.servers import build_amqp_url, classify_broker_error
 from domain.errors import NotFound, StoreUnavailable
-from domain.wire.dead_letters import DeadLetter, queue_of, read_dead_letter
+from domain.wire.dead_letters import DeadLetter, dead_letter_queue, read_dead_letter
 from domain.wire.messages import QUEUES, dead_letter_arguments
-from models.admin.pika_patch import forgive_odd_headers
+from models.admin.pika_patch import ignore_undecodable_headers
 
-TURN: Final = "parsegate.dead-letters"
+LOCK_QUEUE: Final = "parsegate.dead-letters"
 """A queue that only one connection can have at a time, and that ends with it. Nothing is ever in it."""
-TURN_S: Final = 10.0
+LOCK_TIMEOUT_S: Final = 10.0
 BLOCKED_TIMEOUT_S: Final = 10
 _LOCKED: Final = 405
 
 
 @dataclass(frozen=True)
-class Held:
+class UnackedLetter:
     """A dead letter in the hands of whoever looks."""
 
     letter: DeadLetter
@@ -47,50 +47,52 @@ class DeadLetters:
         """How many there are of a queue. Ask before any is taken."""
         return int(self._channel.queue_declare(f"{queue}.XQ", passive=True).method.message_count)
 
-    def take(self, queue: str) -> Iterator[Held]:
+    def take(self, queue: str) -> Iterator[UnackedLetter]:
         """Those of a queue, each about a millisecond's work. Whoever was looked at before may come in another order."""
         while True:
             method, properties, body = self._channel.basic_get(f"{queue}.XQ")
             if method is None:
                 return
-            yield Held(read_dead_letter(queue, body, properties.headers, properties.timestamp), method.delivery_tag)
+            yield UnackedLetter(
+                read_dead_letter(queue, body, properties.headers, properties.timestamp), method.delivery_tag
+            )
 
-    def find(self, letter_id: str) -> Held:
+    def find(self, letter_id: str) -> UnackedLetter:
         """One of them.
 
         Raises:
             NotFound: there is none with this id.
         """
-        for held in self.take(queue_of(letter_id)):
-            if held.letter.letter_id == letter_id:
-                return held
+        for unacked in self.take(dead_letter_queue(letter_id)):
+            if unacked.letter.letter_id == letter_id:
+                return unacked
         raise NotFound(f"Dead letter {letter_id!r} not found.")
 
-    def send_again(self, letter: DeadLetter) -> None:
+    def replay(self, letter: DeadLetter) -> None:
         """Publish it, confirmed, to the queue that it was for. It stays a dead letter until it is removed."""
         properties = pika.BasicProperties(
             content_type="application/json", delivery_mode=2, headers=dict(letter.headers) or None
         )
         self._channel.basic_publish("", letter.queue, letter.body, properties, mandatory=True)
 
-    def remove(self, held: Held) -> None:
+    def remove(self, unacked: UnackedLetter) -> None:
         """Take it away for good."""
-        self._channel.basic_ack(held.tag)
+        self._channel.basic_ack(unacked.tag)
 
 
 @contextmanager
-def looking(url: str) -> Iterator[DeadLetters]:
+def open_dead_letters(url: str) -> Iterator[DeadLetters]:
     """Look at the dead letters, alone. What is taken and not removed lies there again at the end.
 
     Raises:
         StoreUnavailable: RabbitMQ can't be used now, or others have looked for 10 seconds.
     """
-    forgive_odd_headers()
-    address = amqp_address(url, name="parsegate dead letters", blocked_timeout_s=BLOCKED_TIMEOUT_S)
+    ignore_undecodable_headers()
+    address = build_amqp_url(url, name="parsegate dead letters", blocked_timeout_s=BLOCKED_TIMEOUT_S)
     try:
         connection = pika.BlockingConnection(pika.URLParameters(address))
         try:
-            channel = _take_turn(connection)
+            channel = _acquire_lock(connection)
             for queue in QUEUES:
                 # One that somebody has deleted must not hide the others.
                 channel.queue_declare(f"{queue}.XQ", durable=True, arguments=dead_letter_arguments())
@@ -98,20 +100,20 @@ def looking(url: str) -> Iterator[DeadLetters]:
                 yield DeadLetters(channel)
             finally:
                 if channel.is_open:
-                    _give_back(channel)
+                    _requeue_and_unlock(channel)
         finally:
             if connection.is_open:
                 connection.close()
     except (AMQPError, AMQPConnectorException, OSError) as error:
-        raise broker_trouble(error) from error
+        raise classify_broker_error(error) from error
 
 
-def _take_turn(connection: Any) -> Any:
-    until = time.monotonic() + TURN_S
+def _acquire_lock(connection: Any) -> Any:
+    until = time.monotonic() + LOCK_TIMEOUT_S
     while True:
         channel = connection.channel()
         try:
-            channel.queue_declare(TURN, exclusive=True)
+            channel.queue_declare(LOCK_QUEUE, exclusive=True)
         except ChannelClosedByBroker as error:
             if error.reply_code != _LOCKED:
                 raise
@@ -120,14 +122,14 @@ def _take_turn(connection: Any) -> Any:
             return channel
         if time.monotonic() > until:
             raise StoreUnavailable(
-                f"Another process has been reading the dead letters for {TURN_S:.0f} s. Try again shortly."
+                f"Another process has been reading the dead letters for {LOCK_TIMEOUT_S:.0f} s. Try again shortly."
             )
         connection.sleep(0.1)
 
 
-def _give_back(channel: Any) -> None:
+def _requeue_and_unlock(channel: Any) -> None:
     channel.basic_nack(0, multiple=True, requeue=True)
     for queue in QUEUES:
         # Answered after the messages are back: who comes next sees them all.
         channel.queue_declare(f"{queue}.XQ", passive=True)
-    channel.queue_delete(TURN)
+    channel.queue_delete(LOCK_QUEUE)

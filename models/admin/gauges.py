@@ -12,14 +12,14 @@ from peewee import fn
 
 from domain.money.budgets import BudgetKey, Period, Scope
 from domain.ratelimit.breaker import BreakerState
-from models.admin.rejected_webhooks import counts
+from models.admin.rejected_webhooks import count_rejections
 from models.db.database import reading
-from models.money.budgets import Balance, balances_of
-from models.ratelimit.breakers import view_breakers
+from models.money.budgets import Balance, find_balances
+from models.ratelimit.breakers import list_breakers
 from models.service_tables import Slot
 from models.tables import Attempt, Delivery, Drift, Job
 
-CALLS: Final = timedelta(minutes=5)
+CALLS_WINDOW: Final = timedelta(minutes=5)
 
 
 @dataclass(frozen=True)
@@ -59,11 +59,11 @@ def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
                 .where(Drift.explained_at.is_null())
                 .group_by(Drift.kind)
             ),
-            list(balances_of([BudgetKey(Scope.GLOBAL, period) for period in Period], now, zone)),
-            {view.route.value: view.state for view in view_breakers(now)},
+            list(find_balances([BudgetKey(Scope.GLOBAL, period) for period in Period], now, zone)),
+            {view.route.value: view.state for view in list_breakers(now)},
             overdue_s(now),
             _calls(now),
-            counts(),
+            count_rejections(),
         )
 
 
@@ -71,13 +71,16 @@ def overdue_s(now: datetime) -> float:
     """For how long what is due first waits for a clock, or for workers, in seconds."""
     # Those that wait to be admitted become due by the thousand, at midnight, and are looked at in pieces.
     jobs: Any = Job.select(fn.MIN(Job.due_at)).where(Job.turn.is_null())
-    first: list[Any] = [jobs.scalar(), *(each.select(fn.MIN(each.due_at)).scalar() for each in (Attempt, Delivery))]
+    first: list[Any] = [jobs.scalar(), *(table.select(fn.MIN(table.due_at)).scalar() for table in (Attempt, Delivery))]
     return float(max([0.0, *((now - due_at).total_seconds() for due_at in first if due_at is not None)]))
 
 
 def _calls(now: datetime) -> dict[tuple[str, str], int]:
-    ended: Any = Slot.select(Slot.route, Slot.outcome, fn.COUNT(Slot.slot_id)).where(Slot.done_at > now - CALLS)
-    return {(str(route), str(how)): int(many) for route, how, many in ended.group_by(Slot.route, Slot.outcome).tuples()}
+    ended: Any = Slot.select(Slot.route, Slot.outcome, fn.COUNT(Slot.slot_id)).where(Slot.done_at > now - CALLS_WINDOW)
+    return {
+        (str(route), str(outcome)): int(count)
+        for route, outcome, count in ended.group_by(Slot.route, Slot.outcome).tuples()
+    }
 
 
 def _counts(query: Any) -> dict[str, int]:

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from domain.clock import format_utc, parse_utc
-from models.admin.runtime_settings import find_setting, put
+from models.admin.runtime_settings import find_setting, put_setting
 from models.db.database import reading
 
 _NAME: Final = "provider_versions"
@@ -37,4 +37,4 @@ def read_versions() -> StoredVersions:
 
 def store_versions(versions: Mapping[str, Any] | None, *, refresh_at: datetime, now: datetime) -> None:
     """Replace the stored copy."""
-    put(_NAME, {"versions": versions, "refresh_at": format_utc(refresh_at)}, "provider", now)
+    put_setting(_NAME, {"versions": versions, "refresh_at": format_utc(refresh_at)}, "provider", now)

@@ -12,19 +12,19 @@ from typing import Any
 from pika import data
 from pika.exceptions import AMQPError
 
-_read = data.decode_table
+_decode_table = data.decode_table
 
 
-def _read_or_skip(encoded: bytes, offset: int) -> tuple[dict[Any, Any], int]:
+def _decode_table_or_skip(encoded: bytes, offset: int) -> tuple[dict[Any, Any], int]:
     """As `pika.data.decode_table`, but a table with a value that can't be (a time in the year 10000) is empty."""
     try:
-        table, end = _read(encoded, offset)
+        table, end = _decode_table(encoded, offset)
     except (AMQPError, ValueError, OverflowError, OSError, LookupError, RecursionError, struct.error):
         (length,) = struct.unpack_from(">I", encoded, offset)
         return {}, offset + 4 + length
     return table, end
 
 
-def forgive_odd_headers() -> None:
+def ignore_undecodable_headers() -> None:
     """From now on, in the whole process; pika has no other place for it."""
-    data.decode_table = _read_or_skip
+    data.decode_table = _decode_table_or_skip

@@ -14,7 +14,7 @@ from peewee import fn
 from models.db.database import reading, transaction
 from models.service_tables import RejectedWebhook, RejectionCount
 
-MOST_KEPT: Final = 1000
+MAX_KEPT: Final = 1000
 
 
 @dataclass(frozen=True)
@@ -35,12 +35,12 @@ class Rejection:
     reason: str
     job_id: str | None = None
     headers: Sequence[tuple[str, str]] = ()
-    said: Mapping[str, Any] = field(default_factory=dict)
+    payload: Mapping[str, Any] = field(default_factory=dict)
     body_sha256: str | None = None
     body_bytes: int | None = None
 
 
-def keep(rejections: Sequence[Rejection], more: Mapping[str, int] | None = None) -> None:
+def record_rejections(rejections: Sequence[Rejection], count_only: Mapping[str, int] | None = None) -> None:
     """Count rejections, and keep the last ones, `MOST_KEPT` in all.
 
     A flood pushes out its own kind: of each reason that there are few of, all are kept.
@@ -51,35 +51,35 @@ def keep(rejections: Sequence[Rejection], more: Mapping[str, int] | None = None)
     Raises:
         StoreUnavailable: the database is away; nothing was counted.
     """
-    counts = Counter(rejection.reason for rejection in rejections) + Counter(more or {})
+    totals = Counter(rejection.reason for rejection in rejections) + Counter(count_only or {})
     with transaction():
-        for reason in sorted(counts):
-            RejectionCount.insert(reason=reason, count=counts[reason]).on_conflict(
+        for reason in sorted(totals):
+            RejectionCount.insert(reason=reason, count=totals[reason]).on_conflict(
                 conflict_target=[RejectionCount.reason],
-                update={RejectionCount.count: RejectionCount.count + counts[reason]},
+                update={RejectionCount.count: RejectionCount.count + totals[reason]},
             ).execute()
         rows = [
             {
-                "at": one.at,
-                "route": one.route,
-                "reason": one.reason,
-                "job_id": one.job_id,
-                "headers": [list(pair) for pair in one.headers],
-                "said": dict(one.said),
-                "body_sha256": one.body_sha256,
-                "body_bytes": one.body_bytes,
+                "at": rejected.at,
+                "route": rejected.route,
+                "reason": rejected.reason,
+                "job_id": rejected.job_id,
+                "headers": [list(pair) for pair in rejected.headers],
+                "said": dict(rejected.payload),
+                "body_sha256": rejected.body_sha256,
+                "body_bytes": rejected.body_bytes,
             }
-            for one in rejections[-MOST_KEPT:]
+            for rejected in rejections[-MAX_KEPT:]
         ]
         if rows:
             RejectedWebhook.insert_many(rows).execute()
             newest_first = RejectedWebhook.rejection_id.desc()
-            place = fn.ROW_NUMBER().over(partition_by=[RejectedWebhook.reason], order_by=[newest_first])
-            kept = RejectedWebhook.select(RejectedWebhook.rejection_id).order_by(place, newest_first).limit(MOST_KEPT)
+            rank = fn.ROW_NUMBER().over(partition_by=[RejectedWebhook.reason], order_by=[newest_first])
+            kept = RejectedWebhook.select(RejectedWebhook.rejection_id).order_by(rank, newest_first).limit(MAX_KEPT)
             RejectedWebhook.delete().where(RejectedWebhook.rejection_id.not_in(kept)).execute()
 
 
-def counts() -> Mapping[str, int]:
+def count_rejections() -> Mapping[str, int]:
     """How many there were, by reason.
 
     Raises:
@@ -89,17 +89,17 @@ def counts() -> Mapping[str, int]:
         return {row.reason: row.count for row in RejectionCount.select().order_by(RejectionCount.reason)}
 
 
-def latest(most: int) -> Sequence[RejectedWebhook]:
+def latest_rejections(limit: int) -> Sequence[RejectedWebhook]:
     """The last ones, newest first.
 
     Raises:
         StoreUnavailable: the database is away.
     """
     with reading():
-        return list(RejectedWebhook.select().order_by(RejectedWebhook.rejection_id.desc()).limit(most))
+        return list(RejectedWebhook.select().order_by(RejectedWebhook.rejection_id.desc()).limit(limit))
 
 
-def rejected_for(job_id: UUID) -> Sequence[RejectedWebhook]:
+def rejections_for_job(job_id: UUID) -> Sequence[RejectedWebhook]:
     """Those of the last ones that named a job, oldest first.
 
     Raises:

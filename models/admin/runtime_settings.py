@@ -11,7 +11,7 @@ from uuid import uuid4
 
 from domain.clock import format_utc, parse_utc
 from domain.settings import Mode
-from models.admin.audit_log import What, record_change
+from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
 from models.service_tables import Setting
@@ -23,7 +23,7 @@ CACHE_S: Final = 0.5
 
 
 @dataclass(frozen=True)
-class ModeNow:
+class EffectiveMode:
     """The mode in force.
 
     Args:
@@ -49,7 +49,7 @@ def check_writable(now: datetime) -> None:
     Raises:
         StoreUnavailable: it does not.
     """
-    put("last_probe", {}, "worker", now)
+    put_setting("last_probe", {}, "worker", now)
 
 
 def configure_mode(configured: Mode, *, now: datetime) -> None:
@@ -58,11 +58,11 @@ def configure_mode(configured: Mode, *, now: datetime) -> None:
         known = _workers_mode()
         if known is configured:
             return
-        put("workers_mode", configured.value, "worker", now)
+        put_setting("workers_mode", configured.value, "worker", now)
         switch = find_setting("mode")
         if known is None and switch is not None:
             # Switched before the first worker started: that holds for it too.
-            put("mode", switch.value | {"over": configured.value}, switch.changed_by, switch.changed_at)
+            put_setting("mode", switch.value | {"over": configured.value}, switch.changed_by, switch.changed_at)
         elif switch is not None:
             switch.delete_instance()
 
@@ -74,12 +74,12 @@ def set_mode(mode: Mode, configured: Mode, *, who: str, now: datetime) -> None:
         configured: what this process's settings say; those of the workers count, if one has ever started.
     """
     with transaction():
-        before = mode_in_force(configured).mode.value
-        put("mode", {"mode": mode.value, "over": (_workers_mode() or configured).value}, who, now)
-        record_change(What.MODE, "mode", who=who, now=now, before=before, after=mode.value)
+        before = effective_mode(configured).mode.value
+        put_setting("mode", {"mode": mode.value, "over": (_workers_mode() or configured).value}, who, now)
+        record_change(ChangeKind.MODE, "mode", who=who, now=now, before=before, after=mode.value)
 
 
-def mode_in_force(configured: Mode, source: str = "setting") -> ModeNow:
+def effective_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
     """The mode by which the workers go, whatever the settings of this process say.
 
     Args:
@@ -96,7 +96,7 @@ def _workers_mode() -> Mode | None:
     return None if row is None else Mode(row.value)
 
 
-def read_mode(configured: Mode, source: str = "setting") -> ModeNow:
+def read_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
     """The mode in force where these are the workers' settings: as switched, unless the setting was changed since.
 
     It is a part of `mode_in_force`, which knows theirs: ask that one.
@@ -108,8 +108,8 @@ def read_mode(configured: Mode, source: str = "setting") -> ModeNow:
     with reading():
         row = find_setting("mode")
     if row is None or row.value["over"] != configured.value:
-        return ModeNow(configured, source)
-    return ModeNow(Mode(row.value["mode"]), f"set by {row.changed_by} at {row.changed_at:%Y-%m-%d %H:%M:%S} UTC")
+        return EffectiveMode(configured, source)
+    return EffectiveMode(Mode(row.value["mode"]), f"set by {row.changed_by} at {row.changed_at:%Y-%m-%d %H:%M:%S} UTC")
 
 
 class Cached(Generic[_T]):
@@ -122,7 +122,7 @@ class Cached(Generic[_T]):
 
     def __init__(self, read: Callable[[], _T], monotonic: Callable[[], float] = time.monotonic) -> None:
         self._read, self._monotonic = read, monotonic
-        self._known: tuple[float, _T] | None = None
+        self._entry: tuple[float, _T] | None = None
 
     def __call__(self) -> _T:
         """What is in force.
@@ -130,18 +130,18 @@ class Cached(Generic[_T]):
         Raises:
             StoreUnavailable: the database is away.
         """
-        known, now = self._known, self._monotonic()
-        if known is not None and now - known[0] < CACHE_S:
-            return known[1]
-        read = self._read()
+        entry, now = self._entry, self._monotonic()
+        if entry is not None and now - entry[0] < CACHE_S:
+            return entry[1]
+        value = self._read()
         # What was asked for earlier and took longer does not go over what is newer.
-        if self._known is None or self._known[0] <= now:
-            self._known = (now, read)
-        return read
+        if self._entry is None or self._entry[0] <= now:
+            self._entry = (now, value)
+        return value
 
-    def forget(self) -> None:
+    def invalidate(self) -> None:
         """Read it anew the next time: this process has changed it, or needs it as it is now."""
-        self._known = None
+        self._entry = None
 
 
 class CachedMode(Cached[Mode]):
@@ -152,7 +152,7 @@ class CachedMode(Cached[Mode]):
     """
 
     def __init__(
-        self, configured: Mode, monotonic: Callable[[], float], read: Callable[[Mode], ModeNow] = mode_in_force
+        self, configured: Mode, monotonic: Callable[[], float], read: Callable[[Mode], EffectiveMode] = effective_mode
     ) -> None:
         super().__init__(lambda: read(configured).mode, monotonic)
 
@@ -167,19 +167,19 @@ class Exhausted:
     """
 
     until: datetime
-    said: str
+    message: str
 
 
-def exhaust_account(until: datetime, said: str, *, now: datetime) -> bool:
+def mark_exhausted(until: datetime, message: str, *, now: datetime) -> bool:
     """Remember that the provider's account has no credits left; False if that was known. Call it in a transaction."""
-    known = read_account()
+    known = read_exhausted()
     if known is not None and now < known.until:
         return False
-    put("account", {"until": format_utc(until), "said": said[:500]}, "provider", now)
+    put_setting("account", {"until": format_utc(until), "said": message[:500]}, "provider", now)
     return True
 
 
-def read_account() -> Exhausted | None:
+def read_exhausted() -> Exhausted | None:
     """What the provider last said of its account; it counts until then."""
     with reading():
         row = find_setting("account")
@@ -188,7 +188,7 @@ def read_account() -> Exhausted | None:
     return Exhausted(parse_utc(row.value["until"]), str(row.value["said"]))
 
 
-def refill_account() -> bool:
+def clear_exhausted() -> bool:
     """A person says that there are credits again; False if nobody had said otherwise."""
     with transaction():
         return bool(Setting.delete().where(Setting.name == "account").execute())
@@ -199,12 +199,12 @@ def instance_id(now: datetime) -> str:
     with transaction():
         row = find_setting("instance")
         if row is None:
-            put("instance", uuid4().hex, "parsegate", now, replace=False)
+            put_setting("instance", uuid4().hex, "parsegate", now, replace=False)
             row = Setting.get(Setting.name == "instance")
     return str(row.value)
 
 
-def put(name: str, value: Any, who: str, now: datetime, *, replace: bool = True) -> None:
+def put_setting(name: str, value: Any, who: str, now: datetime, *, replace: bool = True) -> None:
     """Set what is kept while running.
 
     Args:

@@ -16,12 +16,12 @@ from peewee import IntegrityError
 from domain.clock import format_utc
 from domain.errors import NotFound, OrderRefused
 from domain.job.submission import DEFAULT_TENANT
-from models.admin.audit_log import OPERATOR, What, record_change
+from models.admin.audit_log import OPERATOR, ChangeKind, record_change
 from models.db.database import reading, transaction
 from models.service_tables import Token
 
 PREFIX: Final = "pg_"
-NOTED_EVERY: Final = timedelta(minutes=1)
+LAST_USED_PRECISION: Final = timedelta(minutes=1)
 """How exactly the last use of a token is known."""
 
 
@@ -33,7 +33,7 @@ class Scope(StrEnum):
     ADMIN = "admin"
 
 
-ALLOWS: Final = {
+IMPLIED_SCOPES: Final = {
     Scope.ADMIN: frozenset(Scope),
     Scope.SUBMIT: frozenset({Scope.SUBMIT, Scope.READ}),
     Scope.READ: frozenset({Scope.READ}),
@@ -55,13 +55,13 @@ class Bearer:
     user_id: UUID | None = None
 
     @property
-    def sees(self) -> str | None:
+    def visible_tenant(self) -> str | None:
         """The tenant whose things it sees; None is everybody's."""
-        return None if self.may(Scope.ADMIN) else self.tenant
+        return None if self.has_scope(Scope.ADMIN) else self.tenant
 
-    def may(self, scope: Scope) -> bool:
+    def has_scope(self, scope: Scope) -> bool:
         """True if the token allows what `scope` names."""
-        return scope in ALLOWS[self.scope]
+        return scope in IMPLIED_SCOPES[self.scope]
 
 
 def create_token(
@@ -102,14 +102,14 @@ def create_token(
                 expires_at=expires_at,
                 user_id=user_id,
             )
-            ends = None if expires_at is None else format_utc(expires_at)
-            said = {
+            expiry = None if expires_at is None else format_utc(expires_at)
+            details = {
                 "scope": scope.value,
                 "tenant": tenant,
-                "expires_at": ends,
+                "expires_at": expiry,
                 "user_id": None if user_id is None else str(user_id),
             }
-            record_change(What.TOKEN_CREATED, name, who=who, now=now, after=said)
+            record_change(ChangeKind.TOKEN_CREATED, name, who=who, now=now, after=details)
     except IntegrityError:
         raise OrderRefused(
             f"The token name {name!r} is taken. Choose another; names of revoked tokens cannot be reused."
@@ -127,12 +127,12 @@ def find_bearer_by_id(token_id: UUID, now: datetime) -> Bearer | None:
     return _find(Token.token_id == token_id, now)
 
 
-def _find(which: Any, now: datetime) -> Bearer | None:
+def _find(condition: Any, now: datetime) -> Bearer | None:
     with reading():
-        row = Token.get_or_none(which, Token.revoked_at.is_null())
+        row = Token.get_or_none(condition, Token.revoked_at.is_null())
     if row is None or (row.expires_at is not None and row.expires_at <= now):
         return None
-    if row.last_used_at is None or now - row.last_used_at >= NOTED_EVERY:
+    if row.last_used_at is None or now - row.last_used_at >= LAST_USED_PRECISION:
         with transaction():
             Token.update(last_used_at=now).where(Token.token_id == row.token_id).execute()
     return Bearer(row.token_id, row.name, Scope(row.scope), row.tenant, row.user_id)
@@ -154,7 +154,7 @@ def revoke_token(name: str, now: datetime, *, who: str = OPERATOR) -> None:
         revoked = Token.update(revoked_at=now).where(Token.name == name, Token.revoked_at.is_null()).execute()
         if not revoked:
             raise NotFound(f"No active token is named {name!r}.")
-        record_change(What.TOKEN_REVOKED, name, who=who, now=now)
+        record_change(ChangeKind.TOKEN_REVOKED, name, who=who, now=now)
 
 
 def _digest(token: str) -> str:

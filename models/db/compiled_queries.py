@@ -23,16 +23,16 @@ class Prepared(Generic[_Row]):
         fields: how the values are converted.
     """
 
-    def __init__(self, make: Callable[..., Any], *fields: Field) -> None:
-        self._make, self._fields = make, tuple[Any, ...](fields)
-        self._made: dict[bool, _Statement] = {}
+    def __init__(self, build: Callable[..., Any], *fields: Field) -> None:
+        self._build, self._fields = build, tuple[Any, ...](fields)
+        self._statements: dict[bool, _Statement] = {}
 
     def rows(self, *values: object) -> list[_Row]:
         """What matches these values."""
-        made, cursor = self._execute(values)
-        if made.read is None:
-            made.read = _reader(made.query, cursor)
-        return list(map(made.read, cursor.fetchall()))
+        statement, cursor = self._execute(values)
+        if statement.read is None:
+            statement.read = _reader(statement.query, cursor)
+        return list(map(statement.read, cursor.fetchall()))
 
     def run(self, *values: object) -> int:
         """Write with these values; answers how many rows that changed.
@@ -47,17 +47,17 @@ class Prepared(Generic[_Row]):
         return found[0] if found else None
 
     def _execute(self, values: tuple[object, ...]) -> tuple[_Statement, Any]:
-        kind = is_postgres()
-        made = self._made.get(kind) or self._made.setdefault(kind, self._prepare())
-        given = [field.db_value(value) for field, value in zip(self._fields, values, strict=True)]
-        said = [given[part.number] if type(part) is _Place else part for part in made.parameters]
-        return made, database.obj.ask(made.sql, said)
+        on_postgres = is_postgres()
+        statement = self._statements.get(on_postgres) or self._statements.setdefault(on_postgres, self._prepare())
+        converted = [field.db_value(value) for field, value in zip(self._fields, values, strict=True)]
+        parameters = [converted[part.number] if type(part) is _Placeholder else part for part in statement.parameters]
+        return statement, database.obj.run_sql(statement.sql, parameters)
 
     def _prepare(self) -> _Statement:
-        places = [Value(_Place(number), converter=False) for number in range(len(self._fields))]
-        query = self._make(*places)
+        placeholders = [Value(_Placeholder(number), converter=False) for number in range(len(self._fields))]
+        query = self._build(*placeholders)
         sql, parameters = query.sql()
-        used = {part.number for part in parameters if isinstance(part, _Place)}
+        used = {part.number for part in parameters if isinstance(part, _Placeholder)}
         assert used == set(range(len(self._fields))), "every value must be a part of the query"
         # With a known LIMIT and an open value, PostgreSQL may keep a plan that hopes for an early row, and reads all.
         if not (is_postgres() and self._fields):
@@ -79,16 +79,16 @@ def _with_constants(sql: str, parameters: Sequence[Any]) -> tuple[str, Sequence[
     SQLite compiles a statement anew each time if a parameter could decide its plan, as a state does with a partial
     index (https://sqlite.org/c3ref/prepare.html). PostgreSQL plans anew while the LIMIT on a large table is one.
     """
-    (written, *pieces), left = sql.split(database.param), []
+    (text, *pieces), remaining = sql.split(database.param), []
     for part, piece in zip(parameters, pieces, strict=True):
         if type(part) is int:
-            written += f"{part}{piece}"
+            text += f"{part}{piece}"
         elif isinstance(part, StrEnum) and part.isidentifier():
-            written += f"'{part}'{piece}"
+            text += f"'{part}'{piece}"
         else:
-            written += database.param + piece
-            left.append(part)
-    return written, left
+            text += database.param + piece
+            remaining.append(part)
+    return text, remaining
 
 
 def _reader(query: Any, cursor: Any) -> Callable[[Any], Any]:
@@ -103,9 +103,9 @@ def _reader(query: Any, cursor: Any) -> Callable[[Any], Any]:
         joins = getattr(wrapper, "src_to_dest", [])
         if not joins:
             return _model_reader(wrapper.model, wrapper.fields)
-        [(_, name, other, _, is_outer, refers), *more] = joins
-        both = len(wrapper.model._meta.fields) + len(other._meta.fields)
-        if refers and not is_outer and not more and len(wrapper.fields) == both:
+        [(_, name, other, _, is_outer, is_foreign_key), *more] = joins
+        field_count = len(wrapper.model._meta.fields) + len(other._meta.fields)
+        if is_foreign_key and not is_outer and not more and len(wrapper.fields) == field_count:
             return _model_reader(wrapper.model, wrapper.fields, name, other)
     read: Callable[[Any], Any] = wrapper.process_row
     return read
@@ -117,7 +117,7 @@ def _is_plain(field: Any) -> bool:
 
 
 def _model_reader(
-    model: type[Base], fields: Sequence[Any], refers_by: str | None = None, other: type[Base] | None = None
+    model: type[Base], fields: Sequence[Any], foreign_key: str | None = None, other: type[Base] | None = None
 ) -> Callable[[Any], Any]:
     """Makes rows into models. Peewee, which sets field by field, takes as long for it as the query.
 
@@ -125,8 +125,8 @@ def _model_reader(
         refers_by: the foreign key by which `other`, whose fields are among these too, is found.
     """
     own, others = (
-        [(number, field.name, field.python_value) for number, field in enumerate(fields) if field.model is one]
-        for one in (model, other)
+        [(number, field.name, field.python_value) for number, field in enumerate(fields) if field.model is owner]
+        for owner in (model, other)
     )
 
     def read(row: Any) -> Any:
@@ -135,7 +135,7 @@ def _model_reader(
         if other is not None:
             related: Any = other(__no_default__=True)
             related.__data__ = {name: convert(row[number]) for number, name, convert in others}
-            found.__rel__[refers_by] = related
+            found.__rel__[foreign_key] = related
         return found
 
     return read
@@ -150,7 +150,7 @@ class PreparedUpdate:
 
     def __init__(self, model: type[Base], where: Callable[..., Any], *fields: Field) -> None:
         self._model, self._where, self._fields = model, where, fields
-        self._made: dict[tuple[str, ...], Prepared[Any]] = {}
+        self._queries: dict[tuple[str, ...], Prepared[Any]] = {}
 
     def run(self, changes: Mapping[str, Any], *values: object) -> int:
         """Set columns where these values match; answers how many rows that changed.
@@ -162,16 +162,16 @@ class PreparedUpdate:
             # On SQLite a JSON value is a function call, which can't be a parameter.
             return int(self._model.update(**changes).where(self._where(*values)).execute())
         names = tuple(sorted(changes))
-        if names not in self._made:
-            self._made[names] = self._prepare(names)
-        return self._made[names].run(*(changes[name] for name in names), *values)
+        if names not in self._queries:
+            self._queries[names] = self._prepare(names)
+        return self._queries[names].run(*(changes[name] for name in names), *values)
 
     def _prepare(self, names: tuple[str, ...]) -> Prepared[Any]:
-        def make(*places: Any) -> Any:
-            said = dict(zip(names, places, strict=False))
-            return self._model.update(**said).where(self._where(*places[len(names) :]))
+        def build(*placeholders: Any) -> Any:
+            assignments = dict(zip(names, placeholders, strict=False))
+            return self._model.update(**assignments).where(self._where(*placeholders[len(names) :]))
 
-        return Prepared(make, *(self._model._meta.fields[name] for name in names), *self._fields)
+        return Prepared(build, *(self._model._meta.fields[name] for name in names), *self._fields)
 
 
 def create(model: type[_Model], **values: Any) -> _Model:
@@ -180,43 +180,43 @@ def create(model: type[_Model], **values: Any) -> _Model:
     Raises:
         IntegrityError: it conflicts with another one; the transaction must be rolled back.
     """
-    row, is_added = _add(model, values, or_ignore=False)
+    row, is_added = _insert(model, values, or_ignore=False)
     assert is_added
     return row
 
 
 def create_once(model: type[_Model], **values: Any) -> _Model | None:
     """Add a row; None if there is one that it conflicts with. Call it in a transaction."""
-    row, is_added = _add(model, values, or_ignore=True)
+    row, is_added = _insert(model, values, or_ignore=True)
     return row if is_added else None
 
 
 _INSERTS: Final[dict[tuple[type[Base], bool, tuple[str, ...]], Prepared[Any]]] = {}
 
 
-def _add(model: type[_Model], values: Mapping[str, Any], *, or_ignore: bool) -> tuple[_Model, bool]:
+def _insert(model: type[_Model], values: Mapping[str, Any], *, or_ignore: bool) -> tuple[_Model, bool]:
     row: Any = model(**values)
     meta: Any = model._meta
-    said, fields, keys = dict(row.__data__), meta.fields, meta.get_primary_keys()
-    names = tuple(said)
+    data, fields, keys = dict(row.__data__), meta.fields, meta.get_primary_keys()
+    names = tuple(data)
 
-    def make(*given: Any) -> Any:
-        query = model.insert(**dict(zip(names, given, strict=True)))
+    def build(*placeholders: Any) -> Any:
+        query = model.insert(**dict(zip(names, placeholders, strict=True)))
         return (query.on_conflict_ignore() if or_ignore else query).returning(*keys).tuples()
 
-    if any(isinstance(fields[name].db_value(value), Node) for name, value in said.items()):
+    if any(isinstance(fields[name].db_value(value), Node) for name, value in data.items()):
         # On SQLite JSON is a call of a function, and so no value.
-        added = list(make(*said.values()).execute())
+        added = list(build(*data.values()).execute())
     else:
-        query = _INSERTS.setdefault((model, or_ignore, names), Prepared(make, *(fields[name] for name in names)))
-        added = query.rows(*said.values())
+        query = _INSERTS.setdefault((model, or_ignore, names), Prepared(build, *(fields[name] for name in names)))
+        added = query.rows(*data.values())
     if added and meta.auto_increment:
         [(row._pk,)] = added
     row._dirty.clear()
     return row, bool(added)
 
 
-class _Place:
+class _Placeholder:
     """Stands for a value."""
 
     def __init__(self, number: int) -> None:

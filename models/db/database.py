@@ -26,7 +26,7 @@ from peewee import (
 )
 
 from domain.clock import boot_seconds, format_utc, parse_utc
-from domain.config.servers import database_trouble
+from domain.config.servers import classify_database_error
 from domain.errors import StoreRefused, StoreUnavailable
 from models.db.engines import EmbeddedDatabase, ServerDatabase
 
@@ -34,7 +34,7 @@ database: Final = DatabaseProxy()
 """Peewee's one binding of models to a database; set by `open_database`."""
 
 CONNECT_TIMEOUT_S: Final = 5
-STANDSTILL_S: Final = 11
+IDLE_TRANSACTION_S: Final = 11
 """How long a session may do nothing in a transaction before PostgreSQL ends it. A process that is frozen, or whose host
 is gone without a word, would hold up all others with its locks for hours. Only our store is ever waited for in one."""
 LOCK_WAIT_S: Final = 5
@@ -43,23 +43,23 @@ half of `STANDSTILL_S`: else what one thread of a frozen process leaves would go
 Who waits may have locks itself, and keep them: such a process holds up others for two waits and one standstill."""
 _SESSION: Final = {
     "timezone": "UTC",
-    "idle_in_transaction_session_timeout": f"{STANDSTILL_S}s",
+    "idle_in_transaction_session_timeout": f"{IDLE_TRANSACTION_S}s",
     "lock_timeout": f"{LOCK_WAIT_S}s",
     # What is about to be paid is on the disk first, whatever the server's own default is.
     "synchronous_commit": "on",
 }
-_ALIVE: Final[Mapping[str, Any]] = {
+_KEEPALIVE: Final[Mapping[str, Any]] = {
     "keepalives_idle": 10,
     "keepalives_interval": 5,
     "keepalives_count": 3,
     "tcp_user_timeout": 25_000,
 }
 """A server whose host is gone without a word is noticed within 25 seconds, and not after two hours (libpq, 34.1.2)."""
-CLOCK_CHECK_S: Final = 30.0
-_AWAY_CODES: Final = ("08", "25006", "53", "57P")
+CLOCK_REFRESH_S: Final = 30.0
+_UNAVAILABLE_CODES: Final = ("08", "25006", "53", "57P")
 """PostgreSQL's codes for: no connection, read only, out of resources, shutting down or starting up."""
-_TOO_MUCH: Final = "54"
-_NO_SQLITE: Final = "file is not a database"
+_LIMIT_EXCEEDED: Final = "54"
+_NOT_SQLITE: Final = "file is not a database"
 
 
 class Base(Model):
@@ -121,7 +121,7 @@ def open_database(url: str) -> Database:
             "postgresql://" + url.split("://", 1)[1],
             prefer_psycopg3=True,
             connect_timeout=CONNECT_TIMEOUT_S,
-            **_ALIVE,
+            **_KEEPALIVE,
             options=" ".join(f"-c {name}={value}" for name, value in _SESSION.items()),
             application_name="parsegate",
         )
@@ -135,31 +135,31 @@ def is_postgres() -> bool:
 
 
 @contextlib.contextmanager
-def long_standstill() -> Iterator[None]:
+def allow_long_idle() -> Iterator[None]:
     """In a transaction: around what may take longer than `STANDSTILL_S`. Hold no lock that everybody needs."""
-    is_watched = is_postgres() and database.transaction_depth()
-    if is_watched:
+    has_timeout = is_postgres() and database.transaction_depth()
+    if has_timeout:
         database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '1h'")
     yield
-    if is_watched:
+    if has_timeout:
         database.execute_sql("SET LOCAL idle_in_transaction_session_timeout TO DEFAULT")
 
 
 @contextlib.contextmanager
-def planned_anew() -> Iterator[None]:
+def without_plan_cache() -> Iterator[None]:
     """Around queries whose best plan depends on their values: PostgreSQL keeps none for them. Use it in `reading`."""
     if not is_postgres():
         yield
         return
     connection = database.connection()
-    usual, connection.prepare_threshold = connection.prepare_threshold, None
+    threshold, connection.prepare_threshold = connection.prepare_threshold, None
     try:
         yield
     finally:
-        connection.prepare_threshold = usual
+        connection.prepare_threshold = threshold
 
 
-def is_away(error: PeeweeException) -> bool:
+def is_unavailable(error: PeeweeException) -> bool:
     """True if the database could not be used, rather than refusing what was asked of it.
 
     A PostgreSQL that was demoted, or is in recovery after a failover, answers, but lets nothing be written: that is an
@@ -168,8 +168,8 @@ def is_away(error: PeeweeException) -> bool:
     code = getattr(getattr(error, "orig", None), "sqlstate", None) or ""
     if isinstance(error, OperationalError | InterfaceError):
         # psycopg counts what is too large for PostgreSQL's own limits among these.
-        return not code.startswith(_TOO_MUCH)
-    return _NO_SQLITE in str(error) or code.startswith(_AWAY_CODES)
+        return not code.startswith(_LIMIT_EXCEEDED)
+    return _NOT_SQLITE in str(error) or code.startswith(_UNAVAILABLE_CODES)
 
 
 @contextlib.contextmanager
@@ -183,21 +183,21 @@ def reading() -> Iterator[None]:
     try:
         yield
     except (DatabaseError, InterfaceError) as error:
-        if not is_away(error):
+        if not is_unavailable(error):
             raise
         close_connection()
-        if _NO_SQLITE in str(error):
-            where = database.obj.database
+        if _NOT_SQLITE in str(error):
+            path = database.obj.database
             raise StoreRefused(
-                f"{where} is not an SQLite database. Move it, or set PARSEGATE_DATABASE_URL to another file."
+                f"{path} is not an SQLite database. Move it, or set PARSEGATE_DATABASE_URL to another file."
             ) from error
-        raise database_trouble(str(error) or type(error).__name__) from error
+        raise classify_database_error(str(error) or type(error).__name__) from error
     except StoreUnavailable:
         close_connection()
         raise
 
 
-class _AfterCommit(threading.local):
+class _TransactionState(threading.local):
     """What this thread does once its transaction is committed."""
 
     def __init__(self) -> None:
@@ -207,7 +207,7 @@ class _AfterCommit(threading.local):
         """A part of the open transaction failed: it must not be committed."""
 
 
-_after: Final = _AfterCommit()
+_state: Final = _TransactionState()
 
 
 def after_commit(action: Callable[[], object]) -> None:
@@ -215,26 +215,26 @@ def after_commit(action: Callable[[], object]) -> None:
 
     So that no call over the network is made inside a transaction, and none about what did not happen.
     """
-    if _after.depth:
-        _after.actions.append(action)
+    if _state.depth:
+        _state.actions.append(action)
     else:
         action()
 
 
 @contextlib.contextmanager
 def _collecting() -> Iterator[None]:
-    known = len(_after.actions)
-    _after.depth += 1
+    start = len(_state.actions)
+    _state.depth += 1
     committed = False
     try:
         yield
         committed = True
     finally:
-        _after.depth -= 1
+        _state.depth -= 1
         if not committed:
-            del _after.actions[known:]
-    if not _after.depth:
-        actions, _after.actions = _after.actions, []
+            del _state.actions[start:]
+    if not _state.depth:
+        actions, _state.actions = _state.actions, []
         for action in actions:
             action()
 
@@ -250,7 +250,7 @@ def transaction() -> Iterator[None]:
             may have been: what runs again must find out by compare-and-set.
     """
     if database.transaction_depth():
-        with _part():
+        with _nested():
             yield
         return
     with _collecting(), contextlib.ExitStack() as stack:
@@ -259,9 +259,9 @@ def transaction() -> Iterator[None]:
         if writer is not None:
             stack.enter_context(writer)
         _begin(stack)
-        _after.is_broken = False
+        _state.is_broken = False
         yield
-        if _after.is_broken:
+        if _state.is_broken:
             raise RuntimeError("Cannot commit a transaction after a nested part of it failed.")
 
 
@@ -275,7 +275,7 @@ def writing() -> Iterator[None]:
         StoreUnavailable: the database is away; the change may have been made, or not.
     """
     if database.transaction_depth():
-        with _part():
+        with _nested():
             yield
         return
     with contextlib.ExitStack() as stack:
@@ -289,32 +289,32 @@ def writing() -> Iterator[None]:
 @contextlib.contextmanager
 def savepoint() -> Iterator[None]:
     """A part of the open transaction that may fail alone: then it is undone, and the rest can go on."""
-    was_broken, is_undone = _after.is_broken, True
+    was_broken, is_rolled_back = _state.is_broken, True
     try:
         with _collecting(), database.savepoint():
             yield
-        is_undone = False
+        is_rolled_back = False
     finally:
-        if is_undone:
-            _after.is_broken = was_broken
+        if is_rolled_back:
+            _state.is_broken = was_broken
 
 
 @contextlib.contextmanager
-def _part() -> Iterator[None]:
+def _nested() -> Iterator[None]:
     is_broken = True
     try:
         with _collecting():
             yield
-        is_broken = _after.is_broken
+        is_broken = _state.is_broken
     finally:
-        _after.is_broken = is_broken
+        _state.is_broken = is_broken
 
 
 def _begin(stack: contextlib.ExitStack) -> None:
     try:
         stack.enter_context(database.atomic())
     except (DatabaseError, InterfaceError) as error:
-        if database.transaction_depth() or not is_postgres() or not is_away(error):
+        if database.transaction_depth() or not is_postgres() or not is_unavailable(error):
             raise
         # The server was restarted since this connection was last used; nothing was done on it yet.
         close_connection()
@@ -337,7 +337,7 @@ def server_now() -> datetime:
     if not is_postgres():
         return datetime.now(UTC)
     with reading():
-        moment: datetime = database.ask("SELECT clock_timestamp()").fetchone()[0]
+        moment: datetime = database.run_sql("SELECT clock_timestamp()").fetchone()[0]
     return moment.astimezone(UTC)
 
 
@@ -349,8 +349,8 @@ def server_version() -> str:
     """
     query = "SHOW server_version" if is_postgres() else "SELECT sqlite_version()"
     with reading():
-        said: str = database.execute_sql(query).fetchone()[0]
-    return said.partition(" ")[0]
+        version: str = database.execute_sql(query).fetchone()[0]
+    return version.partition(" ")[0]
 
 
 class DatabaseClock:
@@ -362,7 +362,7 @@ class DatabaseClock:
 
     def __init__(self, monotonic: Callable[[], float] = boot_seconds) -> None:
         self._monotonic = monotonic
-        self._known: tuple[float, datetime] | None = None
+        self._reference: tuple[float, datetime] | None = None
 
     def __call__(self) -> datetime:
         """Now, as an aware UTC datetime; the database is asked if it was not for half a minute.
@@ -370,21 +370,21 @@ class DatabaseClock:
         Raises:
             StoreUnavailable: the database is away, and was never asked before.
         """
-        stale = self._known is None or self._monotonic() - self._known[0] >= CLOCK_CHECK_S
+        stale = self._reference is None or self._monotonic() - self._reference[0] >= CLOCK_REFRESH_S
         # Not inside a transaction: a failure there would undo it.
         if stale and not database.transaction_depth():
             self.refresh()
-        return self.steady()
+        return self.cached()
 
-    def steady(self) -> datetime:
+    def cached(self) -> datetime:
         """Now, without asking the database: for an event loop, which must not wait.
 
         Raises:
             StoreUnavailable: the database was never asked.
         """
-        if self._known is None:
+        if self._reference is None:
             raise StoreUnavailable("The current time has not been read from the database yet.")
-        return self._known[1] + timedelta(seconds=self._monotonic() - self._known[0])
+        return self._reference[1] + timedelta(seconds=self._monotonic() - self._reference[0])
 
     def refresh(self) -> None:
         """Ask the database; while it is away, what is known goes on.
@@ -393,7 +393,7 @@ class DatabaseClock:
             StoreUnavailable: the database is away, and was never asked before.
         """
         try:
-            self._known = (self._monotonic(), server_now())
+            self._reference = (self._monotonic(), server_now())
         except StoreUnavailable:
-            if self._known is None:
+            if self._reference is None:
                 raise

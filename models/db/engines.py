@@ -34,12 +34,12 @@ class EmbeddedDatabase(SqliteDatabase):
             os.close(os.open(self.database, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600))
         return super().connect(reuse_if_open)
 
-    def ask(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
+    def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
         """See `ServerDatabase.ask`."""
         return self.execute_sql(sql, parameters)  # type: ignore[no-untyped-call]
 
 
-class _Kept(threading.local):
+class _CachedCursor(threading.local):
     connection: Any = None
     cursor: Any = None
 
@@ -47,23 +47,23 @@ class _Kept(threading.local):
 class ServerDatabase(PostgresqlDatabase):
     """PostgreSQL. Each connection keeps a cursor: to make one takes a third of a short statement's time."""
 
-    def __init__(self, url: str, **said: Any) -> None:
-        self._kept = _Kept()
-        super().__init__(url, **said)
+    def __init__(self, url: str, **options: Any) -> None:
+        self._cached = _CachedCursor()
+        super().__init__(url, **options)
 
-    def cursor(self, named_cursor: str | None = None, *, anew: bool = False) -> Any:
+    def cursor(self, named_cursor: str | None = None, *, fresh: bool = False) -> Any:
         """The connection's own, which Peewee begins and ends transactions with, or another one."""
-        connection, kept = self.connection(), self._kept  # type: ignore[no-untyped-call]
-        if anew:
+        connection, cached = self.connection(), self._cached  # type: ignore[no-untyped-call]
+        if fresh:
             return connection.cursor()
-        if kept.connection is not connection:
-            kept.connection, kept.cursor = connection, connection.cursor()
-        return kept.cursor
+        if cached.connection is not connection:
+            cached.connection, cached.cursor = connection, connection.cursor()
+        return cached.cursor
 
     def execute_sql(self, sql: str, params: Any = None) -> Any:
         """Execute on a cursor of its own: Peewee reads it row by row, and may execute others in between."""
-        return self._execute_cursor(sql, params, anew=True)  # type: ignore[attr-defined]
+        return self._execute_cursor(sql, params, fresh=True)  # type: ignore[attr-defined]
 
-    def ask(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
+    def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
         """Execute a statement whose answer is read before the next one is executed; answers the cursor."""
         return self._execute_cursor(sql, parameters)  # type: ignore[attr-defined]

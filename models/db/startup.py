@@ -9,14 +9,14 @@ from datetime import datetime
 from random import Random
 from typing import Final, TypeVar
 
-from domain.backoff import growing_wait_s
-from domain.config.servers import place
+from domain.backoff import backoff_s
+from domain.config.servers import display_address
 from domain.errors import BadSetting, Misconfigured, StoreRefused, StoreUnavailable
 from domain.money.amounts import ZERO, from_usd
 from domain.settings import Mode, Settings, setting_names
 from models.db.database import open_database
 from models.migrations import check_schema
-from models.money.budgets import configure_daily, reprice
+from models.money.budgets import configure_daily_budget, reprice
 
 _T = TypeVar("_T")
 
@@ -39,7 +39,7 @@ _HINTS: Final = {
 }
 
 
-def missing_for(mode: Mode, settings: Settings) -> str | None:
+def find_missing_setting(mode: Mode, settings: Settings) -> str | None:
     """The name of a setting without which nothing may be sent in this mode; None if all are there."""
     if mode is Mode.MOCK:
         return None
@@ -47,7 +47,7 @@ def missing_for(mode: Mode, settings: Settings) -> str | None:
     return next((setting_names(field)[0] for field, is_set in needed.items() if not is_set), None)
 
 
-def check_start(settings: Settings) -> None:
+def check_startup_settings(settings: Settings) -> None:
     """Refuse to start with settings that would fail or overspend later.
 
     Raises:
@@ -56,14 +56,14 @@ def check_start(settings: Settings) -> None:
     mode = settings.effective_mode
     if mode is Mode.MOCK:
         return
-    missing = missing_for(mode, settings)
+    missing = find_missing_setting(mode, settings)
     if missing is not None:
         raise BadSetting(f"{missing} is not set, and {mode} mode needs it. {_HINTS[missing]}")
     if settings.public_url is not None and not settings.secret_key:
         raise BadSetting("PARSEGATE_SECRET_KEY is not set. PARSEGATE_PUBLIC_URL requires it to sign webhooks.")
 
 
-def wait_for(what: str, attempt: Callable[[], _T], seconds: float) -> _T:
+def wait_for(description: str, attempt: Callable[[], _T], seconds: float) -> _T:
     """Try until it works, with a line on standard error for each failure, growing waits, and a limit.
 
     Args:
@@ -73,22 +73,22 @@ def wait_for(what: str, attempt: Callable[[], _T], seconds: float) -> _T:
         Misconfigured: it refuses us: no waiting mends that.
         StoreUnavailable: it did not work in time.
     """
-    until, tries = time.monotonic() + seconds, 0
+    deadline, tries = time.monotonic() + seconds, 0
     while True:
         try:
             return attempt()
         except StoreRefused as error:
-            raise Misconfigured(f"Cannot use {what}: {error}") from error
+            raise Misconfigured(f"Cannot use {description}: {error}") from error
         except StoreUnavailable as error:
-            pause_s = growing_wait_s(tries, first_s=1.0, most_s=5.0, random=Random())  # noqa: S311 - scatters waits
-            if time.monotonic() + pause_s > until:
-                raise StoreUnavailable(f"No response from {what} within {seconds:.0f} s: {error}") from error
-            print(f"waiting for {what}: {error}", file=sys.stderr, flush=True)
+            pause_s = backoff_s(tries, first_s=1.0, max_s=5.0, random=Random())  # noqa: S311 - scatters waits
+            if time.monotonic() + pause_s > deadline:
+                raise StoreUnavailable(f"No response from {description} within {seconds:.0f} s: {error}") from error
+            print(f"waiting for {description}: {error}", file=sys.stderr, flush=True)
             time.sleep(pause_s)
             tries += 1
 
 
-def open_state(settings: Settings) -> None:
+def open_checked_database(settings: Settings) -> None:
     """Open the database and check its schema, waiting for it if it is not there yet.
 
     Raises:
@@ -97,10 +97,10 @@ def open_state(settings: Settings) -> None:
     """
     url = database_url(settings)
     open_database(url)
-    wait_for(f"the database at {place(url)}", check_schema, settings.start_wait_seconds)
+    wait_for(f"the database at {display_address(url)}", check_schema, settings.start_wait_seconds)
 
 
-def open_shared_state(settings: Settings) -> None:
+def open_shared_database(settings: Settings) -> None:
     """Check what one process of several needs, and open the database that they share.
 
     Raises:
@@ -109,8 +109,8 @@ def open_shared_state(settings: Settings) -> None:
     for name, url in (("AMQP", settings.amqp_url), ("DATABASE", settings.database_url)):
         if url is None:
             raise BadSetting(f"PARSEGATE_{name}_URL is not set. Set it, or use 'parsegate up', which does not need it.")
-    check_start(settings)
-    open_state(settings)
+    check_startup_settings(settings)
+    open_checked_database(settings)
 
 
 def configure_budget(settings: Settings, now: datetime) -> None:
@@ -121,9 +121,9 @@ def configure_budget(settings: Settings, now: datetime) -> None:
     """
     usd, price, zone = settings.daily_budget_usd, settings.prices_at(now).usd_per_credit, settings.budget_timezone
     if not settings.budget_is_set:
-        configure_daily(ZERO, None, now=now, zone=zone)
+        configure_daily_budget(ZERO, None, now=now, zone=zone)
     elif usd is None:
-        configure_daily(None, "unlimited", now=now, zone=zone)
+        configure_daily_budget(None, "unlimited", now=now, zone=zone)
     else:
-        configure_daily(from_usd(usd, price), f"{usd:f}", now=now, zone=zone, usd=usd)
+        configure_daily_budget(from_usd(usd, price), f"{usd:f}", now=now, zone=zone, usd=usd)
     reprice(price, now=now, zone=zone)

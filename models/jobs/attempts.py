@@ -17,10 +17,10 @@ from models.jobs.queue import wake_next
 from models.money import ledger
 from models.tables import Attempt, Document, History, Job
 
-_AT_ONCE: Final = 500
+_BATCH_SIZE: Final = 500
 FILE_GONE: Final = "file_gone"
 """History code: the provider no longer had the attempt's file, so it is uploaded again."""
-UNDER_WAY: Final = tuple(state for state in AttemptState if state not in ATTEMPT_FINAL)
+ACTIVE_STATES: Final = tuple(state for state in AttemptState if state not in ATTEMPT_FINAL)
 
 
 def open_attempt(
@@ -99,17 +99,17 @@ def add_surplus(
 _BY_ID: Final[Prepared[Attempt]] = Prepared(
     lambda attempt_id: Attempt.select().where(Attempt.attempt_id == attempt_id), Attempt.attempt_id
 )
-_UNDER_WAY: Final[Prepared[Attempt]] = Prepared(
-    lambda job_id: Attempt.select().where(Attempt.job == job_id, Attempt.state.in_(UNDER_WAY)), Attempt.job
+_ACTIVE: Final[Prepared[Attempt]] = Prepared(
+    lambda job_id: Attempt.select().where(Attempt.job == job_id, Attempt.state.in_(ACTIVE_STATES)), Attempt.job
 )
 _OF_JOB: Final[Prepared[Attempt]] = Prepared(
     lambda job_id: Attempt.select().where(Attempt.job == job_id).order_by(Attempt.number), Attempt.job
 )
-_WITH_OPEN_MONEY: Final[Prepared[Any]] = Prepared(
+_FIRST_UNSETTLED: Final[Prepared[Any]] = Prepared(
     lambda job_id: Attempt.select(Attempt.number).where(Attempt.job == job_id, Attempt.settled_at.is_null()).limit(1),
     Attempt.job,
 )
-_BELOW_ITS_HOLD: Final[Prepared[Any]] = Prepared(
+_BELOW_RESERVATION: Final[Prepared[Any]] = Prepared(
     lambda job_id: (
         Attempt.select(Attempt.number).where(Attempt.job == job_id, Attempt.billed < Attempt.estimate).limit(1)
     ),
@@ -130,31 +130,31 @@ _ADD_COST: Final[Prepared[Any]] = Prepared(
 )
 
 
-def attempts_of(job_id: UUID) -> Sequence[Attempt]:
+def for_job(job_id: UUID) -> Sequence[Attempt]:
     """Every attempt of a job, in their order; at most one is under way."""
     with reading():
         return _OF_JOB.rows(job_id)
 
 
-def of_document(document_id: UUID) -> Sequence[Attempt]:
+def for_document(document_id: UUID) -> Sequence[Attempt]:
     """Every attempt of all jobs of a document, oldest first."""
     with reading():
         return list(Attempt.select().join(Job).where(Job.document == document_id).order_by(Attempt.created_at))
 
 
-def attempt_under_way(job_id: UUID) -> Attempt | None:
+def active_attempt(job_id: UUID) -> Attempt | None:
     """The job's attempt that has not ended, if there is one."""
     with reading():
-        return _UNDER_WAY.first(job_id)
+        return _ACTIVE.first(job_id)
 
 
-def is_under_way(attempt: Attempt) -> bool:
+def is_active(attempt: Attempt) -> bool:
     """False if others have ended an attempt since it was read: its job has another one now, or none.
 
     Whoever changes the job for an attempt's sake asks first, in a transaction that owns the job: its process may have
     been frozen for minutes.
     """
-    current = attempt_under_way(attempt.job_id)
+    current = active_attempt(attempt.job_id)
     return current is not None and current.attempt_id == attempt.attempt_id
 
 
@@ -164,8 +164,8 @@ def begin_ingest(attempt: Attempt, before: JobState, *, who: str, why: str, now:
     Returns:
         False if the job is elsewhere, or has another attempt, by now.
     """
-    with records.owning(attempt.job_id):
-        return is_under_way(attempt) and records.step(
+    with records.lock_job(attempt.job_id):
+        return is_active(attempt) and records.step(
             attempt.job_id, before, JobState.INGESTING, who=who, why=why, now=now, due_at=due_at, message=None
         )
 
@@ -194,13 +194,13 @@ def ended_unsettled(job_id: UUID) -> Sequence[Attempt]:
 def is_settled(job_id: UUID) -> bool:
     """True if the cost of every attempt of a job is known."""
     with reading():
-        return _WITH_OPEN_MONEY.first(job_id) is None
+        return _FIRST_UNSETTLED.first(job_id) is None
 
 
-def cost_less(job_id: UUID) -> bool:
+def billed_below_reservation(job_id: UUID) -> bool:
     """True if an attempt of a job was billed less than was held for it, or was never made."""
     with reading():
-        return _BELOW_ITS_HOLD.first(job_id) is not None
+        return _BELOW_RESERVATION.first(job_id) is not None
 
 
 def step_attempt(
@@ -240,16 +240,16 @@ def set_attempt(attempt: Attempt, **changes: Any) -> None:
         _UNSETTLED.run(changes, attempt.attempt_id)
 
 
-def record_upload(attempt: Attempt, **said: Any) -> bool:
+def record_upload(attempt: Attempt, **columns: Any) -> bool:
     """Put on record that an attempt's file is at the provider; False if the attempt was closed meanwhile.
 
     Also then, so that the file can be removed there some day.
     """
     # What was sent names the file and the provider that it was sent with, and goes on doing so.
     with transaction():
-        if _IN_STATE.run(said, attempt.attempt_id, AttemptState.OPEN):
+        if _IN_STATE.run(columns, attempt.attempt_id, AttemptState.OPEN):
             return True
-        _IN_STATE.run(said, attempt.attempt_id, AttemptState.NEVER_MADE)
+        _IN_STATE.run(columns, attempt.attempt_id, AttemptState.NEVER_MADE)
         return False
 
 
@@ -339,18 +339,20 @@ def was_sent_before(attempt: Attempt, within: timedelta) -> bool:
 
 def was_made_before(attempt: Attempt) -> bool:
     """True if the provider has made an earlier attempt of the same job."""
-    return any(earlier.state != AttemptState.NEVER_MADE and not earlier.borrowed for earlier in _before(attempt))
+    return any(
+        earlier.state != AttemptState.NEVER_MADE and not earlier.borrowed for earlier in _earlier_attempts(attempt)
+    )
 
 
 def has_borrowed_before(attempt: Attempt) -> bool:
     """True if an earlier attempt of the same job borrowed a provider job, which then gave no result."""
-    return any(earlier.borrowed for earlier in _before(attempt))
+    return any(earlier.borrowed for earlier in _earlier_attempts(attempt))
 
 
-def _before(attempt: Attempt) -> Sequence[Attempt]:
+def _earlier_attempts(attempt: Attempt) -> Sequence[Attempt]:
     if attempt.number == 1:
         return ()
-    return [earlier for earlier in attempts_of(attempt.job_id) if earlier.number < attempt.number]
+    return [earlier for earlier in for_job(attempt.job_id) if earlier.number < attempt.number]
 
 
 def creator_of(provider_job_id: str, *, besides: Attempt) -> Attempt | None:
@@ -401,13 +403,13 @@ def paid_without_result(document_id: UUID) -> Sequence[Attempt]:
 def in_doubt_since(attempt: Attempt) -> datetime:
     """When it became known that the answer to the paid call of an attempt in doubt is lost."""
     with reading():
-        return _STEPS_TO.rows(attempt.job_id, attempt.attempt_id, AttemptState.IN_DOUBT)[0].at
+        return _TRANSITIONS_TO.rows(attempt.job_id, attempt.attempt_id, AttemptState.IN_DOUBT)[0].at
 
 
-def times_open_again(attempt: Attempt, code: str) -> int:
+def count_reopenings(attempt: Attempt, code: str) -> int:
     """How often an attempt was reopened because of an error with this reason code."""
     with reading():
-        steps = _STEPS_TO.rows(attempt.job_id, attempt.attempt_id, AttemptState.OPEN)
+        steps = _TRANSITIONS_TO.rows(attempt.job_id, attempt.attempt_id, AttemptState.OPEN)
     return sum(_code_of(step) == code for step in steps)
 
 
@@ -418,7 +420,7 @@ def _code_of(step: History) -> str | None:
     return step.code
 
 
-_STEPS_TO: Final[Prepared[History]] = Prepared(
+_TRANSITIONS_TO: Final[Prepared[History]] = Prepared(
     lambda job_id, attempt_id, state: History.select(History.at, History.why, History.code).where(
         History.job_id == job_id, History.attempt_id == attempt_id, History.after == state
     ),
@@ -445,18 +447,18 @@ def by_ids(attempt_ids: Sequence[UUID]) -> dict[UUID, Attempt]:
     """Those attempts that there are, by their ids."""
     found = dict[UUID, Attempt]()
     with reading():
-        for start in range(0, len(attempt_ids), _AT_ONCE):
-            some = attempt_ids[start : start + _AT_ONCE]
-            found |= {row.attempt_id: row for row in Attempt.select().where(Attempt.attempt_id.in_(some))}
+        for start in range(0, len(attempt_ids), _BATCH_SIZE):
+            chunk = attempt_ids[start : start + _BATCH_SIZE]
+            found |= {row.attempt_id: row for row in Attempt.select().where(Attempt.attempt_id.in_(chunk))}
     return found
 
 
-def being_sent() -> Sequence[Attempt]:
+def submitting() -> Sequence[Attempt]:
     """Those whose paid call has begun and not ended, oldest first."""
     with reading():
-        return _BEING_SENT.rows()
+        return _SUBMITTING.rows()
 
 
-_BEING_SENT: Final[Prepared[Attempt]] = Prepared(
+_SUBMITTING: Final[Prepared[Attempt]] = Prepared(
     lambda: Attempt.select().where(Attempt.state == AttemptState.SUBMITTING).order_by(Attempt.created_at)
 )

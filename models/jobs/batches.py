@@ -12,19 +12,19 @@ from peewee import IntegerField, fn
 
 from domain.errors import OrderConflict
 from domain.job.states import FINAL, JobState
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.money.amounts import Millicredits, to_credits
-from domain.wire.events import EventType, cloud_event, encode
+from domain.wire.events import EventType, cloud_event, encode_event
 from models.db.compiled_queries import Prepared
 from models.db.database import is_postgres, reading, transaction
 from models.jobs.cancel import cancel_job
-from models.jobs.records import accept_order
-from models.outbox.deliveries import About, add_deliveries, targets_of
+from models.jobs.records import accept_submission
+from models.outbox.deliveries import EventSubject, add_deliveries, targets_of
 from models.tables import Attempt, Batch, Document, Job
 
 
 @dataclass(frozen=True)
-class BatchOrder:
+class BatchSubmission:
     """What is ordered.
 
     Args:
@@ -35,13 +35,13 @@ class BatchOrder:
 
     batch_id: UUID
     tenant: str
-    orders: Sequence[Order]
+    submissions: Sequence[Submission]
     order_sha256: str
     correlation_id: UUID
     callback_url: str | None = None
 
 
-def open_batch(said: BatchOrder, *, who: str, now: datetime) -> Batch:
+def create_batch(submission: BatchSubmission, *, who: str, now: datetime) -> Batch:
     """Order all of its documents, or find the batch if it was ordered before.
 
     Its jobs are due at once: the clock nudges them, some hundreds at a time.
@@ -53,33 +53,35 @@ def open_batch(said: BatchOrder, *, who: str, now: datetime) -> Batch:
         OrderConflict: the id is another batch's, or one of its documents was ordered before; then nothing is ordered.
     """
     with transaction():
-        made = (
+        created = (
             Batch.insert(
-                batch_id=said.batch_id,
-                tenant=said.tenant,
-                order_sha256=said.order_sha256,
+                batch_id=submission.batch_id,
+                tenant=submission.tenant,
+                order_sha256=submission.order_sha256,
                 ordered_by=who,
-                callback_url=said.callback_url,
-                correlation_id=said.correlation_id,
-                total=len(said.orders),
+                callback_url=submission.callback_url,
+                correlation_id=submission.correlation_id,
+                total=len(submission.submissions),
                 created_at=now,
             )
             .on_conflict_ignore()
             .as_rowcount()
             .execute()
         )
-        batch: Batch = Batch.get_by_id(said.batch_id)
-        if not made:
-            if (batch.order_sha256, batch.tenant) != (said.order_sha256, said.tenant):
+        batch: Batch = Batch.get_by_id(submission.batch_id)
+        if not created:
+            if (batch.order_sha256, batch.tenant) != (submission.order_sha256, submission.tenant):
                 raise OrderConflict(
-                    f"Batch {said.batch_id} already exists with different content. Use another batch_id."
+                    f"Batch {submission.batch_id} already exists with different content. Use another batch_id."
                 )
             return batch
         # In one order, so that two batches with the same documents do not wait for each other.
-        for order in sorted(said.orders, key=lambda one: one.document_id):
-            if not accept_order(order, who=who, now=now, due_at=now, batch_id=said.batch_id, token=who).created:
+        for document in sorted(submission.submissions, key=lambda document: document.document_id):
+            if not accept_submission(
+                document, who=who, now=now, due_at=now, batch_id=submission.batch_id, token=who
+            ).created:
                 raise OrderConflict(
-                    f"Document {order.document_id} was already submitted, and a batch accepts only new documents. "
+                    f"Document {document.document_id} was already submitted, and a batch accepts only new documents. "
                     "Remove it or use another document_id."
                 )
         return batch
@@ -92,21 +94,21 @@ def find_batch(batch_id: UUID) -> Batch | None:
     return found
 
 
-def jobs_of(batch_id: UUID) -> Sequence[Job]:
+def list_batch_jobs(batch_id: UUID) -> Sequence[Job]:
     """A batch's jobs, in no order: their ids, their documents' and their states alone."""
     with reading():
         return list(Job.select(Job.job_id, Job.document, Job.state).where(Job.batch_id == batch_id))
 
 
-def has_others(batch_id: UUID, user_id: UUID) -> bool:
+def has_other_users(batch_id: UUID, user_id: UUID) -> bool:
     """True if it has documents of another user."""
-    its = Job.select().join(Document).where(Job.batch_id == batch_id, Document.user_id != user_id)
+    query = Job.select().join(Document).where(Job.batch_id == batch_id, Document.user_id != user_id)
     with reading():
-        return bool(its.exists())
+        return bool(query.exists())
 
 
 @dataclass(frozen=True)
-class Totals:
+class BatchTotals:
     """A batch's documents, added up.
 
     Args:
@@ -140,29 +142,31 @@ class Totals:
         return sum(count for state, count in self.states.items() if JobState(state) in FINAL)
 
 
-def totals_of(batch_id: UUID) -> Totals:
+def batch_totals(batch_id: UUID) -> BatchTotals:
     """Add up a batch.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    its = Job.batch_id == batch_id
+    in_batch = Job.batch_id == batch_id
     with reading():
         # First, so that a sum that is called settled has everything in it.
-        unsettled = Attempt.select().join(Job).where(its, Attempt.settled_at.is_null()).exists()
-        states: Any = Job.select(Job.state, fn.COUNT(Job.job_id)).where(its).group_by(Job.state).order_by(Job.state)
+        unsettled = Attempt.select().join(Job).where(in_batch, Attempt.settled_at.is_null()).exists()
+        states: Any = (
+            Job.select(Job.state, fn.COUNT(Job.job_id)).where(in_batch).group_by(Job.state).order_by(Job.state)
+        )
         sums: Any = Job.select(fn.COUNT(Job.estimate), fn.SUM(Job.pages), fn.SUM(Job.estimate), fn.SUM(Job.cost)).where(
-            its
+            in_batch
         )
         priced, pages, estimate, cost = next(iter(sums.tuples()))
         waiting: Any = Job.select(Job.estimate).where(
-            its, Job.estimate.is_null(False), Job.state.in_([JobState.RECEIVED, JobState.DEFERRED])
+            in_batch, Job.estimate.is_null(False), Job.state.in_([JobState.RECEIVED, JobState.DEFERRED])
         )
-        return Totals(
+        return BatchTotals(
             states={str(state): int(count) for state, count in states.tuples()},
             priced=int(priced),
             pages=int(pages or 0),
-            pages_guessed=Job.select().where(its, Job.pages_guessed).exists(),
+            pages_guessed=Job.select().where(in_batch, Job.pages_guessed).exists(),
             estimate=Millicredits(int(estimate or 0)),
             open_estimates=[Millicredits(int(amount)) for (amount,) in waiting.tuples()],
             cost=Millicredits(int(cost or 0)),
@@ -183,23 +187,23 @@ def cancel_batch(batch_id: UUID, *, who: str, now: datetime, instance: str, exch
             continue
 
 
-def claim_ended(limit: int) -> Sequence[Batch]:
+def claim_finished_batches(limit: int) -> Sequence[Batch]:
     """Batches whose last job has ended, and that nobody was told of. Call it in the transaction that tells.
 
     Several clocks may claim at once: on PostgreSQL each takes what the others have not locked. Nothing is counted as
     jobs end: the row of a batch would be locked out of order with the budgets', and by every one of its jobs.
     """
-    return _ENDED.rows(limit)
+    return _FINISHED_BATCHES.rows(limit)
 
 
-def _ended(limit: Any) -> Any:
+def _finished_batches(limit: Any) -> Any:
     still_open = Job.select().where(Job.batch_id == Batch.batch_id, Job.finished_at.is_null())
     query = Batch.select().where(Batch.finished_at.is_null(), ~fn.EXISTS(still_open)).order_by(Batch.created_at)
     query = query.limit(limit)
     return query.for_update(skip_locked=True) if is_postgres() else query
 
 
-_ENDED: Final[Prepared[Batch]] = Prepared(_ended, IntegerField())
+_FINISHED_BATCHES: Final[Prepared[Batch]] = Prepared(_finished_batches, IntegerField())
 
 
 def finish_batch(batch: Batch, now: datetime, *, instance: str, exchange: bool, due_at: datetime) -> Sequence[UUID]:
@@ -211,13 +215,13 @@ def finish_batch(batch: Batch, now: datetime, *, instance: str, exchange: bool, 
     """
     Batch.update(finished_at=now).where(Batch.batch_id == batch.batch_id).execute()
     event = cloud_event(EventType.BATCH_COMPLETED, batch.batch_id, _event_data(batch), instance=instance, now=now)
-    bodies = dict.fromkeys(targets_of(batch.callback_url, exchange=exchange), encode(event))
-    about = About(batch.tenant, batch_id=batch.batch_id)
+    bodies = dict.fromkeys(targets_of(batch.callback_url, exchange=exchange), encode_event(event))
+    about = EventSubject(batch.tenant, batch_id=batch.batch_id)
     return add_deliveries(about, EventType.BATCH_COMPLETED, bodies, now, due_at=due_at)
 
 
 def _event_data(batch: Batch) -> dict[str, Any]:
-    totals = totals_of(batch.batch_id)
+    totals = batch_totals(batch.batch_id)
     return {
         "batch_id": str(batch.batch_id),
         "correlation_id": str(batch.correlation_id),

@@ -28,7 +28,7 @@ def cancel_job(job_id: UUID, *, who: str, now: datetime, instance: str, exchange
         NotFound: there is no such job.
         OrderConflict: it has ended otherwise.
     """
-    with records.owning(job_id) as job:
+    with records.lock_job(job_id) as job:
         state = JobState(job.state)
         if state is JobState.CANCELLED:
             return job
@@ -46,7 +46,7 @@ def cancel_job(job_id: UUID, *, who: str, now: datetime, instance: str, exchange
             reason="cancelled",
             message=words,
         )
-        attempt = attempts.attempt_under_way(job_id)
+        attempt = attempts.active_attempt(job_id)
         if attempt is not None:
             before = AttemptState(attempt.state)
             if before is AttemptState.OPEN or attempt.provenance != Provenance.REAL:

@@ -13,11 +13,11 @@ from models.db.compiled_queries import Prepared
 from models.db.database import reading
 from models.tables import Delivery, Job
 
-_SAID: Final = (Job.correlation_id, Job.tenant)
-_BY: Final[Mapping[str, Prepared[Job]]] = {
-    "job_id": Prepared(lambda job_id: Job.select(*_SAID).where(Job.job_id == job_id), Job.job_id),
+_LABEL_COLUMNS: Final = (Job.correlation_id, Job.tenant)
+_QUERY_BY_ID: Final[Mapping[str, Prepared[Job]]] = {
+    "job_id": Prepared(lambda job_id: Job.select(*_LABEL_COLUMNS).where(Job.job_id == job_id), Job.job_id),
     "delivery_id": Prepared(
-        lambda delivery_id: Job.select(*_SAID).join(Delivery).where(Delivery.delivery_id == delivery_id),
+        lambda delivery_id: Job.select(*_LABEL_COLUMNS).join(Delivery).where(Delivery.delivery_id == delivery_id),
         Delivery.delivery_id,
     ),
 }
@@ -28,7 +28,7 @@ def labels_of_job(job: Job) -> Mapping[str, str]:
     return {"correlation_id": str(job.correlation_id), "tenant": job.tenant}
 
 
-def labels_of(said: Mapping[str, Any]) -> Mapping[str, str]:
+def labels_of(kwargs: Mapping[str, Any]) -> Mapping[str, str]:
     """The `correlation_id` and the `tenant` of the job that a message names, or whose event it delivers.
 
     Nothing if it is about none, or the database is away: they are told to people, and nothing depends on them.
@@ -36,10 +36,10 @@ def labels_of(said: Mapping[str, Any]) -> Mapping[str, str]:
     Args:
         said: the message's kwargs, as they were let in.
     """
-    for name in _BY:
-        if name in said:
+    for name in _QUERY_BY_ID:
+        if name in kwargs:
             with suppress(LookupError, StoreUnavailable):
-                return _look_up(name, str(said[name]))
+                return _look_up(name, str(kwargs[name]))
     return {}
 
 
@@ -51,7 +51,7 @@ def _look_up(name: str, value: str) -> Mapping[str, str]:
         LookupError: there is none.
     """
     with reading():
-        job = _BY[name].first(UUID(value))
+        job = _QUERY_BY_ID[name].first(UUID(value))
     if job is None:
         raise LookupError(value)
     return labels_of_job(job)

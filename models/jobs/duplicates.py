@@ -51,7 +51,7 @@ _RESULT: Final[Prepared[Job]] = Prepared(
 )
 
 
-def _at_work(work_key: Any, job_id: Any, since: Any) -> Any:
+def _in_progress(work_key: Any, job_id: Any, since: Any) -> Any:
     # One that may be paid for leads until it has ended; one that was never sent, while it comes on.
     leads = Job.state.in_(LEADING) & ((Job.state != JobState.RESERVED) | (Job.updated_at >= since))
     # What the local parser makes is of no use to who wants it for real.
@@ -63,11 +63,11 @@ def _at_work(work_key: Any, job_id: Any, since: Any) -> Any:
 
 
 def _leader(work_key: Any, job_id: Any, since: Any) -> Any:
-    query = _at_work(work_key, job_id, since)
+    query = _in_progress(work_key, job_id, since)
     return query.for_update("FOR SHARE") if is_postgres() else query
 
 
-_AT_WORK: Final[Prepared[Job]] = Prepared(_at_work, Job.work_key, Job.job_id, Job.updated_at)
+_IN_PROGRESS: Final[Prepared[Job]] = Prepared(_in_progress, Job.work_key, Job.job_id, Job.updated_at)
 _LEADER: Final[Prepared[Job]] = Prepared(_leader, Job.work_key, Job.job_id, Job.updated_at)
 
 
@@ -79,7 +79,7 @@ def find_result(job: Job, since: datetime) -> Job | None:
         return _RESULT.first(job.work_key, job.job_id, since)
 
 
-def works_done(work_keys: Sequence[str], since: datetime) -> set[str]:
+def completed_work_keys(work_keys: Sequence[str], since: datetime) -> set[str]:
     """Those of some works that a job has done since a moment; `find_result` decides who may have its result."""
     query: Any = Job.select(Job.work_key).where(
         Job.work_key.in_(list(work_keys)), Job.state == JobState.COMPLETED, Job.finished_at >= since, ~Job.truncated
@@ -88,7 +88,7 @@ def works_done(work_keys: Sequence[str], since: datetime) -> set[str]:
         return {work_key for (work_key,) in query.distinct().tuples()}
 
 
-def leader_of(job: Job, since: datetime) -> UUID | None:
+def find_leader(job: Job, since: datetime) -> UUID | None:
     """The job that does the same work now; None if nobody does. Call it in the admission step.
 
     On PostgreSQL it can't end before the transaction does: then it finds whom it must wake.
@@ -103,7 +103,7 @@ def leader_of(job: Job, since: datetime) -> UUID | None:
     return None if found is None else found.job_id
 
 
-def find_twin(work_key: str, settings: Settings, now: datetime, *, besides: UUID = NO_JOB) -> UUID | None:
+def find_duplicate(work_key: str, settings: Settings, now: datetime, *, exclude: UUID = NO_JOB) -> UUID | None:
     """The job of which an order of this work would get a copy: its result is there, or is being made.
 
     It locks nothing, so that it is a moment old: admission decides.
@@ -113,13 +113,13 @@ def find_twin(work_key: str, settings: Settings, now: datetime, *, besides: UUID
     """
     with reading():
         # First who does it, then what was done: so none who ends in between is missed.
-        found = _AT_WORK.first(work_key, besides, now - timedelta(seconds=settings.stuck_after_seconds))
-        found = found or _RESULT.first(work_key, besides, now - timedelta(seconds=settings.reuse_seconds))
+        found = _IN_PROGRESS.first(work_key, exclude, now - timedelta(seconds=settings.stuck_after_seconds))
+        found = found or _RESULT.first(work_key, exclude, now - timedelta(seconds=settings.reuse_seconds))
     return None if found is None else found.job_id
 
 
 _MAY_BE_PAID: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED)
-_WAS_TOLD_OF: Final[Any] = (Attempt.state == AttemptState.NEVER_MADE) & Attempt.told_of.is_null(False)
+_NAMED_BY_WEBHOOK: Final[Any] = (Attempt.state == AttemptState.NEVER_MADE) & Attempt.told_of.is_null(False)
 _ABANDONED: Final[Prepared[Attempt]] = Prepared(
     lambda work_key, document_id, since: (
         Attempt.select()
@@ -130,7 +130,7 @@ _ABANDONED: Final[Prepared[Attempt]] = Prepared(
             Job.state.in_([JobState.CANCELLED, JobState.FAILED]),
             Job.finished_at >= since,
             Attempt.provenance == Provenance.REAL,
-            Attempt.state.in_(_MAY_BE_PAID) | _WAS_TOLD_OF,
+            Attempt.state.in_(_MAY_BE_PAID) | _NAMED_BY_WEBHOOK,
         )
         .order_by(Attempt.created_at)
     ),
@@ -146,13 +146,13 @@ def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
         return _ABANDONED.rows(job.work_key, job.document_id, since)
 
 
-def claim_work(job: Job) -> None:
+def lock_work_key(job: Job) -> None:
     """Until the open transaction ends nobody else claims a paid call for the same work."""
     if is_postgres() and job.work_key is not None:
-        database.ask("SELECT pg_advisory_xact_lock(%s)", (int(job.work_key[:15], 16),))
+        database.run_sql("SELECT pg_advisory_xact_lock(%s)", (int(job.work_key[:15], 16),))
 
 
-def wait_for_twin(job: Job, leader_id: UUID, due_at: datetime) -> None:
+def wait_for_duplicate(job: Job, leader_id: UUID, due_at: datetime) -> None:
     """Take a waiting job out of the queue until its twin has ended. Call it in the admission step."""
     message = "Waiting for another job with the same document and options."
     if Job.get_by_id(leader_id).tenant == job.tenant:
@@ -161,7 +161,7 @@ def wait_for_twin(job: Job, leader_id: UUID, due_at: datetime) -> None:
     Job.update(**changes).where(Job.job_id == job.job_id, Job.state.in_(WAITING)).execute()
 
 
-def forget(job_id: UUID | None) -> None:
+def disable_reuse(job_id: UUID | None) -> None:
     """A job's result is not used again. Call it in a transaction."""
     if job_id is not None:
         Job.update(work_key=None).where(Job.job_id == job_id).execute()

@@ -11,7 +11,7 @@ from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
 from models.service_tables import IdempotencyKey
 
-REMEMBERED: Final = timedelta(hours=24)
+KEY_RETENTION: Final = timedelta(hours=24)
 """How long a key is held to what it was sent with. An order without an id of its own has the key's for ever."""
 IN_FLIGHT: Final = ""
 """What a key stands for while its first request is being worked on."""
@@ -19,7 +19,7 @@ LEASE: Final = timedelta(seconds=30)
 """After so long the process that works on it may have ended: another one may begin."""
 
 
-def begin_key(key_id: UUID, now: datetime) -> bool:
+def acquire_key(key_id: UUID, now: datetime) -> bool:
     """Say that a key's request is being worked on; False if another process does so already.
 
     Raises:
@@ -29,14 +29,18 @@ def begin_key(key_id: UUID, now: datetime) -> bool:
         query = IdempotencyKey.insert(key_id=key_id, stands_for=IN_FLIGHT, made_at=now).on_conflict_ignore()
         if query.as_rowcount().execute():
             return True
-        its = IdempotencyKey.key_id == key_id
+        this_key = IdempotencyKey.key_id == key_id
         in_flight = IdempotencyKey.stands_for == IN_FLIGHT
-        if IdempotencyKey.update(made_at=now).where(its, in_flight, IdempotencyKey.made_at < now - LEASE).execute():
+        if (
+            IdempotencyKey.update(made_at=now)
+            .where(this_key, in_flight, IdempotencyKey.made_at < now - LEASE)
+            .execute()
+        ):
             return True
-        return not IdempotencyKey.select().where(its, in_flight).exists()
+        return not IdempotencyKey.select().where(this_key, in_flight).exists()
 
 
-def end_key(key_id: UUID) -> None:
+def release_key(key_id: UUID) -> None:
     """A key's request was answered: if it made nothing, the key is free again.
 
     Raises:
@@ -46,7 +50,7 @@ def end_key(key_id: UUID) -> None:
         IdempotencyKey.delete().where(IdempotencyKey.key_id == key_id, IdempotencyKey.stands_for == IN_FLIGHT).execute()
 
 
-def hold_key(key_id: UUID, stands_for: str, now: datetime) -> None:
+def bind_key(key_id: UUID, stands_for: str, now: datetime) -> None:
     """Hold a key to what it is sent with; call it in the transaction that makes that.
 
     Args:
@@ -66,22 +70,22 @@ def hold_key(key_id: UUID, stands_for: str, now: datetime) -> None:
         raise OrderConflict(f"This idempotency key was already used for {first}. Use that id or a new key.")
 
 
-def forget_keys(now: datetime) -> int:
+def delete_expired_keys(now: datetime) -> int:
     """Forget keys whose requests will not come again; answers how many. Quick when there are none.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    before = now - REMEMBERED
+    before = now - KEY_RETENTION
     with reading():
-        if not _OLD.rows(before):
+        if not _EXPIRED.rows(before):
             return 0
     with transaction():
-        gone: int = IdempotencyKey.delete().where(IdempotencyKey.made_at < before).execute()
-    return gone
+        deleted: int = IdempotencyKey.delete().where(IdempotencyKey.made_at < before).execute()
+    return deleted
 
 
-_OLD: Final[Prepared[Any]] = Prepared(
+_EXPIRED: Final[Prepared[Any]] = Prepared(
     lambda before: IdempotencyKey.select(IdempotencyKey.made_at).where(IdempotencyKey.made_at < before).limit(1),
     IdempotencyKey.made_at,
 )

@@ -9,12 +9,12 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.job.states import JobState
-from models.db.database import planned_anew, reading
+from models.db.database import reading, without_plan_cache
 from models.tables import Document, Job
 
 
 @dataclass(frozen=True)
-class Wanted:
+class JobFilter:
     """Which jobs; None is any.
 
     Args:
@@ -34,7 +34,7 @@ class Wanted:
 
 
 @dataclass(frozen=True)
-class Place:
+class JobCursor:
     """A job's place in the list; what follows is older."""
 
     created_at: datetime
@@ -42,10 +42,10 @@ class Place:
 
 
 # Options may be large, a thousand times.
-_SHOWN: Final = tuple(field for field in Job._meta.sorted_fields if field is not Job.options)
+_LISTED_FIELDS: Final = tuple(field for field in Job._meta.sorted_fields if field is not Job.options)
 
 
-def list_jobs(wanted: Wanted, most: int, after: Place | None = None) -> Sequence[Job]:
+def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) -> Sequence[Job]:
     """At most so many jobs with their documents, newest first, those after a place only; without their options.
 
     Jobs that come while somebody turns the pages are before the first, and shift nothing.
@@ -53,41 +53,41 @@ def list_jobs(wanted: Wanted, most: int, after: Place | None = None) -> Sequence
     Raises:
         StoreUnavailable: the database is away.
     """
-    query = Job.select(*_SHOWN, Document).join(Document).where(*_conditions(wanted))
+    query = Job.select(*_LISTED_FIELDS, Document).join(Document).where(*_conditions(filters))
     if after is not None:
         older = (Job.created_at < after.created_at) | (Job.job_id < after.job_id)
         query = query.where(Job.created_at <= after.created_at, older)
     # A plan for any name or tenant goes along all jobs by their age, and for a rare one to the end.
-    with reading(), planned_anew():
-        return list(query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(most))
+    with reading(), without_plan_cache():
+        return list(query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(limit))
 
 
-def _conditions(wanted: Wanted) -> list[Any]:
-    found: list[Any] = [Document.deleted_at.is_null()]
-    if wanted.tenant is not None:
-        found.append(Job.tenant == wanted.tenant)
-    if wanted.states is not None:
-        found.append(Job.state.in_(list(wanted.states)))
-    if wanted.document_id is not None:
-        found.append(Job.document == wanted.document_id)
-    if wanted.user_id is not None:
-        found.append(Document.user_id == wanted.user_id)
-    if wanted.text is not None:
-        found.append(_says(wanted.text))
-    if wanted.job_ids is not None:
-        found.append(Job.job_id.in_(list(wanted.job_ids)))
-    if wanted.batch_id is not None:
-        found.append(Job.batch_id == wanted.batch_id)
-    if wanted.since is not None:
-        found.append(Job.created_at >= wanted.since)
-    if wanted.until is not None:
-        found.append(Job.created_at <= wanted.until)
-    return found
+def _conditions(filters: JobFilter) -> list[Any]:
+    conditions: list[Any] = [Document.deleted_at.is_null()]
+    if filters.tenant is not None:
+        conditions.append(Job.tenant == filters.tenant)
+    if filters.states is not None:
+        conditions.append(Job.state.in_(list(filters.states)))
+    if filters.document_id is not None:
+        conditions.append(Job.document == filters.document_id)
+    if filters.user_id is not None:
+        conditions.append(Document.user_id == filters.user_id)
+    if filters.text is not None:
+        conditions.append(_matches_text(filters.text))
+    if filters.job_ids is not None:
+        conditions.append(Job.job_id.in_(list(filters.job_ids)))
+    if filters.batch_id is not None:
+        conditions.append(Job.batch_id == filters.batch_id)
+    if filters.since is not None:
+        conditions.append(Job.created_at >= filters.since)
+    if filters.until is not None:
+        conditions.append(Job.created_at <= filters.until)
+    return conditions
 
 
-def _says(text: str) -> Any:
+def _matches_text(text: str) -> Any:
     try:
-        whole = UUID(text)
+        id_value = UUID(text)
     except ValueError:
         return Document.filename.contains(text)
-    return (Job.job_id == whole) | (Job.document == whole) | (Job.correlation_id == whole)
+    return (Job.job_id == id_value) | (Job.document == id_value) | (Job.correlation_id == id_value)

@@ -42,7 +42,7 @@ class Counted:
 def count_failure(job_id: UUID, why: str, *, now: datetime) -> Counted | None:
     """Count an unexpected failure on a job; None if there is no such job, or it has ended.
 
-    Call it in a transaction with what follows from it (`models.jobs.records.owning`).
+    Call it in a transaction with what follows from it (`models.jobs.records.lock_job`).
 
     Raises:
         StoreUnavailable: the database is away.
@@ -52,4 +52,4 @@ def count_failure(job_id: UUID, why: str, *, now: datetime) -> Counted | None:
         return None
     records.record(job_id, job.state, job.state, who=WHO, why=why, at=now)
     failures = History.select().where(History.job_id == job_id, History.who == WHO).count()
-    return Counted(job, failures, attempts.attempt_under_way(job_id))
+    return Counted(job, failures, attempts.active_attempt(job_id))

@@ -22,7 +22,7 @@ from domain.money.budgets import BudgetKey, Period, Scope
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import database, is_postgres, reading, transaction
 from models.jobs.records import WAITING
-from models.tables import EVERYBODY, Attempt, Document, Job, TenantTurn
+from models.tables import ALL_TENANTS, Attempt, Document, Job, TenantTurn
 
 _LOCK: Final = 0x61646D69
 """The PostgreSQL advisory lock of the admission step (an arbitrary constant)."""
@@ -41,21 +41,21 @@ class Blocked:
     paying: bool = False
 
     @property
-    def everybody(self) -> bool:
+    def all_billable(self) -> bool:
         """True once what all share has run out."""
         return self.paying or any(key.scope is Scope.GLOBAL for key, free in self.room.items() if not free)
 
-    def of(self, scope: Scope) -> list[str]:
+    def exhausted_subjects(self, scope: Scope) -> list[str]:
         """The tenants, users or tokens whose budgets have run out."""
         return [key.subject for key, free in self.room.items() if key.scope is scope and not free]
 
 
 @contextmanager
-def one_at_a_time() -> Iterator[None]:
+def admission_lock() -> Iterator[None]:
     """A transaction that only one process at a time may be in: the ordered admission step."""
     with transaction():
         if is_postgres():
-            database.ask("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
+            database.run_sql("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
         yield
 
 
@@ -101,13 +101,13 @@ def set_page_limit(job: Job, pages: int) -> None:
     Job.update(pages=pages).where(Job.job_id == job.job_id).execute()
 
 
-def enqueue_again(job: Job, **changes: Any) -> None:
+def requeue(job: Job, **changes: Any) -> None:
     """Put a job that had been admitted before at the front of its priority. Call it in its transaction."""
     Job.update(turn=_admitted_turn(job.priority), **changes).where(Job.job_id == job.job_id).execute()
 
 
 def _admitted_turn(priority: int) -> int:
-    admitted = _TURN.first(priority, EVERYBODY)
+    admitted = _TURN.first(priority, ALL_TENANTS)
     return int(admitted.turn) if admitted is not None else 1
 
 
@@ -139,9 +139,9 @@ _REACHED: Final[Prepared[Any]] = Prepared(
 )
 
 
-def was_admitted(job: Job) -> None:
+def record_admitted(job: Job) -> None:
     """Remember how far the turns of a job's priority have come. Call it in the admission step."""
-    _REACHED.run(job.priority, EVERYBODY, job.turn or 1)
+    _REACHED.run(job.priority, ALL_TENANTS, job.turn or 1)
 
 
 def next_waiting(blocked: Blocked, *, free: bool = False) -> Job | None:
@@ -150,10 +150,10 @@ def next_waiting(blocked: Blocked, *, free: bool = False) -> Job | None:
     Args:
         free: see `heads`.
     """
-    return next(iter(heads(blocked, free=free)), None)
+    return next(iter(queue_heads(blocked, free=free)), None)
 
 
-def heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
+def queue_heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
     """The job that is to be admitted next; if budgets held somebody up before, the first for each of them.
 
     In order, with their documents, and nobody who is blocked. However many wait for a budget, only the first who may
@@ -162,7 +162,7 @@ def heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
     Args:
         free: documents are parsed here, and pay nothing, unless their order asked for a mode of its own.
     """
-    if blocked.everybody and not free:
+    if blocked.all_billable and not free:
         return ()
     if blocked == Blocked():
         first = _NEXT.first()
@@ -170,15 +170,15 @@ def heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
             return () if first is None else (first,)
     query = _waiting()
     pays_nothing = Job.mode.is_null() if free else Value(False)
-    if blocked.everybody:
+    if blocked.all_billable:
         query = query.where(pays_nothing)
-    if tenants := blocked.of(Scope.TENANT):
+    if tenants := blocked.exhausted_subjects(Scope.TENANT):
         query = query.where(pays_nothing | Job.tenant.not_in(tenants))
-    if users := blocked.of(Scope.USER):
+    if users := blocked.exhausted_subjects(Scope.USER):
         query = query.where(pays_nothing | Document.user_id.not_in(users))
-    if tokens := blocked.of(Scope.TOKEN):
+    if tokens := blocked.exhausted_subjects(Scope.TOKEN):
         query = query.where(pays_nothing | Job.token.is_null() | Job.token.not_in(tokens))
-    partly = [pays_nothing | _is_not_of(key) | (Job.estimate <= left) for key, left in blocked.room.items() if left]
+    partly = [pays_nothing | _is_outside(key) | (Job.estimate <= left) for key, left in blocked.room.items() if left]
     if partly:
         query = query.where(_all_of(partly))
     return query[:1] if free else _first_of_each(query, blocked)
@@ -210,7 +210,7 @@ def _first_of_each(query: Any, blocked: Blocked) -> Sequence[Job]:
             f" UNION ALL SELECT ({of_none}), (SELECT count(*) FROM waited)",
             (*known, *values, *more),
         ).fetchall()
-        if max(groups for _, groups in found) > MOST_HEADS:
+        if max(groups for _, groups in found) > MAX_HEADS:
             return list(query)
         first = {job_id for job_id, _ in found if job_id is not None}
         jobs = list(query.where(Job.job_id.in_(first)).limit(None)) if first else []
@@ -218,14 +218,14 @@ def _first_of_each(query: Any, blocked: Blocked) -> Sequence[Job]:
             return jobs
 
 
-MOST_HEADS: Final = 500
+MAX_HEADS: Final = 500
 """For more budgets than this all who wait are looked through instead."""
 _WAITED_FOR: Final = f"""
 WITH RECURSIVE every(name, number) AS (
     SELECT min(waits_for), 1 FROM job WHERE turn IS NOT NULL
     UNION ALL
     SELECT (SELECT min(waits_for) FROM job WHERE turn IS NOT NULL AND waits_for > every.name), number + 1
-    FROM every WHERE every.name IS NOT NULL AND number <= {MOST_HEADS}
+    FROM every WHERE every.name IS NOT NULL AND number <= {MAX_HEADS}
 ), waited AS (SELECT name FROM every WHERE name IS NOT NULL)"""  # noqa: S608
 """What documents were held up by: one step through the index for each name, however many wait for it."""
 
@@ -236,7 +236,7 @@ _MAY_FIT: Final = """
 """Whether anybody who waits for a budget needs no more than what it has left: one look into an index."""
 
 
-def hold_together(key: BudgetKey, free: Millicredits) -> None:
+def group_by_budget(key: BudgetKey, free: Millicredits) -> None:
     """Note what holds up all who need more than a budget has left, so that they can be passed at once. Call it alone.
 
     What was noted before may have room again: it says with whom they stand, not that they can't go.
@@ -246,23 +246,23 @@ def hold_together(key: BudgetKey, free: Millicredits) -> None:
     """
     query: Any = Job.select(Job.job_id).join(Document) if key.scope is Scope.USER else Job.select(Job.job_id)
     elsewhere = Job.waits_for.is_null() | (Job.waits_for != str(key))
-    query = query.where(Job.turn.is_null(False), elsewhere, ~_is_not_of(key), Job.estimate > free)
-    query = query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id).limit(MANY)
+    query = query.where(Job.turn.is_null(False), elsewhere, ~_is_outside(key), Job.estimate > free)
+    query = query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id).limit(BATCH_SIZE)
     if is_postgres():
         query = query.for_update(of=Job, skip_locked=True)
     while True:
         with transaction():
             found = [job_id for (job_id,) in query.tuples()]
             Job.update(waits_for=str(key)).where(Job.job_id.in_(found)).execute()
-        if len(found) < MANY:
+        if len(found) < BATCH_SIZE:
             return
 
 
-MANY: Final = 1000
+BATCH_SIZE: Final = 1000
 """How many one transaction changes."""
 
 
-def _is_not_of(key: BudgetKey) -> Any:
+def _is_outside(key: BudgetKey) -> Any:
     """True for jobs that a budget does not limit."""
     match key.scope:
         case Scope.GLOBAL:
@@ -275,14 +275,14 @@ def _is_not_of(key: BudgetKey) -> Any:
             return Job.token.is_null() | (Job.token != key.subject)
 
 
-def waiting_in_turn() -> Any:
+def waiting_jobs() -> Any:
     """A query of those that wait to be admitted, with their documents, in their order."""
     query = Job.select(Job, Document).join(Document).where(Job.turn.is_null(False), Job.state.in_(WAITING))
     return query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id)
 
 
 def _waiting() -> Any:
-    return waiting_in_turn().limit(1)
+    return waiting_jobs().limit(1)
 
 
 _NEXT: Final[Prepared[Job]] = Prepared(_waiting)
@@ -294,11 +294,11 @@ _ADMITTED: Final[Prepared[Any]] = Prepared(
         .tuples()
     )
 )
-_ANYONE: Final[Prepared[Any]] = Prepared(
+_FIRST_WAITING: Final[Prepared[Any]] = Prepared(
     # In order, or PostgreSQL reads the finished ones from the start until it meets one that waits.
     lambda: Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
 )
-_IN_LINE: Final[Prepared[Any]] = Prepared(
+_FIRST_UNREFUSED: Final[Prepared[Any]] = Prepared(
     lambda: (
         Job.select(Job.job_id)
         .where(Job.turn.is_null(False), Job.waits_for.is_null())
@@ -308,13 +308,13 @@ _IN_LINE: Final[Prepared[Any]] = Prepared(
 )
 
 
-def is_anyone_waiting() -> bool:
+def has_waiting() -> bool:
     """True if a document waits to be admitted."""
     with reading():
-        return _ANYONE.first() is not None
+        return _FIRST_WAITING.first() is not None
 
 
-def keep_in_line(job: Job) -> None:
+def clear_waits_for(job: Job) -> None:
     """Note that no budget holds up a job any more: whoever makes way for the next one asks for such.
 
     Call it in the admission step.
@@ -323,29 +323,29 @@ def keep_in_line(job: Job) -> None:
         Job.update(waits_for=None).where(Job.job_id == job.job_id, Job.turn.is_null(False)).execute()
 
 
-def is_anyone_only_in_line() -> bool:
+def has_waiting_for_capacity() -> bool:
     """True if a document waits that no budget is known to have held up: too many others were on their way."""
     with reading():
-        return _IN_LINE.first() is not None
+        return _FIRST_UNREFUSED.first() is not None
 
 
-def is_anyone_waiting_for(keys: Sequence[BudgetKey]) -> bool:
+def has_waiting_for_budget(keys: Sequence[BudgetKey]) -> bool:
     """True if a document waits that one of these budgets has held up.
 
     Whoever is refused at this very moment is not seen; the clock looks at those who wait every minute.
     """
     with reading():
-        return _held_up_by(len(keys)).first(*map(str, keys)) is not None
+        return _first_refused_by(len(keys)).first(*map(str, keys)) is not None
 
 
 @cache
-def _held_up_by(budgets: int) -> Prepared[Job]:
+def _first_refused_by(budgets: int) -> Prepared[Job]:
     # In order, or PostgreSQL reads the finished ones from the start until it meets one that waits.
     first = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.waits_for).limit(1)
     return Prepared(lambda *names: first.where(Job.waits_for.in_(names)), *[Job.waits_for] * budgets)
 
 
-def admitted_not_sent() -> int:
+def count_unsent() -> int:
     """How many attempts for the provider were admitted and are about to be sent."""
     with reading():
         [(count,)] = _ADMITTED.rows()
@@ -367,11 +367,11 @@ def wake_deferred(now: datetime) -> int:
     waits, woken, last = (Job.turn.is_null(False), Job.state == JobState.DEFERRED), 0, UUID(int=0)
     while True:
         with transaction():
-            some: Any = Job.select(Job.job_id).where(*waits, Job.job_id > last).order_by(Job.job_id).limit(MANY)
-            found = [job_id for (job_id,) in some.tuples()]
+            chunk: Any = Job.select(Job.job_id).where(*waits, Job.job_id > last).order_by(Job.job_id).limit(BATCH_SIZE)
+            found = [job_id for (job_id,) in chunk.tuples()]
             # The conditions once more: a row that was waited for may have changed meanwhile.
             woken += int(Job.update(due_at=now).where(Job.job_id.in_(found), *waits).execute())
-        if len(found) < MANY:
+        if len(found) < BATCH_SIZE:
             return woken
         last = found[-1]
 

@@ -9,13 +9,13 @@ from domain.job.states import JobState
 from domain.ratelimit.policy import Limits, Route
 from models.db.database import reading
 from models.jobs.queue import queue_position
-from models.ratelimit.overrides import in_force
+from models.ratelimit.overrides import effective_limits
 from models.service_tables import Pace, Slot
 from models.tables import Job
 
 
 @dataclass(frozen=True)
-class QueuePlace:
+class QueueEstimate:
     """An expectation: others may be cancelled, a budget raised, a limit learned.
 
     Args:
@@ -23,11 +23,11 @@ class QueuePlace:
         starts_at: when its turn is expected to come; None where that is not known, or it has started.
     """
 
-    before: int | None = None
+    jobs_ahead: int | None = None
     starts_at: datetime | None = None
 
 
-def queue_place_of(job: Job, limits: Limits, now: datetime) -> QueuePlace:
+def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
     """Where a job stands.
 
     Args:
@@ -37,17 +37,17 @@ def queue_place_of(job: Job, limits: Limits, now: datetime) -> QueuePlace:
         StoreUnavailable: the database is away.
     """
     if job.state not in {JobState.RECEIVED, JobState.DEFERRED, JobState.RESERVED}:
-        return QueuePlace()
+        return QueueEstimate()
     with reading():
-        slots = Slot.select(Slot.at).where(Slot.job_id == job.job_id, Slot.used_at.is_null()).order_by(Slot.at)
-        for slot in slots.limit(1):
-            return QueuePlace(0, max(slot.at, now))
+        permits = Slot.select(Slot.at).where(Slot.job_id == job.job_id, Slot.used_at.is_null()).order_by(Slot.at)
+        for permit in permits.limit(1):
+            return QueueEstimate(0, max(permit.at, now))
         if job.turn is None:
-            return QueuePlace()
-        before = queue_position(job)
-        windows = in_force(limits, {row.name: row for row in Pace.select()}).routes[Route.CREATE]
+            return QueueEstimate()
+        jobs_ahead = queue_position(job)
+        windows = effective_limits(limits, {row.name: row for row in Pace.select()}).routes[Route.CREATE]
     seconds = max((rate.seconds / rate.count for rate in windows), default=0.0)
-    turn_at = now + timedelta(seconds=before * seconds)
+    starts_at = now + timedelta(seconds=jobs_ahead * seconds)
     if job.state == JobState.DEFERRED and job.due_at is not None:
-        turn_at = max(turn_at, job.due_at)
-    return QueuePlace(before, turn_at)
+        starts_at = max(starts_at, job.due_at)
+    return QueueEstimate(jobs_ahead, starts_at)

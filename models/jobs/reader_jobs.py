@@ -14,7 +14,7 @@ def set_format(job_id: UUID, reader_format: ReaderFormat) -> None:
     Job.update(reader_format=reader_format.changes()).where(Job.job_id == job_id).execute()
 
 
-def is_readers(job: Job) -> bool:
+def is_reader_job(job: Job) -> bool:
     """True if the job was submitted through the v1 interface."""
     return job.reader_format is not None
 
@@ -31,6 +31,6 @@ def mark_finished(job: Job) -> None:
     caller bypassed the cache, expects a webhook, named a URL whose content may change, or got a truncated result.
     """
     is_repeatable = job.options.get("disable_cache") or job.has_webhooks or job.document.source or job.truncated
-    if is_readers(job) and is_repeatable and not job.reader_finished:
+    if is_reader_job(job) and is_repeatable and not job.reader_finished:
         with transaction():
             Job.update(reader_finished=True).where(Job.job_id == job.job_id).execute()

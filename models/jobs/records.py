@@ -10,8 +10,8 @@ from typing import Any, Final
 from uuid import UUID, uuid4
 
 from domain.errors import NotFound, OrderConflict, ParsegateError
-from domain.job.states import FINAL, JobState, may_step
-from domain.job.submission import Order, raw_path
+from domain.job.states import FINAL, JobState, can_transition
+from domain.job.submission import Submission, raw_path
 from models.db.compiled_queries import Prepared, PreparedUpdate, create, create_once
 from models.db.database import is_postgres, reading, transaction, writing
 from models.tables import Document, History, Job
@@ -21,7 +21,7 @@ WAITING: Final = frozenset({JobState.RECEIVED, JobState.DEFERRED})
 
 
 @dataclass(frozen=True)
-class Content:
+class StoredFile:
     """A document's bytes, once they are in our store."""
 
     sha256: str
@@ -36,13 +36,13 @@ class Accepted:
     created: bool
 
 
-def accept_order(
-    order: Order,
+def accept_submission(
+    submission: Submission,
     *,
     who: str,
     now: datetime,
     due_at: datetime,
-    content: Content | None = None,
+    content: StoredFile | None = None,
     user_metadata: Mapping[str, str] | None = None,
     batch_id: UUID | None = None,
     token: str | None = None,
@@ -61,41 +61,41 @@ def accept_order(
         OrderConflict: the same `document_id` was used with another order, or was deleted.
         StoreUnavailable: the database is away.
     """
-    fingerprint = order.fingerprint(content.sha256 if content else None)
+    fingerprint = submission.fingerprint(content.sha256 if content else None)
     with transaction():
-        made = create_once(
+        inserted = create_once(
             Document,
-            document_id=order.document_id,
-            user_id=order.user_id,
-            tenant=order.tenant,
+            document_id=submission.document_id,
+            user_id=submission.user_id,
+            tenant=submission.tenant,
             order_sha256=fingerprint,
-            source=order.source,
-            filename=order.display_name,
-            raw_path=raw_path(order.user_id, order.document_id, order.display_name),
+            source=submission.source,
+            filename=submission.display_name,
+            raw_path=raw_path(submission.user_id, submission.document_id, submission.display_name),
             raw_sha256=content.sha256 if content else None,
             raw_bytes=content.size if content else None,
             created_at=now,
         )
-        if made is None:
-            return Accepted(_ordered_before(order, fingerprint), created=False)
-        return Accepted(_open_job(order, who, now, due_at, user_metadata, batch_id, token), created=True)
+        if inserted is None:
+            return Accepted(_existing_job(submission, fingerprint), created=False)
+        return Accepted(_open_job(submission, who, now, due_at, user_metadata, batch_id, token), created=True)
 
 
-def _ordered_before(order: Order, fingerprint: str) -> Job:
-    document = Document.get_by_id(order.document_id)
+def _existing_job(submission: Submission, fingerprint: str) -> Job:
+    document = Document.get_by_id(submission.document_id)
     if document.deleted_at is not None:
-        raise OrderConflict(f"Document {order.document_id} was deleted. Submit it with a new document_id.")
+        raise OrderConflict(f"Document {submission.document_id} was deleted. Submit it with a new document_id.")
     if document.order_sha256 != fingerprint:
         raise OrderConflict(
-            f"Document {order.document_id} was already submitted with different content or options. "
+            f"Document {submission.document_id} was already submitted with different content or options. "
             "Use another document_id."
         )
-    job: Job = Job.select().where(Job.document == order.document_id).order_by(Job.created_at.desc()).get()
+    job: Job = Job.select().where(Job.document == submission.document_id).order_by(Job.created_at.desc()).get()
     return job
 
 
 def _open_job(
-    order: Order,
+    submission: Submission,
     who: str,
     now: datetime,
     due_at: datetime,
@@ -107,16 +107,16 @@ def _open_job(
     job = create(
         Job,
         job_id=uuid4(),
-        document=order.document_id,
-        tenant=order.tenant,
+        document=submission.document_id,
+        tenant=submission.tenant,
         state=JobState.RECEIVED,
-        tier=order.tier,
-        options=order.options,
-        tags=list(order.tags),
-        priority=order.priority,
-        mode=order.mode,
-        correlation_id=order.correlation_id or order.document_id,
-        callback_url=order.callback_url,
+        tier=submission.tier,
+        options=submission.options,
+        tags=list(submission.tags),
+        priority=submission.priority,
+        mode=submission.mode,
+        correlation_id=submission.correlation_id or submission.document_id,
+        callback_url=submission.callback_url,
         user_metadata=None if user_metadata is None else dict(user_metadata),
         batch_id=batch_id,
         token=token,
@@ -158,21 +158,21 @@ def get_job(job_id: UUID) -> Job:
     return job
 
 
-def latest_job_of(document_id: UUID) -> Job | None:
+def latest_job(document_id: UUID) -> Job | None:
     """The newest job of a document, or None."""
     with reading():
         return _LATEST.first(document_id)
 
 
 def _latest(document_id: Any) -> Any:
-    its = Job.select(Job, Document).join(Document).where(Job.document == document_id)
-    return its.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(1)
+    query = Job.select(Job, Document).join(Document).where(Job.document == document_id)
+    return query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(1)
 
 
 _LATEST: Final[Prepared[Job]] = Prepared(_latest, Document.document_id)
 
 
-def first_job_of(document_id: UUID) -> UUID:
+def first_job_id(document_id: UUID) -> UUID:
     """The id of the job that a document was ordered with first."""
     with reading():
         return Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.created_at).scalar()  # type: ignore[no-any-return]
@@ -199,7 +199,7 @@ _WITHOUT_BYTES: Final = PreparedUpdate(
 
 
 @contextmanager
-def owning(job_id: UUID) -> Iterator[Job]:
+def lock_job(job_id: UUID) -> Iterator[Job]:
     """A transaction that holds the job's row: all that belongs to the job is changed under this lock, and after it.
 
     Locks are taken in one order (job, attempt, windows), so that nobody waits in a circle.
@@ -218,7 +218,7 @@ def message_columns(message: str | None, code: str | None = None) -> dict[str, s
     return {"message": message, "message_code": code}
 
 
-def record_content(job: Job, content: Content, *, due_at: datetime) -> None:
+def record_content(job: Job, content: StoredFile, *, due_at: datetime) -> None:
     """The document's bytes are in our store now."""
     with transaction():
         _WITHOUT_BYTES.run({"raw_sha256": content.sha256, "raw_bytes": content.size}, job.document_id)
@@ -245,7 +245,7 @@ def step(
     Returns:
         False if somebody else was faster: then nothing was changed, and the caller has nothing more to do.
     """
-    if not may_step(before, after):
+    if not can_transition(before, after):
         raise ValueError(f"A job cannot go from {before} to {after}.")
     if (due_at is None) != (after in FINAL):
         raise ValueError(f"State {after} is incompatible with due_at={due_at}.")

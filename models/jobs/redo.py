@@ -12,10 +12,10 @@ from peewee import fn
 from domain.errors import OrderConflict
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
 from domain.settings import Mode
-from domain.wire.dead_letters import MALFORMED_ORDER
+from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from models.db.database import reading, transaction
-from models.jobs.attempts import attempt_under_way
-from models.jobs.records import get_job, latest_job_of, lock_document, record
+from models.jobs.attempts import active_attempt
+from models.jobs.records import get_job, latest_job, lock_document, record
 from models.outbox.job_webhooks import add_webhooks, webhooks_of
 from models.tables import Attempt, Document, Job
 
@@ -24,7 +24,7 @@ WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """How a job may end so that its document can be ordered again once more."""
 
 
-def find_mocked(limit: int) -> Sequence[Job]:
+def find_fallback_jobs(limit: int) -> Sequence[Job]:
     """Completed jobs whose result the local parser made, and which were not ordered again, oldest first."""
     later: Any = Job.alias()
     may_be_paid = Attempt.select().where(Attempt.job == later.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)))
@@ -47,7 +47,7 @@ def find_mocked(limit: int) -> Sequence[Job]:
         return list(query.order_by(Job.created_at, Job.job_id).limit(limit))
 
 
-def open_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID | None:
+def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID | None:
     """Order a job's document again, for real; None if that was done already, may still be paid for, or it is deleted.
 
     The earlier job stays as it is; the new one is held in the budget of the same token.
@@ -56,13 +56,13 @@ def open_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID | 
     with transaction():
         if lock_document(job.document_id).deleted_at is not None:
             return None
-        last = latest_job_of(job.document_id) or job
-        if last.job_id != job.job_id and (last.state not in WITHOUT_RESULT or attempt_under_way(last.job_id)):
+        last = latest_job(job.document_id) or job
+        if last.job_id != job.job_id and (last.state not in WITHOUT_RESULT or active_attempt(last.job_id)):
             return None
-        return _order_again(job, Mode.REAL, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at)
+        return _resubmit(job, Mode.REAL, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at)
 
 
-def open_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at: datetime) -> Job:
+def create_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at: datetime) -> Job:
     """Order a job's document again after it ended without a result; who asks twice gets the same new job.
 
     Whichever of its jobs is named: a document has one at a time.
@@ -76,9 +76,9 @@ def open_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at: 
             could be paying twice.
     """
     if job.state not in WITHOUT_RESULT:
-        words = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
-        raise OrderConflict(f"The job {words}, so there is nothing to retry.", reason="nothing_to_retry")
-    if job.reason == MALFORMED_ORDER:
+        problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
+        raise OrderConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
+    if job.reason == MALFORMED_SUBMISSION:
         raise OrderConflict(
             "The submit message was malformed and cannot be retried. Fix it and submit it again.",
             reason="nothing_to_retry",
@@ -88,26 +88,26 @@ def open_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at: 
             raise OrderConflict(
                 "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
             )
-        last = latest_job_of(job.document_id) or job
+        last = latest_job(job.document_id) or job
         if last.state not in WITHOUT_RESULT:
             return get_job(last.job_id)
-        _check_ended(last)
+        _check_no_open_attempt(last)
         mode = None if job.mode is None else Mode(job.mode)
         why = f"retry of job {last.job_id}"
-        job_id = _order_again(last, mode, last=last, who=who, token=token, why=why, now=now, due_at=due_at)
+        job_id = _resubmit(last, mode, last=last, who=who, token=token, why=why, now=now, due_at=due_at)
         add_webhooks(get_job(job_id), webhooks_of(last.job_id), now)
         return get_job(job_id)
 
 
-def _check_ended(job: Job) -> None:
-    if attempt_under_way(job.job_id) is not None:
+def _check_no_open_attempt(job: Job) -> None:
+    if active_attempt(job.job_id) is not None:
         raise OrderConflict(
             "The job's last attempt is still open at the provider, so a retry could be billed twice. Try again later.",
             reason="attempt_open",
         )
 
 
-def _order_again(
+def _resubmit(
     job: Job, mode: Mode | None, *, last: Job, who: str, token: str | None, why: str, now: datetime, due_at: datetime
 ) -> UUID:
     job_id = uuid4()
@@ -137,13 +137,13 @@ def _order_again(
     return job_id
 
 
-def with_result(job: Job) -> Job:
+def job_with_result(job: Job) -> Job:
     """The job, or the one that has done it again: its result is in the place of the earlier one."""
     is_replaced = job.provenance == Provenance.MOCK or job.state in WITHOUT_RESULT
-    return (redone_by(job) or job) if is_replaced else job
+    return (find_replacement(job) or job) if is_replaced else job
 
 
-def redone_by(job: Job) -> Job | None:
+def find_replacement(job: Job) -> Job | None:
     """The last job that did a job's document again and completed, with its document; None if there is none."""
     with reading():
         found: Job | None = (

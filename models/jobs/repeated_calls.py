@@ -11,14 +11,14 @@ from models.db.compiled_queries import Prepared
 from models.db.database import is_postgres, reading, transaction
 from models.tables import MadeCall
 
-REMEMBERED: Final = timedelta(hours=24)
+CALL_RETENTION: Final = timedelta(hours=24)
 """How long after a call its repeat may come: the SDK gives up after minutes, but an upload may take hours."""
 _NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-def made_once(
+def create_once(
     call_sha256: str,
-    make: Callable[[], UUID],
+    create: Callable[[], UUID],
     *,
     is_repeat: bool,
     arrived_at: datetime,
@@ -46,38 +46,38 @@ def made_once(
             # Whoever comes at the same moment with the same call waits here.
             known = (query.for_update() if is_postgres() else query).first()
         overtaken = known.was_repeat and known.made_at >= arrived_at
-        if known.job_id not in (None, stale) and (overtaken or (is_repeat and known.made_at > now - REMEMBERED)):
+        if known.job_id not in (None, stale) and (overtaken or (is_repeat and known.made_at > now - CALL_RETENTION)):
             return known.job_id, False
-        job_id = make()
+        job_id = create()
         MadeCall.update(job_id=job_id, was_repeat=is_repeat, made_at=now).where(
             MadeCall.call_sha256 == call_sha256
         ).execute()
         return job_id, True
 
 
-def was_made(call_sha256: str, now: datetime) -> UUID | None:
+def find_call_job(call_sha256: str, now: datetime) -> UUID | None:
     """The job that a repeat of this call would get."""
-    its = (MadeCall.call_sha256 == call_sha256) & MadeCall.job_id.is_null(False)
+    this_call = (MadeCall.call_sha256 == call_sha256) & MadeCall.job_id.is_null(False)
     with reading():
-        found = MadeCall.select(MadeCall.job_id).where(its, MadeCall.made_at > now - REMEMBERED).first()
+        found = MadeCall.select(MadeCall.job_id).where(this_call, MadeCall.made_at > now - CALL_RETENTION).first()
     return None if found is None else found.job_id
 
 
-def forget_calls(now: datetime) -> int:
+def delete_expired_calls(now: datetime) -> int:
     """Forget calls that nobody will repeat any more; answers how many. Quick when there are none.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    before = now - REMEMBERED
+    before = now - CALL_RETENTION
     with reading():
-        if not _OLD.rows(before):
+        if not _EXPIRED.rows(before):
             return 0
     with transaction():
-        gone: int = MadeCall.delete().where(MadeCall.made_at < before).execute()
-    return gone
+        deleted: int = MadeCall.delete().where(MadeCall.made_at < before).execute()
+    return deleted
 
 
-_OLD: Final[Prepared[Any]] = Prepared(
+_EXPIRED: Final[Prepared[Any]] = Prepared(
     lambda before: MadeCall.select(MadeCall.made_at).where(MadeCall.made_at < before).limit(1), MadeCall.made_at
 )

@@ -19,13 +19,13 @@ from models.service_tables import Setting
 from models.tables import Attempt, Delivery, Document, Drift, Erasure, Job
 
 _TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure)
-_WAITS: Final[Any] = Job.turn.is_null(False)
+_IS_WAITING: Final[Any] = Job.turn.is_null(False)
 """A job that waits to be admitted."""
-_WAITS_NOT: Final[Any] = Job.turn.is_null()
-_ASKS: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING]) & _WAITS_NOT
+_IS_NOT_WAITING: Final[Any] = Job.turn.is_null()
+_IS_POLLED: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING]) & _IS_NOT_WAITING
 """A job about which the provider is asked."""
-_WAITING_NUDGED: Final = "waiting_nudged"
-_ASKING_NUDGED: Final = "asking_nudged"
+_WAITING_ENQUEUED: Final = "waiting_nudged"
+_POLLING_ENQUEUED: Final = "asking_nudged"
 _ROUND_CLAIMED: Final = "round_claimed"
 _NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -60,7 +60,7 @@ class Due:
 
 
 def claim_due(
-    now: datetime, until: datetime, limit: int, *, ahead: timedelta = timedelta(), asking: bool = True
+    now: datetime, until: datetime, limit: int, *, ahead: timedelta = timedelta(), include_polls: bool = True
 ) -> Due:
     """Claim at most `limit` of each kind that are due at `now`, oldest first; they are due again at `until`.
 
@@ -83,7 +83,7 @@ def claim_due(
         return _claim(table, until, due.rows(*moments, limit)) if table in tables else []
 
     with transaction():
-        job_ids = claim(Job, _SENDABLE if asking else _SENDABLE_NOT_ASKING, now + ahead, now)
+        job_ids = claim(Job, _SENDABLE if include_polls else _SENDABLE_WITHOUT_POLLS, now + ahead, now)
         attempt_ids, drift_ids = claim(Attempt, _DUE_ATTEMPTS, now), claim(Drift, _DUE_DRIFTS, now)
         deliveries, erasures = claim(Delivery, _DUE_DELIVERIES, now), claim(Erasure, _DUE_ERASURES, now)
         return Due(_states(job_ids), _jobs_of(attempt_ids, drift_ids), deliveries, erasures)
@@ -99,7 +99,7 @@ def claim_waiting(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
         return _claim(Job, until, _DUE_WAITING.rows(now, limit))
 
 
-def claim_waiting_nudge(now: datetime, lease: timedelta) -> bool:
+def claim_waiting_message(now: datetime, lease: timedelta) -> bool:
     """True if `claim_waiting` would find somebody, and nobody was nudged about that before who may still come.
 
     Only one clock is told so, and while no worker takes the nudge, only once in a lease.
@@ -108,7 +108,7 @@ def claim_waiting_nudge(now: datetime, lease: timedelta) -> bool:
         StoreUnavailable: the database is away.
     """
     first = next_waiting_due()
-    return first is not None and first <= now and _claim_nudge(_WAITING_NUDGED, now, lease)
+    return first is not None and first <= now and _claim_lease(_WAITING_ENQUEUED, now, lease)
 
 
 def next_waiting_due() -> datetime | None:
@@ -122,51 +122,51 @@ def next_waiting_due() -> datetime | None:
     return first
 
 
-def waiting_nudge_came(now: datetime) -> None:
+def release_waiting_message(now: datetime) -> None:
     """The nudge was taken: the next one may be sent.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    _nudge_came(_WAITING_NUDGED, now)
+    _release_lease(_WAITING_ENQUEUED, now)
 
 
-def are_asking(now: datetime, enough: int) -> bool:
+def has_due_polls(now: datetime, minimum: int) -> bool:
     """True if the provider is to be asked about at least `enough` jobs now.
 
     Raises:
         StoreUnavailable: the database is away.
     """
     with reading():
-        return len(_ASKING.rows(now, enough)) >= enough
+        return len(_POLLS.rows(now, minimum)) >= minimum
 
 
-def claim_asking(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
+def claim_polls(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
     """Claim at most `limit` of the jobs about which the provider is to be asked; see `claim_due`.
 
     Raises:
         StoreUnavailable: the database is away.
     """
     with transaction():
-        return _claim(Job, until, _DUE_ASKING.rows(now, limit))
+        return _claim(Job, until, _DUE_POLLS.rows(now, limit))
 
 
-def claim_asking_nudge(now: datetime, lease: timedelta) -> bool:
+def claim_poll_message(now: datetime, lease: timedelta) -> bool:
     """True if nobody was nudged about `claim_asking` before who may still come; see `claim_waiting_nudge`.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    return _claim_nudge(_ASKING_NUDGED, now, lease)
+    return _claim_lease(_POLLING_ENQUEUED, now, lease)
 
 
-def asking_nudge_came(now: datetime) -> None:
+def release_poll_message(now: datetime) -> None:
     """The nudge was taken: the next one may be sent.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    _nudge_came(_ASKING_NUDGED, now)
+    _release_lease(_POLLING_ENQUEUED, now)
 
 
 def claim_round(now: datetime, lease: timedelta) -> bool:
@@ -175,7 +175,7 @@ def claim_round(now: datetime, lease: timedelta) -> bool:
     Raises:
         StoreUnavailable: the database is away.
     """
-    return _claim_nudge(_ROUND_CLAIMED, now, lease)
+    return _claim_lease(_ROUND_CLAIMED, now, lease)
 
 
 def renew_round(now: datetime) -> None:
@@ -185,7 +185,7 @@ def renew_round(now: datetime) -> None:
 
 def release_round(now: datetime) -> None:
     """The next comparison may begin."""
-    _nudge_came(_ROUND_CLAIMED, now)
+    _release_lease(_ROUND_CLAIMED, now)
 
 
 def claim_list(searcher: Searcher, now: datetime, lease: timedelta) -> bool:
@@ -195,7 +195,7 @@ def claim_list(searcher: Searcher, now: datetime, lease: timedelta) -> bool:
         StoreUnavailable: the database is away.
     """
     # Many ask at the same moment: the winner may have read the clock after us.
-    return _claim_nudge(searcher.value, now, lease, ahead=lease)
+    return _claim_lease(searcher.value, now, lease, ahead=lease)
 
 
 def renew_list(searcher: Searcher, now: datetime) -> None:
@@ -205,7 +205,7 @@ def renew_list(searcher: Searcher, now: datetime) -> None:
 
 def release_list(searcher: Searcher, now: datetime) -> None:
     """The next one may read the list."""
-    _nudge_came(searcher.value, now)
+    _release_lease(searcher.value, now)
 
 
 def _renew(name: str, now: datetime) -> None:
@@ -213,31 +213,31 @@ def _renew(name: str, now: datetime) -> None:
         Setting.update(changed_at=now).where(Setting.name == name).execute()
 
 
-def _claim_nudge(name: str, now: datetime, lease: timedelta, ahead: timedelta = timedelta()) -> bool:
+def _claim_lease(name: str, now: datetime, lease: timedelta, ahead: timedelta = timedelta()) -> bool:
     """A claim that is older than `lease` has run out; one further in the future than `ahead` is of a clock set back."""
     with transaction():
-        if not _KNOWN_NUDGE.rows(name):
+        if not _FIND_LEASE.rows(name):
             Setting.insert(name=name, value={}, changed_at=_NEVER, changed_by="clock").on_conflict_ignore().execute()
-        return bool(_TAKEN_NUDGE.run(now, name, now - lease, now + ahead))
+        return bool(_TAKE_LEASE.run(now, name, now - lease, now + ahead))
 
 
-_KNOWN_NUDGE: Final[Prepared[Setting]] = Prepared(
+_FIND_LEASE: Final[Prepared[Setting]] = Prepared(
     lambda name: Setting.select(Setting.name).where(Setting.name == name), Setting.name
 )
-_TAKEN_NUDGE: Final[Prepared[Any]] = Prepared(
+_TAKE_LEASE: Final[Prepared[Any]] = Prepared(
     lambda now, name, before, after: Setting.update(changed_at=now).where(
         Setting.name == name, (Setting.changed_at <= before) | (Setting.changed_at > after)
     ),
     *(Setting.changed_at, Setting.name, Setting.changed_at, Setting.changed_at),
 )
-_NUDGE_CAME: Final = PreparedUpdate(
+_RELEASE_LEASE: Final = PreparedUpdate(
     Setting, lambda name, now: (Setting.name == name) & (Setting.changed_at <= now), Setting.name, Setting.changed_at
 )
 
 
-def _nudge_came(name: str, now: datetime) -> None:
+def _release_lease(name: str, now: datetime) -> None:
     with transaction():
-        _NUDGE_CAME.run({"changed_at": _NEVER}, name, now)
+        _RELEASE_LEASE.run({"changed_at": _NEVER}, name, now)
 
 
 def _claim(table: Any, until: datetime, rows: Sequence[tuple[Any]]) -> list[Any]:
@@ -259,38 +259,40 @@ def _by_keys(table: Any, count: int) -> PreparedUpdate:
     return PreparedUpdate(table, lambda *keys: key.in_(keys), *[key] * count)
 
 
-def _due(key: Any, *only: Any) -> Prepared[tuple[Any]]:
+def _due(key: Any, *conditions: Any) -> Prepared[tuple[Any]]:
     """What is due at a moment, so many at most; on PostgreSQL what nobody else has locked."""
-    return Prepared(lambda now, limit: _oldest(key, limit, key.model.due_at <= now, *only), Job.due_at, IntegerField())
+    return Prepared(
+        lambda now, limit: _oldest(key, limit, key.model.due_at <= now, *conditions), Job.due_at, IntegerField()
+    )
 
 
-def _sendable(*only: Any) -> Prepared[tuple[Any]]:
+def _sendable(*conditions: Any) -> Prepared[tuple[Any]]:
     """The same, with those about to be sent that are due at the first of two moments."""
 
-    def make(ahead: Any, now: Any, limit: Any) -> Any:
+    def build(ahead: Any, now: Any, limit: Any) -> Any:
         sooner = (Job.due_at <= now) | (Job.state == JobState.RESERVED)
-        return _oldest(Job.job_id, limit, Job.due_at <= ahead, sooner, _WAITS_NOT, *only)
+        return _oldest(Job.job_id, limit, Job.due_at <= ahead, sooner, _IS_NOT_WAITING, *conditions)
 
-    return Prepared(make, Job.due_at, Job.due_at, IntegerField())
+    return Prepared(build, Job.due_at, Job.due_at, IntegerField())
 
 
-def _oldest(key: Any, limit: Any, *which: Any) -> Any:
-    found = key.model.select(key).where(*which).order_by(key.model.due_at).limit(limit).tuples()
+def _oldest(key: Any, limit: Any, *conditions: Any) -> Any:
+    found = key.model.select(key).where(*conditions).order_by(key.model.due_at).limit(limit).tuples()
     return found.for_update(skip_locked=True) if is_postgres() else found
 
 
-def _asking(now: Any, enough: Any) -> Any:
-    found = Job.select(Job.job_id).where(_ASKS, Job.due_at <= now).limit(enough)
+def _polls_query(now: Any, minimum: Any) -> Any:
+    found = Job.select(Job.job_id).where(_IS_POLLED, Job.due_at <= now).limit(minimum)
     # Without an order PostgreSQL may hope to find so few at the table's beginning, and read it to its end.
     return found.order_by(Job.due_at) if is_postgres() else found
 
 
-_FIRST_WAITING: Final[Prepared[tuple[datetime | None]]] = Prepared(lambda: _first(Job, _WAITS).tuples())
-_ASKING: Final[Prepared[Job]] = Prepared(_asking, Job.due_at, IntegerField())
+_FIRST_WAITING: Final[Prepared[tuple[datetime | None]]] = Prepared(lambda: _first(Job, _IS_WAITING).tuples())
+_POLLS: Final[Prepared[Job]] = Prepared(_polls_query, Job.due_at, IntegerField())
 _SENDABLE: Final = _sendable()
-_SENDABLE_NOT_ASKING: Final = _sendable(~_ASKS)
-_DUE_ASKING: Final = _due(Job.job_id, _ASKS)
-_DUE_WAITING: Final = _due(Job.job_id, _WAITS)
+_SENDABLE_WITHOUT_POLLS: Final = _sendable(~_IS_POLLED)
+_DUE_POLLS: Final = _due(Job.job_id, _IS_POLLED)
+_DUE_WAITING: Final = _due(Job.job_id, _IS_WAITING)
 _DUE_ATTEMPTS: Final = _due(Attempt.attempt_id)
 _DUE_DRIFTS: Final = _due(Drift.drift_id)
 _DUE_DELIVERIES: Final = _due(Delivery.delivery_id)
@@ -308,8 +310,8 @@ def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, str, bool]]:
 @cache
 def _states_of(count: int) -> Prepared[tuple[UUID, str, bool]]:
     # Not in WHERE: SQLite would go through the open attempts of all jobs, for each one.
-    is_there = Case(None, [(Attempt.state == AttemptState.OPEN, Attempt.file_id)])
-    uploaded = Attempt.select(fn.COUNT(is_there) > 0).where(Attempt.job == Job.job_id)
+    file_id = Case(None, [(Attempt.state == AttemptState.OPEN, Attempt.file_id)])
+    uploaded = Attempt.select(fn.COUNT(file_id) > 0).where(Attempt.job == Job.job_id)
     fetched = Document.select(Document.raw_sha256.is_null(False)).where(Document.document_id == Job.document)
     has_file = Case(None, [(Job.state == JobState.RESERVED, uploaded), (Job.state == JobState.RECEIVED, fetched)], True)
     found = Job.select(Job.job_id, Job.state, has_file).tuples()
@@ -319,8 +321,8 @@ def _states_of(count: int) -> Prepared[tuple[UUID, str, bool]]:
 def _jobs_of(attempt_ids: Sequence[UUID], drift_ids: Sequence[Any]) -> list[UUID]:
     """Whose these attempts and drifts are, each job once."""
     # In two steps: with OR between them every attempt would be looked at.
-    doubted = Drift.select(Drift.attempt).where(Drift.drift_id.in_(drift_ids)) if drift_ids else ()
-    ids = [*attempt_ids, *(drift.attempt_id for drift in doubted)]
+    drifts = Drift.select(Drift.attempt).where(Drift.drift_id.in_(drift_ids)) if drift_ids else ()
+    ids = [*attempt_ids, *(drift.attempt_id for drift in drifts)]
     if not ids:
         return []
     return [row.job_id for row in Attempt.select(Attempt.job).where(Attempt.attempt_id.in_(ids)).distinct()]
@@ -342,13 +344,13 @@ def _first_due() -> dict[Any, datetime]:
     return {table: Job.due_at.python_value(first) for table, first in zip(_TABLES, row, strict=True) if first}
 
 
-def _first(table: Any, *only: Any) -> Any:
+def _first(table: Any, *conditions: Any) -> Any:
     # Without a parameter: with one, PostgreSQL plans it anew each time once the table is large.
-    return table.select(fn.MIN(table.due_at)).where(table.due_at.is_null(False), *only)
+    return table.select(fn.MIN(table.due_at)).where(table.due_at.is_null(False), *conditions)
 
 
 _FIRST_DUE: Final[Prepared[tuple[Any, ...]]] = Prepared(
-    lambda: Select(columns=[_first(Job, _WAITS_NOT), *map(_first, _TABLES[1:])]).bind(database).tuples()
+    lambda: Select(columns=[_first(Job, _IS_NOT_WAITING), *map(_first, _TABLES[1:])]).bind(database).tuples()
 )
 
 

@@ -17,14 +17,14 @@ from domain.clock import format_utc
 from domain.errors import NotFound, OrderRefused
 from domain.money.amounts import ZERO, Millicredits, from_usd, to_credits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, Window, parse_budget_key, window_at
-from models.admin.audit_log import What, record_change
+from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
-from models.money.ledger import find_budgets, open_window, post_alone
+from models.money.ledger import find_budgets, lock_exclusively, open_window
 from models.service_tables import Token
 from models.tables import Attempt, Budget, BudgetWindow, Document, Job, LedgerEntry
 
-SETTING: Final = "setting"
+CHANGED_BY_SETTING: Final = "setting"
 """Who sets what the settings say."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
@@ -65,12 +65,12 @@ class Balance:
         return None if self.amount is None else Millicredits(self.amount + self.extra)
 
     @property
-    def free(self) -> Millicredits | None:
+    def remaining(self) -> Millicredits | None:
         """What can still be reserved, never below 0; None is unlimited."""
         return None if self.limit is None else Millicredits(max(0, self.limit - self.reserved - self.spent))
 
 
-def configure_daily(
+def configure_daily_budget(
     amount: Millicredits | None, configured: str | None, *, now: datetime, zone: ZoneInfo, usd: Decimal | None = None
 ) -> None:
     """Take the global daily limit from the settings, unless it was changed while running and the setting was not.
@@ -82,10 +82,10 @@ def configure_daily(
     with transaction():
         row = Budget.get_or_none(Budget.budget == str(GLOBAL_DAY))
         if row is None or configured not in {None, row.configured}:
-            if row is not None and row.changed_by != SETTING:
-                words = "changed setting replaces the daily budget set at runtime"
-                log.warning(words, set_by=row.changed_by, at=str(row.changed_at), setting=configured)
-            set_budget(GLOBAL_DAY, amount, who=SETTING, now=now, zone=zone, usd=usd)
+            if row is not None and row.changed_by != CHANGED_BY_SETTING:
+                message = "changed setting replaces the daily budget set at runtime"
+                log.warning(message, set_by=row.changed_by, at=str(row.changed_at), setting=configured)
+            set_budget(GLOBAL_DAY, amount, who=CHANGED_BY_SETTING, now=now, zone=zone, usd=usd)
             Budget.update(configured=configured).where(Budget.budget == str(GLOBAL_DAY)).execute()
 
 
@@ -106,30 +106,32 @@ def set_budget(
     Args:
         usd: the dollars of which `amount` was made: another price of a credit makes another amount of them (`reprice`).
     """
-    said = None if usd is None else f"{usd:f}"
+    usd_text = None if usd is None else f"{usd:f}"
     window = window_at(key.period, now, zone)
     with transaction():
         if not _is_set(key):
             # What its documents hold is counted while nobody holds or closes anything.
-            post_alone()
-        earlier = Budget.get_or_none(Budget.budget == str(key))
-        was = None if earlier is None else _limit_words(earlier.amount, earlier.usd)
-        record_change(What.BUDGET_LIMIT, str(key), who=who, now=now, before=was, after=_limit_words(amount, said))
-        if earlier is not None:
-            Budget.update(usd=said).where(Budget.budget == str(key)).execute()
-            _change(key, window, now, who, amount=amount)
+            lock_exclusively()
+        existing = Budget.get_or_none(Budget.budget == str(key))
+        before = None if existing is None else _audit_value(existing.amount, existing.usd)
+        record_change(
+            ChangeKind.BUDGET_LIMIT, str(key), who=who, now=now, before=before, after=_audit_value(amount, usd_text)
+        )
+        if existing is not None:
+            Budget.update(usd=usd_text).where(Budget.budget == str(key)).execute()
+            _update_budget(key, window, now, who, amount=amount)
             return
-        Budget.insert(budget=str(key), amount=amount, usd=said, changed_at=now, changed_by=who).execute()
+        Budget.insert(budget=str(key), amount=amount, usd=usd_text, changed_at=now, changed_by=who).execute()
         open_window(str(key), window.name)
-        _take_over(key, window, now)
+        _backfill_window(key, window, now)
 
 
-def _limit_words(amount: int | None, usd: str | None) -> dict[str, Any]:
+def _audit_value(amount: int | None, usd: str | None) -> dict[str, Any]:
     """A limit for the audit log."""
     return {"credits": None if amount is None else float(to_credits(amount)), "usd": usd}
 
 
-_IN_DOLLARS: Final[Prepared[Budget]] = Prepared(lambda: Budget.select().where(Budget.usd.is_null(False)))
+_USD_BUDGETS: Final[Prepared[Budget]] = Prepared(lambda: Budget.select().where(Budget.usd.is_null(False)))
 
 
 def reprice(usd_per_credit: Decimal, *, now: datetime, zone: ZoneInfo) -> bool:
@@ -141,17 +143,17 @@ def reprice(usd_per_credit: Decimal, *, now: datetime, zone: ZoneInfo) -> bool:
         usd_per_credit: dollars, the price in force at `now`.
     """
     with reading():
-        written = _IN_DOLLARS.rows()
+        rows = _USD_BUDGETS.rows()
     changed = False
-    for row in written:
+    for row in rows:
         amount = from_usd(Decimal(row.usd or 0), usd_per_credit)
         if amount == row.amount:
             continue
         key = parse_budget_key(row.budget)
-        still = (Budget.budget == row.budget) & (Budget.usd == row.usd) & (Budget.amount == row.amount)
+        unchanged = (Budget.budget == row.budget) & (Budget.usd == row.usd) & (Budget.amount == row.amount)
         with transaction():
             # Unless somebody has set another limit meanwhile.
-            if Budget.update(amount=amount).where(still).execute():
+            if Budget.update(amount=amount).where(unchanged).execute():
                 BudgetWindow.update(amount=amount).where(
                     BudgetWindow.budget == row.budget,
                     BudgetWindow.window_name >= window_at(key.period, now, zone).name,
@@ -174,26 +176,26 @@ def grant_extra(
         raise OrderRefused(f"The increase would end at {until:%Y-%m-%d %H:%M} UTC, which has passed. Use a later time.")
     with transaction():
         if Budget.get_or_none(Budget.budget == str(key)) is None:
-            raise NotFound(f"No limit is set for {key.words}.")
+            raise NotFound(f"No limit is set for {key.description}.")
         after = {"credits": float(to_credits(extra)), "until": format_utc(until)}
-        record_change(What.BUDGET_INCREASE, str(key), who=who, now=now, after=after)
-        _change(key, window_at(key.period, now, zone), now, who, extra=extra, extra_until=until)
+        record_change(ChangeKind.BUDGET_INCREASE, str(key), who=who, now=now, after=after)
+        _update_budget(key, window_at(key.period, now, zone), now, who, extra=extra, extra_until=until)
 
 
-def balances(now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
+def list_balances(now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
     """Every budget with its current window, the global ones first."""
     with reading():
-        found = _balances(list(Budget.select().order_by(Budget.budget)), now, zone)
+        found = _load_balances(list(Budget.select().order_by(Budget.budget)), now, zone)
     return sorted(found, key=lambda balance: (balance.key.scope is not Scope.GLOBAL, str(balance.key)))
 
 
-def balances_of(keys: Sequence[BudgetKey], now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
+def find_balances(keys: Sequence[BudgetKey], now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
     """Those of `keys` that are set, with their current windows."""
     with reading():
-        return _balances(find_budgets(keys), now, zone)
+        return _load_balances(find_budgets(keys), now, zone)
 
 
-def balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
+def get_balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
     """One budget with its current window.
 
     Raises:
@@ -202,28 +204,31 @@ def balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
     with reading():
         row = Budget.get_or_none(Budget.budget == str(key))
         if row is None:
-            raise NotFound(f"No limit is set for {key.words}.")
-        return _balances([row], now, zone)[0]
+            raise NotFound(f"No limit is set for {key.description}.")
+        return _load_balances([row], now, zone)[0]
 
 
-def is_known(key: BudgetKey) -> bool:
+def is_known_subject(key: BudgetKey) -> bool:
     """True if somebody has a token or an order of whom the budget is; False may be a mistyped name."""
-    whose = key.subject
+    subject = key.subject
     queries: Sequence[Any]
     match key.scope:
         case Scope.GLOBAL:
             return True
         case Scope.TENANT:
-            queries = Token.select().where(Token.tenant == whose), Job.select().where(Job.tenant == whose)
+            queries = Token.select().where(Token.tenant == subject), Job.select().where(Job.tenant == subject)
         case Scope.USER:
-            queries = Token.select().where(Token.user_id == whose), Document.select().where(Document.user_id == whose)
+            queries = (
+                Token.select().where(Token.user_id == subject),
+                Document.select().where(Document.user_id == subject),
+            )
         case Scope.TOKEN:
-            queries = (Token.select().where(Token.name == whose),)
+            queries = (Token.select().where(Token.name == subject),)
     with reading():
         return any(query.exists() for query in queries)
 
 
-def _change(key: BudgetKey, window: Window, now: datetime, who: str, **changes: Any) -> None:
+def _update_budget(key: BudgetKey, window: Window, now: datetime, who: str, **changes: Any) -> None:
     with transaction():
         # First the budget, then its window: `open_window` takes them in this order too.
         Budget.update(**changes, changed_at=now, changed_by=who).where(Budget.budget == str(key)).execute()
@@ -238,56 +243,60 @@ def _is_set(key: BudgetKey) -> bool:
     return bool(Budget.select().where(Budget.budget == str(key)).exists())
 
 
-def _take_over(key: BudgetKey, window: Window, now: datetime) -> None:
+def _backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
     """Enter into a new budget what its documents hold and have spent in the window that is open, whatever its limit."""
-    whose: Any = True
+    in_scope: Any = True
     if key.scope is Scope.TENANT:
-        whose = Job.tenant == key.subject
+        in_scope = Job.tenant == key.subject
     elif key.scope is Scope.USER:
-        whose = Document.user_id == UUID(key.subject)
+        in_scope = Document.user_id == UUID(key.subject)
     elif key.scope is Scope.TOKEN:
-        whose = Job.token == key.subject
+        in_scope = Job.token == key.subject
     # An attempt holds the same in each of its budgets.
     closing = LedgerEntry.alias("closing")
     is_closed = fn.EXISTS(closing.select(Value(1)).where(closing.closes == LedgerEntry.entry_id))
-    holds = LedgerEntry.select(LedgerEntry.attempt, fn.MAX(LedgerEntry.amount).alias("amount")).join(Attempt)
-    holds = holds.where(LedgerEntry.kind == "reserve", Attempt.settled_at.is_null(), ~is_closed)
-    holds = holds.group_by(LedgerEntry.attempt)
+    reservations = LedgerEntry.select(LedgerEntry.attempt, fn.MAX(LedgerEntry.amount).alias("amount")).join(Attempt)
+    reservations = reservations.where(LedgerEntry.kind == "reserve", Attempt.settled_at.is_null(), ~is_closed)
+    reservations = reservations.group_by(LedgerEntry.attempt)
     bills = Attempt.select(Attempt.attempt_id, Attempt.billed.alias("amount"))
     bills = bills.where(Attempt.settled_at >= window.starts_at, Attempt.billed > 0)
-    held, settled = (query.switch(Attempt).join(Job).join(Document).where(whose) for query in (holds, bills))
-    for kind, taken in (("reserve", held), ("adjust", settled)):
-        _enter_all(key, window, taken.alias("taken"), kind, now)
+    reserved, settled = (
+        query.switch(Attempt).join(Job).join(Document).where(in_scope) for query in (reservations, bills)
+    )
+    for kind, amounts in (("reserve", reserved), ("adjust", settled)):
+        _post_amounts(key, window, amounts.alias("taken"), kind, now)
 
 
-def _enter_all(key: BudgetKey, window: Window, taken: Any, kind: str, now: datetime) -> None:
+def _post_amounts(key: BudgetKey, window: Window, amounts: Any, kind: str, now: datetime) -> None:
     """Post an amount for each attempt of `taken` to a window, as held (``reserve``) or as spent (``adjust``)."""
-    place = (BudgetWindow.budget == str(key)) & (BudgetWindow.window_name == window.name)
-    before: BudgetWindow = BudgetWindow.get(place)
-    is_held, amount = kind == "reserve", taken.c.amount
-    so_far = fn.SUM(amount).over(order_by=[taken.c.attempt_id])
+    is_window = (BudgetWindow.budget == str(key)) & (BudgetWindow.window_name == window.name)
+    before: BudgetWindow = BudgetWindow.get(is_window)
+    is_reservation, amount = kind == "reserve", amounts.c.amount
+    running_total = fn.SUM(amount).over(order_by=[amounts.c.attempt_id])
     columns: dict[Any, Any] = {
-        LedgerEntry.attempt: taken.c.attempt_id,
+        LedgerEntry.attempt: amounts.c.attempt_id,
         LedgerEntry.budget: Value(str(key)),
         LedgerEntry.window_name: Value(window.name),
         LedgerEntry.kind: Value(kind),
         LedgerEntry.amount: amount,
-        LedgerEntry.reserved_change: amount if is_held else Value(0),
-        LedgerEntry.spent_change: Value(0) if is_held else amount,
-        LedgerEntry.reserved_after: so_far if is_held else Value(before.reserved),
-        LedgerEntry.spent_after: Value(before.spent) if is_held else so_far,
-        LedgerEntry.carried: Value(is_held),
+        LedgerEntry.reserved_change: amount if is_reservation else Value(0),
+        LedgerEntry.spent_change: Value(0) if is_reservation else amount,
+        LedgerEntry.reserved_after: running_total if is_reservation else Value(before.reserved),
+        LedgerEntry.spent_after: Value(before.spent) if is_reservation else running_total,
+        LedgerEntry.carried: Value(is_reservation),
         LedgerEntry.drift: Value(False),
         LedgerEntry.at: Value(LedgerEntry.at.db_value(now)),
-        LedgerEntry.why: Value(f"{'reserved' if is_held else 'settled'} before this budget was set"),
+        LedgerEntry.why: Value(f"{'reserved' if is_reservation else 'settled'} before this budget was set"),
     }
-    rows = Select([taken], list(columns.values())).order_by(taken.c.attempt_id)
+    rows = Select([amounts], list(columns.values())).order_by(amounts.c.attempt_id)
     LedgerEntry.insert_from(rows, list(columns)).execute()
-    change = LedgerEntry.reserved_change if is_held else LedgerEntry.spent_change
+    change = LedgerEntry.reserved_change if is_reservation else LedgerEntry.spent_change
     total = LedgerEntry.select(fn.COALESCE(fn.SUM(change), 0)).where(
         LedgerEntry.budget == str(key), LedgerEntry.window_name == window.name
     )
-    BudgetWindow.update({BudgetWindow.reserved if is_held else BudgetWindow.spent: total}).where(place).execute()
+    BudgetWindow.update({BudgetWindow.reserved if is_reservation else BudgetWindow.spent: total}).where(
+        is_window
+    ).execute()
 
 
 _WINDOW: Final[Prepared[BudgetWindow]] = Prepared(
@@ -296,34 +305,34 @@ _WINDOW: Final[Prepared[BudgetWindow]] = Prepared(
 )
 
 
-FEW: Final = 2
+MAX_SINGLE_LOOKUPS: Final = 2
 """For so many each window is asked for by itself, by a query that is made once."""
 
 
-def _balances(rows: Sequence[Budget], now: datetime, zone: ZoneInfo) -> list[Balance]:
+def _load_balances(rows: Sequence[Budget], now: datetime, zone: ZoneInfo) -> list[Balance]:
     """The budgets of some rows, with their current windows."""
     windows = {period: window_at(period, now, zone) for period in Period}
     periods = {row.budget: parse_budget_key(row.budget).period for row in rows}
-    if len(rows) <= FEW:
+    if len(rows) <= MAX_SINGLE_LOOKUPS:
         found = [_WINDOW.first(budget, windows[period].name) for budget, period in periods.items()]
     else:
         names = [window.name for window in windows.values()]
         current = BudgetWindow.budget.in_(list(periods)), BudgetWindow.window_name.in_(names)
         found = list(BudgetWindow.select().where(*current))
     states = {state.budget: state for state in found if state is not None}
-    return [_balance(row, windows[periods[row.budget]], states.get(row.budget), now) for row in rows]
+    return [_build_balance(row, windows[periods[row.budget]], states.get(row.budget), now) for row in rows]
 
 
-def _balance(row: Budget, window: Window, state: BudgetWindow | None, now: datetime) -> Balance:
-    granted = row.extra_until is not None and row.extra_until > now
+def _build_balance(row: Budget, window: Window, state: BudgetWindow | None, now: datetime) -> Balance:
+    has_extra = row.extra_until is not None and row.extra_until > now
     amount = row.amount if state is None else state.amount
     return Balance(
         key=parse_budget_key(row.budget),
         window=window,
         amount=None if amount is None else Millicredits(amount),
         usd=None if row.usd is None else Decimal(row.usd),
-        extra=Millicredits(row.extra) if granted else ZERO,
-        extra_until=row.extra_until if granted else None,
+        extra=Millicredits(row.extra) if has_extra else ZERO,
+        extra_until=row.extra_until if has_extra else None,
         reserved=Millicredits(state.reserved) if state is not None else ZERO,
         spent=Millicredits(state.spent) if state is not None else ZERO,
         changed_by=row.changed_by,

@@ -7,38 +7,38 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 from domain.money.budgets import BudgetKey, Scope
-from domain.money.forecast import WEEK, Forecast, forecast
+from domain.money.forecast import WEEK_DAYS, Forecast, forecast
 from models.db.database import reading
 from models.money.budgets import Balance
 from models.money.settled_sums import spent_by_day
-from models.money.usage import days_until
+from models.money.usage import recent_days
 from models.tables import Job
 
 
-def forecasts(balances: Sequence[Balance], now: datetime, zone: ZoneInfo) -> Mapping[BudgetKey, Forecast]:
+def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo) -> Mapping[BudgetKey, Forecast]:
     """The forecast for the current window of each budget, from what was settled in the last eight days.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    days = days_until(now, WEEK + 1, zone)
+    days = recent_days(now, WEEK_DAYS + 1, zone)
     spent = {
-        scope: spent_by_day(days, scope, {one.key.subject for one in balances if one.key.scope is scope})
+        scope: spent_by_day(days, scope, {balance.key.subject for balance in balances if balance.key.scope is scope})
         for scope in Scope
     }
-    found = {}
+    by_budget = {}
     for balance in balances:
-        *before, today = spent[balance.key.scope][balance.key.subject]
-        found[balance.key] = forecast(
+        *past, today = spent[balance.key.scope][balance.key.subject]
+        by_budget[balance.key] = forecast(
             balance.spent + balance.reserved,
             today + balance.reserved,
-            before,
+            past,
             day=days[-1],
             window=balance.window,
             now=now,
             limit=balance.limit,
         )
-    return found
+    return by_budget
 
 
 def count_waiting() -> int:

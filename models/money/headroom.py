@@ -5,10 +5,10 @@ from __future__ import annotations
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from domain.money.budgets import BudgetKey, applicable
+from domain.money.budgets import BudgetKey, applicable_budgets
 from models.db.database import reading
-from models.jobs.attempts import UNDER_WAY
-from models.money.budgets import balances_of
+from models.jobs.attempts import ACTIVE_STATES
+from models.money.budgets import find_balances
 from models.tables import Attempt, Document, Job
 
 
@@ -20,7 +20,10 @@ def free_without_headroom(key: BudgetKey, now: datetime, zone: ZoneInfo) -> int 
     """
     # Headroom first: a settlement between the two reads is then counted twice, which only makes a job wait.
     headroom = sum(_headroom_of(attempt) for attempt in _with_estimates() if key in _keys_of(attempt.job))
-    return next((one.free + headroom for one in balances_of([key], now, zone) if one.free is not None), None)
+    return next(
+        (balance.remaining + headroom for balance in find_balances([key], now, zone) if balance.remaining is not None),
+        None,
+    )
 
 
 def _with_estimates() -> list[Attempt]:
@@ -28,13 +31,13 @@ def _with_estimates() -> list[Attempt]:
     query = Attempt.select(Attempt, Job, Document).join(Job).join(Document)
     query = query.where(Attempt.page_limit.is_null(False), Attempt.settled_at.is_null())
     # Two queries, since each has an index: attempts that are running, and those that wait for their cost.
-    conditions = (Attempt.state.in_(UNDER_WAY), Attempt.state.not_in(UNDER_WAY) & Attempt.due_at.is_null(False))
+    conditions = (Attempt.state.in_(ACTIVE_STATES), Attempt.state.not_in(ACTIVE_STATES) & Attempt.due_at.is_null(False))
     with reading():
         return [attempt for condition in conditions for attempt in query.where(condition)]
 
 
 def _keys_of(job: Job) -> tuple[BudgetKey, ...]:
-    return tuple(applicable(job.tenant, job.document.user_id, job.token))
+    return tuple(applicable_budgets(job.tenant, job.document.user_id, job.token))
 
 
 def _headroom_of(attempt: Attempt) -> int:

@@ -72,18 +72,18 @@ class _Posting:
     drift: bool = False
 
 
-def post_alone() -> None:
+def lock_exclusively() -> None:
     """Until the open transaction ends nobody else posts, and all who did have ended. Call it before anything is locked.
 
     Those who post lock no row in a way that its foreign keys mind, so the holder of this waits for none of them.
     """
     if is_postgres():
-        database.ask("SELECT pg_advisory_xact_lock(%s)", (_POSTING,))
+        database.run_sql("SELECT pg_advisory_xact_lock(%s)", (_POSTING,))
 
 
-def _post_with_others() -> None:
+def _lock_shared() -> None:
     if is_postgres():
-        database.ask("SELECT pg_advisory_xact_lock_shared(%s)", (_POSTING,))
+        database.run_sql("SELECT pg_advisory_xact_lock_shared(%s)", (_POSTING,))
 
 
 def reserve(
@@ -108,17 +108,17 @@ def reserve(
         ClosedAttempt: the attempt was settled or released before.
         Misconfigured: no budget at all is set, so nothing may be spent.
     """
-    _post_with_others()
+    _lock_shared()
     known = entries(attempt_id)
-    if any(entry.kind in CLOSING for entry in known) and not _open_holds(known):
+    if any(entry.kind in CLOSING for entry in known) and not _open_reservations(known):
         raise ClosedAttempt(f"Attempt {attempt_id} was already settled or released and has no reservation.")
     if known:
         return None
-    in_force = budgets_in_force(keys)
+    in_force = active_budgets(keys)
     if not in_force:
         raise Misconfigured("No budget is set. Set PARSEGATE_DAILY_BUDGET_USD to dollars per day, or to 'unlimited'.")
     for key in in_force:
-        refusal = _hold(attempt_id, amount, key, now=now, zone=zone, why=why, usd_per_credit=usd_per_credit)
+        refusal = _reserve_in(attempt_id, amount, key, now=now, zone=zone, why=why, usd_per_credit=usd_per_credit)
         if refusal is not None:
             return refusal
     return None
@@ -129,12 +129,12 @@ def settle(attempt_id: UUID, billed: Millicredits, *, now: datetime, why: str) -
 
     More than was reserved is marked as a drift. Call it in the transaction that settles the attempt.
     """
-    _post_with_others()
-    holds = _open_holds(entries(attempt_id))
-    for hold in holds:
-        posting = _closing(hold, "settle", billed, spent_change=billed, drift=billed > hold.amount)
+    _lock_shared()
+    reservations = _open_reservations(entries(attempt_id))
+    for reservation in reservations:
+        posting = _closing(reservation, "settle", billed, spent_change=billed, drift=billed > reservation.amount)
         _post(posting, now=now, why=why)
-    return bool(holds)
+    return bool(reservations)
 
 
 def release(attempt_id: UUID, *, now: datetime, why: str) -> bool:
@@ -142,11 +142,11 @@ def release(attempt_id: UUID, *, now: datetime, why: str) -> bool:
 
     Call it in the transaction that closes the attempt.
     """
-    _post_with_others()
-    holds = _open_holds(entries(attempt_id))
-    for hold in holds:
-        _post(_closing(hold, "release", hold.amount), now=now, why=why)
-    return bool(holds)
+    _lock_shared()
+    reservations = _open_reservations(entries(attempt_id))
+    for reservation in reservations:
+        _post(_closing(reservation, "release", reservation.amount), now=now, why=why)
+    return bool(reservations)
 
 
 def adjust(attempt_id: UUID, change: int, *, now: datetime, why: str) -> None:
@@ -154,7 +154,7 @@ def adjust(attempt_id: UUID, change: int, *, now: datetime, why: str) -> None:
 
     In a budget that was set later it stands as an adjustment (`models.money.budgets`).
     """
-    _post_with_others()
+    _lock_shared()
     places = {(entry.budget, entry.window_name) for entry in entries(attempt_id) if entry.kind in {"settle", "adjust"}}
     for budget, window_name in sorted(places):
         posting = _Posting(
@@ -184,14 +184,14 @@ def move(
         amount: what is held from now on, in millicredits: the price may have changed with the window.
         usd_per_credit: see `open_window`.
     """
-    _post_with_others()
+    _lock_shared()
     why = "moved to the budget window in which the job is sent"
-    for hold in _open_holds(entries(attempt_id)):
-        key = parse_budget_key(hold.budget)
-        if window_at(key.period, now, zone).name == hold.window_name and hold.amount == amount:
+    for reservation in _open_reservations(entries(attempt_id)):
+        key = parse_budget_key(reservation.budget)
+        if window_at(key.period, now, zone).name == reservation.window_name and reservation.amount == amount:
             continue
-        freed = _post(_closing(hold, "release", hold.amount), now=now, why=why)
-        refusal = _hold(
+        freed = _post(_closing(reservation, "release", reservation.amount), now=now, why=why)
+        refusal = _reserve_in(
             attempt_id, amount, key, now=now, zone=zone, why=why, usd_per_credit=usd_per_credit, follows=freed
         )
         if refusal is not None:
@@ -199,9 +199,9 @@ def move(
     return None
 
 
-def is_held(attempt_id: UUID) -> bool:
+def is_reserved(attempt_id: UUID) -> bool:
     """True while an attempt has a reservation that is neither settled nor released."""
-    return bool(_open_holds(entries(attempt_id)))
+    return bool(_open_reservations(entries(attempt_id)))
 
 
 _OF_ATTEMPT: Final[Prepared[LedgerEntry]] = Prepared(
@@ -216,7 +216,7 @@ def entries(attempt_id: UUID) -> Sequence[LedgerEntry]:
         return _OF_ATTEMPT.rows(attempt_id)
 
 
-def budgets_in_force(keys: Sequence[BudgetKey]) -> Sequence[BudgetKey]:
+def active_budgets(keys: Sequence[BudgetKey]) -> Sequence[BudgetKey]:
     """Those of `keys` that are set, in the order in which they are locked."""
     return [parse_budget_key(row.budget) for row in find_budgets(keys)]
 
@@ -263,7 +263,7 @@ def open_window(budget: str, window_name: str, usd_per_credit: Decimal | None = 
         ).on_conflict_ignore().execute()
 
 
-def _hold(
+def _reserve_in(
     attempt_id: UUID,
     amount: Millicredits,
     key: BudgetKey,
@@ -304,21 +304,23 @@ def _hold(
     return None
 
 
-def _closing(hold: LedgerEntry, kind: str, amount: int, *, spent_change: int = 0, drift: bool = False) -> _Posting:
+def _closing(
+    reservation: LedgerEntry, kind: str, amount: int, *, spent_change: int = 0, drift: bool = False
+) -> _Posting:
     return _Posting(
-        attempt=hold.attempt_id,
-        budget=hold.budget,
-        window_name=hold.window_name,
+        attempt=reservation.attempt_id,
+        budget=reservation.budget,
+        window_name=reservation.window_name,
         kind=kind,
         amount=amount,
-        reserved_change=-hold.amount,
+        reserved_change=-reservation.amount,
         spent_change=spent_change,
-        closes=hold.entry_id,
+        closes=reservation.entry_id,
         drift=drift,
     )
 
 
-def _open_holds(known: Sequence[LedgerEntry]) -> list[LedgerEntry]:
+def _open_reservations(known: Sequence[LedgerEntry]) -> list[LedgerEntry]:
     closed = {entry.closes for entry in known}
     still_open = [entry for entry in known if entry.kind == "reserve" and entry.entry_id not in closed]
     return sorted(still_open, key=lambda entry: str(entry.budget))
@@ -332,7 +334,7 @@ def _post(posting: _Posting, *, now: datetime, why: str) -> int | None:
     """Change a window's balances and add the entry; answers its id. None if there is no window, or no room in it."""
     changes, place = (posting.reserved_change, posting.spent_change), (posting.budget, posting.window_name)
     if posting.kind == "reserve":
-        balances = _HOLD.first(*changes, *place, posting.amount, now)
+        balances = _RESERVE.first(*changes, *place, posting.amount, now)
     else:
         balances = _CLOSE.first(*changes, *place)
     if balances is None:
@@ -347,7 +349,7 @@ def _close(reserved_change: Any, spent_change: Any, budget: Any, window_name: An
     return update.where(_is_window(budget, window_name)).returning(*_AFTER, Value(None).alias("limit_then")).dicts()
 
 
-def _hold_if_it_fits(
+def _reserve_if_it_fits(
     reserved_change: Any, spent_change: Any, budget: Any, window_name: Any, amount: Any, now: Any
 ) -> Any:
     """The limit is part of the UPDATE that reserves. What takes nothing always fits."""
@@ -363,6 +365,6 @@ _POSTED: Final = (
     *(BudgetWindow.budget, BudgetWindow.window_name),
 )
 _CLOSE: Final[Prepared[Mapping[str, Any]]] = Prepared(_close, *_POSTED)
-_HOLD: Final[Prepared[Mapping[str, Any]]] = Prepared(
-    _hold_if_it_fits, *_POSTED, BudgetWindow.reserved, BudgetWindow.extra_until
+_RESERVE: Final[Prepared[Mapping[str, Any]]] = Prepared(
+    _reserve_if_it_fits, *_POSTED, BudgetWindow.reserved, BudgetWindow.extra_until
 )

@@ -63,15 +63,15 @@ _CHECKS: Final[tuple[tuple[str, str], ...]] = (
 )
 
 
-def find_faults() -> list[str]:
+def find_ledger_inconsistencies() -> list[str]:
     """What does not add up, a sentence each; empty if everything does. The schema states the rest of the rules.
 
     Raises:
         StoreUnavailable: the database is away.
     """
     with reading():
-        return [words.format(*row) for words, query in _CHECKS for row in _rows(query)]
+        return [template.format(*row) for template, query in _CHECKS for row in _fetch_rows(query)]
 
 
-def _rows(query: str) -> Iterator[Any]:
+def _fetch_rows(query: str) -> Iterator[Any]:
     yield from database.execute_sql(query).fetchall()

@@ -11,13 +11,13 @@ from uuid import UUID
 
 from peewee import chunked
 
-from domain.money.budgets import Scope, Window, hours_of
+from domain.money.budgets import Scope, Window, hour_starts
 from models.db.database import reading
 from models.service_tables import SettledSum
 
 QUARTER_S: Final = 900
 """Seconds that one sum covers: every time zone's hours begin with a quarter of UTC's."""
-_AT_ONCE: Final = 500
+_CHUNK_SIZE: Final = 500
 
 
 def spent_by_day(days: Sequence[Window], scope: Scope, subjects: Collection[str]) -> Mapping[str, Sequence[int]]:
@@ -28,10 +28,10 @@ def spent_by_day(days: Sequence[Window], scope: Scope, subjects: Collection[str]
     """
     stored = {UUID(subject).hex if scope is Scope.USER else subject: subject for subject in subjects}
     bounds = [*(day.starts_at for day in days), days[-1].ends_at]
-    found: dict[str, list[int]] = {}
-    for some in chunked(stored, _AT_ONCE):
-        found |= _sums(SettledSum.subject, bounds, SettledSum.scope == scope, SettledSum.subject.in_(some))
-    return {subject: found.get(name, [0] * len(days)) for name, subject in stored.items()}
+    totals: dict[str, list[int]] = {}
+    for chunk in chunked(stored, _CHUNK_SIZE):
+        totals |= _sum_between(SettledSum.subject, bounds, SettledSum.scope == scope, SettledSum.subject.in_(chunk))
+    return {subject: totals.get(name, [0] * len(days)) for name, subject in stored.items()}
 
 
 def spent_by_hour(
@@ -50,16 +50,16 @@ def spent_by_hour(
         where.append(SettledSum.subject == user_id.hex)
     if tenant is not None:
         where.append(SettledSum.tenant == tenant)
-    return _sums(SettledSum.tenant, [*hours_of(day), day.ends_at], *where)
+    return _sum_between(SettledSum.tenant, [*hour_starts(day), day.ends_at], *where)
 
 
-def _sums(key: Any, bounds: Sequence[datetime], *where: Any) -> dict[str, list[int]]:
+def _sum_between(key: Any, bounds: Sequence[datetime], *where: Any) -> dict[str, list[int]]:
     """Millicredits between each two bounds, by `key`."""
     quarters = [int(bound.timestamp()) // QUARTER_S for bound in bounds]
     query: Any = SettledSum.select(key, SettledSum.quarter, SettledSum.amount)
     query = query.where(SettledSum.quarter >= quarters[0], SettledSum.quarter < quarters[-1], *where)
-    found: dict[str, list[int]] = defaultdict(lambda: [0] * (len(bounds) - 1))
+    totals: dict[str, list[int]] = defaultdict(lambda: [0] * (len(bounds) - 1))
     with reading():
         for name, quarter, amount in query.tuples():
-            found[name][bisect_right(quarters, quarter) - 1] += amount
-    return dict(found)
+            totals[name][bisect_right(quarters, quarter) - 1] += amount
+    return dict(totals)

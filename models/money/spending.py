@@ -21,15 +21,15 @@ class Spending:
     open: Millicredits
 
 
-def spending_since(moment: datetime) -> Spending:
+def spending_since(since: datetime) -> Spending:
     """What attempts made since `moment` cost.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    recent = Attempt.created_at >= moment
+    recent = Attempt.created_at >= since
     unsettled = Attempt.settled_at.is_null() & (Attempt.state != AttemptState.OPEN)
     with reading():
         billed = Attempt.select(fn.coalesce(fn.sum(Attempt.billed), 0)).where(recent).scalar()
-        held = Attempt.select(fn.coalesce(fn.sum(Attempt.estimate), 0)).where(recent, unsettled).scalar()
-    return Spending(Millicredits(int(billed)), Millicredits(int(held)))
+        estimated = Attempt.select(fn.coalesce(fn.sum(Attempt.estimate), 0)).where(recent, unsettled).scalar()
+    return Spending(Millicredits(int(billed)), Millicredits(int(estimated)))

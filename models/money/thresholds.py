@@ -10,7 +10,7 @@ from typing import Any
 
 from peewee import Case
 
-from domain.money.budgets import BudgetKey, parse_budget_key, reached
+from domain.money.budgets import BudgetKey, parse_budget_key, reached_thresholds
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
 from models.money.ledger import Refusal, limit_at
@@ -40,37 +40,37 @@ def is_any_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: 
         return bool(thresholds) and bool(_crossed(thresholds, window_names, now))
 
 
-def take_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> list[Crossed]:
+def claim_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> list[Crossed]:
     """What is to be told, which nobody else gets. Call it in a transaction."""
-    taken = []
+    claimed = []
     for row in _crossed(thresholds, window_names, now):
-        there = reached(thresholds, row["reserved"] + row["spent"], row["limit"])
-        percents = [percent for percent in there if row["fired"] < percent]
-        place = (BudgetWindow.budget == row["budget"]) & (BudgetWindow.window_name == row["window_name"])
-        mine = BudgetWindow.update(fired=percents[-1]).where(place, BudgetWindow.fired == row["fired"]).execute()
-        if mine:
+        passed = reached_thresholds(thresholds, row["reserved"] + row["spent"], row["limit"])
+        percents = [percent for percent in passed if row["fired"] < percent]
+        is_window = (BudgetWindow.budget == row["budget"]) & (BudgetWindow.window_name == row["window_name"])
+        updated = BudgetWindow.update(fired=percents[-1]).where(is_window, BudgetWindow.fired == row["fired"]).execute()
+        if updated:
             key = parse_budget_key(row["budget"])
-            taken.append(
+            claimed.append(
                 Crossed(key, row["window_name"], percents, row["limit"], row["reserved"], row["spent"]),
             )
-    return taken
+    return claimed
 
 
-def is_new(refusal: Refusal) -> bool:
+def is_unreported(refusal: Refusal) -> bool:
     """True if nobody was told yet that something does not fit in a window, or not since its limit was changed."""
     with reading():
-        return bool(BudgetWindow.select().where(_untold(refusal)).exists())
+        return bool(BudgetWindow.select().where(_unreported(refusal)).exists())
 
 
-def take_exhausted(refusal: Refusal, now: datetime) -> bool:
+def claim_exhausted(refusal: Refusal, now: datetime) -> bool:
     """Take it on oneself to tell of that; False if somebody else has."""
     with transaction():
-        return bool(BudgetWindow.update(exhausted_at=now).where(_untold(refusal)).execute())
+        return bool(BudgetWindow.update(exhausted_at=now).where(_unreported(refusal)).execute())
 
 
-def _untold(refusal: Refusal) -> Any:
-    its = (BudgetWindow.budget == str(refusal.key)) & (BudgetWindow.window_name == refusal.window.name)
-    return its & BudgetWindow.exhausted_at.is_null()
+def _unreported(refusal: Refusal) -> Any:
+    is_window = (BudgetWindow.budget == str(refusal.key)) & (BudgetWindow.window_name == refusal.window.name)
+    return is_window & BudgetWindow.exhausted_at.is_null()
 
 
 def _crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> list[dict[str, Any]]:
@@ -83,11 +83,11 @@ def _crossing(thresholds: tuple[int, ...], windows: int) -> Prepared[dict[str, A
 
     def make(now: Any, *window_names: Any) -> Any:
         limit = limit_at(now)
-        following = Case(None, [(BudgetWindow.fired < percent, percent) for percent in thresholds])
-        is_crossed = (BudgetWindow.reserved + BudgetWindow.spent) * 100 >= limit * following
+        next_threshold = Case(None, [(BudgetWindow.fired < percent, percent) for percent in thresholds])
+        is_crossed = (BudgetWindow.reserved + BudgetWindow.spent) * 100 >= limit * next_threshold
         columns = (BudgetWindow.budget, BudgetWindow.window_name, BudgetWindow.fired, BudgetWindow.reserved)
         query = BudgetWindow.select(*columns, BudgetWindow.spent, limit.alias("limit"))
-        its = BudgetWindow.window_name.in_(window_names)
-        return query.where(its, limit > 0, is_crossed).order_by(BudgetWindow.budget).dicts()
+        is_current = BudgetWindow.window_name.in_(window_names)
+        return query.where(is_current, limit > 0, is_crossed).order_by(BudgetWindow.budget).dicts()
 
     return Prepared(make, BudgetWindow.extra_until, *[BudgetWindow.window_name] * windows)

@@ -26,14 +26,14 @@ from domain.money.budgets import Period, Window, window_at
 from models.db.database import database, is_postgres, reading
 from models.tables import Attempt, Document, Job
 
-MOST_ROWS: Final = 10_000
+MAX_ROWS: Final = 10_000
 NO_TAG: Final = "(no tag)"
 NO_TOKEN: Final = "(no token)"
 """What came as a message, or was ordered before migration 0018."""
 TOTAL: Final = "total"
 
 
-class By(StrEnum):
+class GroupBy(StrEnum):
     """How the rows of a usage report are grouped."""
 
     DAY = "day"
@@ -46,7 +46,7 @@ class By(StrEnum):
 
 
 @dataclass(frozen=True)
-class Span:
+class UsageFilter:
     """Which settlements count.
 
     Args:
@@ -105,7 +105,7 @@ class Usage:
 
     total: UsageRow
     rows: Sequence[UsageRow]
-    left_off: int
+    omitted: int
 
 
 @dataclass(frozen=True)
@@ -124,13 +124,13 @@ _WAS_CACHED: Final = (
     (Attempt.provenance == Provenance.REAL) & (Attempt.billed == 0) & (Job.provenance == Provenance.CACHED)
 )
 # A key of the report as SQL, and as text for people. A tag's key is the order's whole list of tags.
-_KEYS: Final[Mapping[By, Any]] = {
-    By.TENANT: Job.tenant,
-    By.USER: Document.user_id,
-    By.TOKEN: fn.coalesce(Job.token, NO_TOKEN),
-    By.TAG: Job.tags.cast("TEXT"),
-    By.TIER: Job.tier,
-    By.PROVENANCE: Case(None, [(_WAS_CACHED, Provenance.CACHED.value)], Attempt.provenance),
+_KEYS: Final[Mapping[GroupBy, Any]] = {
+    GroupBy.TENANT: Job.tenant,
+    GroupBy.USER: Document.user_id,
+    GroupBy.TOKEN: fn.coalesce(Job.token, NO_TOKEN),
+    GroupBy.TAG: Job.tags.cast("TEXT"),
+    GroupBy.TIER: Job.tier,
+    GroupBy.PROVENANCE: Case(None, [(_WAS_CACHED, Provenance.CACHED.value)], Attempt.provenance),
 }
 _PAGES: Final = Case(
     None,
@@ -139,40 +139,40 @@ _PAGES: Final = Case(
 )
 
 
-def usage(by: By, span: Span, calendar: Calendar) -> Usage:
+def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage:
     """What was settled in a span. A document with several tags is in the row of each.
 
     Raises:
         StoreUnavailable: the database is away.
     """
-    where = _where(span)
+    where = _conditions(filters)
     with reading():
-        buckets = _days_with_usage(where, calendar.zone) if by is By.DAY else _dollar_buckets(calendar)
-        key = _bucket_of(buckets) if by is By.DAY else _KEYS[by]
-        billed = _billed(where, key, buckets)
-        counts = _counts(where, key)
-        everything = _counts(where, Value(1))
+        buckets = _days_with_usage(where, calendar.zone) if by is GroupBy.DAY else _price_buckets(calendar)
+        key = _bucket_expression(buckets) if by is GroupBy.DAY else _KEYS[by]
+        billed = _sum_billed(where, key, buckets)
+        counts = _count_documents(where, key)
+        total_counts = _count_documents(where, Value(1))
     rows: dict[str, UsageRow] = {}
     for (raw, bucket), amount in billed.items():
-        for name in _names(by, raw, buckets):
+        for name in _row_keys(by, raw, buckets):
             row = rows.setdefault(name, UsageRow(name))
             row.billed += amount
             row.usd += to_usd(amount, calendar.usd_per_credit(buckets.day(bucket)))
     for raw, (documents, pages) in counts.items():
-        for name in _names(by, raw, buckets):
+        for name in _row_keys(by, raw, buckets):
             # What was settled between the two questions is in the second answer alone.
             row = rows.setdefault(name, UsageRow(name))
             row.documents += documents
             row.pages += pages
-    documents, pages = everything.get(1, (0, 0))
+    documents, pages = total_counts.get(1, (0, 0))
     total = UsageRow(TOTAL, documents, pages, sum(billed.values()))
     for (_, bucket), amount in billed.items():
         total.usd += to_usd(amount, calendar.usd_per_credit(buckets.day(bucket)))
-    ordered = sorted(rows.values(), key=lambda row: row.key if by is By.DAY else (-row.billed, row.key))
-    return Usage(total, ordered[:MOST_ROWS], max(0, len(ordered) - MOST_ROWS))
+    ordered = sorted(rows.values(), key=lambda row: row.key if by is GroupBy.DAY else (-row.billed, row.key))
+    return Usage(total, ordered[:MAX_ROWS], max(0, len(ordered) - MAX_ROWS))
 
 
-def days_until(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:
+def recent_days(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:
     """The last `count` days, that of `now` included, oldest first."""
     days = [window_at(Period.DAY, now, zone)]
     while len(days) < count:
@@ -180,35 +180,35 @@ def days_until(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:
     return days[::-1]
 
 
-def _where(span: Span) -> list[Any]:
+def _conditions(filters: UsageFilter) -> list[Any]:
     where: list[Any] = [Attempt.settled_at.is_null(False)]
-    if span.since is not None:
-        where.append(Attempt.settled_at >= span.since)
-    if span.until is not None:
-        where.append(Attempt.settled_at < span.until)
-    if span.tenant is not None:
-        where.append(Job.tenant == span.tenant)
-    if span.user_id is not None:
-        where.append(Document.user_id == span.user_id)
+    if filters.since is not None:
+        where.append(Attempt.settled_at >= filters.since)
+    if filters.until is not None:
+        where.append(Attempt.settled_at < filters.until)
+    if filters.tenant is not None:
+        where.append(Job.tenant == filters.tenant)
+    if filters.user_id is not None:
+        where.append(Document.user_id == filters.user_id)
     return where
 
 
-def _joined(where: Sequence[Any], *columns: Any) -> Any:
+def _select_attempts(where: Sequence[Any], *columns: Any) -> Any:
     return Attempt.select(*columns).join(Job, JOIN.LEFT_OUTER).join(Document, JOIN.LEFT_OUTER).where(*where)
 
 
-def _billed(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple[Any, int], int]:
+def _sum_billed(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple[Any, int], int]:
     """Millicredits by key and bucket."""
-    bucket = _bucket_of(buckets)
-    named = (key.alias("report_key"), bucket.alias("bucket"))
-    query = _joined(where, *named, fn.sum(Attempt.billed)).group_by(SQL("report_key"), SQL("bucket"))
+    bucket = _bucket_expression(buckets)
+    columns = (key.alias("report_key"), bucket.alias("bucket"))
+    query = _select_attempts(where, *columns, fn.sum(Attempt.billed)).group_by(SQL("report_key"), SQL("bucket"))
     return {(raw, int(number)): int(amount) for raw, number, amount in query.tuples()}
 
 
-def _counts(where: Sequence[Any], key: Any) -> dict[Any, tuple[int, int]]:
+def _count_documents(where: Sequence[Any], key: Any) -> dict[Any, tuple[int, int]]:
     """Different documents, and the pages of their different jobs, by key."""
     columns = (key.alias("report_key"), Job.job_id, Job.document, _PAGES.alias("job_pages"))
-    jobs = _joined(where, *columns).distinct().alias("jobs")
+    jobs = _select_attempts(where, *columns).distinct().alias("jobs")
     query: Any = (
         Attempt.select(jobs.c.report_key, fn.count(jobs.c.document_id.distinct()), fn.sum(jobs.c.job_pages))
         .from_(jobs)
@@ -218,7 +218,7 @@ def _counts(where: Sequence[Any], key: Any) -> dict[Any, tuple[int, int]]:
 
 
 def _days_with_usage(where: Sequence[Any], zone: ZoneInfo) -> _Buckets:
-    first, last = _joined(where, fn.min(Attempt.settled_at), fn.max(Attempt.settled_at)).tuples().get()
+    first, last = _select_attempts(where, fn.min(Attempt.settled_at), fn.max(Attempt.settled_at)).tuples().get()
     days, bounds = [], []
     while first is not None and first <= last:
         window = window_at(Period.DAY, first, zone)
@@ -228,12 +228,12 @@ def _days_with_usage(where: Sequence[Any], zone: ZoneInfo) -> _Buckets:
     return _Buckets(days, bounds)
 
 
-def _dollar_buckets(calendar: Calendar) -> _Buckets:
+def _price_buckets(calendar: Calendar) -> _Buckets:
     noons = [datetime(day.year, day.month, day.day, 12, tzinfo=calendar.zone) for day in calendar.dollar_days]
     return _Buckets(calendar.dollar_days, [window_at(Period.DAY, noon, calendar.zone).starts_at for noon in noons])
 
 
-def _bucket_of(buckets: _Buckets) -> Any:
+def _bucket_expression(buckets: _Buckets) -> Any:
     """The number of the bucket that an attempt was settled in, as SQL."""
     bounds = [format_utc(bound) for bound in buckets.bounds]
     if not bounds:
@@ -246,19 +246,19 @@ def _bucket_of(buckets: _Buckets) -> Any:
     return fn.bucket_of(Attempt.settled_at)
 
 
-def _names(by: By, raw: Any, buckets: _Buckets) -> Iterable[str]:
+def _row_keys(by: GroupBy, raw: Any, buckets: _Buckets) -> Iterable[str]:
     """The rows that a key belongs to."""
     match by:
-        case By.DAY:
+        case GroupBy.DAY:
             return (buckets.day(int(raw)).isoformat(),)
-        case By.TAG:
+        case GroupBy.TAG:
             tags = json.loads(raw) if isinstance(raw, str) else raw
             return set(tags) or {NO_TAG}
-        case By.USER:
-            return (_user(raw),)
+        case GroupBy.USER:
+            return (_format_user_id(raw),)
         case _:
             return (str(raw),)
 
 
-def _user(raw: Any) -> str:
+def _format_user_id(raw: Any) -> str:
     return str(UUID(str(raw)))

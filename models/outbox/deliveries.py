@@ -10,7 +10,7 @@ from typing import Any, Final
 from uuid import UUID, uuid4
 
 from domain.errors import NotFound
-from models.admin.audit_log import What, record_change
+from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared, create_once
 from models.db.database import reading, transaction
 from models.tables import Delivery
@@ -32,7 +32,7 @@ def is_given_up(delivery: Delivery, now: datetime, *, refused: bool = False) -> 
 
 
 @dataclass(frozen=True)
-class About:
+class EventSubject:
     """What an event is about: a tenant's job or batch, or, with nothing said, the service.
 
     Of an event that is about no job whoever makes it sees to it that it is made once.
@@ -53,7 +53,7 @@ def targets_of(callback_url: str | None, *, exchange: bool) -> Sequence[str]:
 
 
 def add_deliveries(
-    about: About, event_type: str, bodies: dict[str, str], now: datetime, *, due_at: datetime | None = None
+    subject: EventSubject, event_type: str, bodies: dict[str, str], now: datetime, *, due_at: datetime | None = None
 ) -> Sequence[UUID]:
     """Make an event due for each target, once. Call it in the transaction that makes the event true.
 
@@ -64,16 +64,16 @@ def add_deliveries(
     Returns:
         The ids of the deliveries that were made; none if the event was known already.
     """
-    made = []
+    created_ids = []
     with transaction():
         for target, body in bodies.items():
             delivery_id = uuid4()
             added = create_once(
                 Delivery,
                 delivery_id=delivery_id,
-                job=about.job_id,
-                batch_id=about.batch_id,
-                tenant=about.tenant,
+                job=subject.job_id,
+                batch_id=subject.batch_id,
+                tenant=subject.tenant,
                 event_type=event_type,
                 target=target,
                 body=body,
@@ -81,8 +81,8 @@ def add_deliveries(
                 due_at=due_at or now,
             )
             if added is not None:
-                made.append(delivery_id)
-    return made
+                created_ids.append(delivery_id)
+    return created_ids
 
 
 def find_open(delivery_id: UUID) -> Delivery | None:
@@ -97,7 +97,7 @@ _OPEN: Final[Prepared[Delivery]] = Prepared(
 )
 
 
-SENT_AGAIN_EVERY: Final = timedelta(minutes=1)
+MIN_RESEND_INTERVAL: Final = timedelta(minutes=1)
 
 
 class DeliveryState(StrEnum):
@@ -109,7 +109,7 @@ class DeliveryState(StrEnum):
 
 
 @dataclass(frozen=True)
-class WantedDeliveries:
+class DeliveryFilter:
     """Which deliveries to receivers; None is any. Those to the events exchange are nobody's."""
 
     tenant: str | None = None
@@ -117,22 +117,22 @@ class WantedDeliveries:
     job_id: UUID | None = None
 
 
-_MOMENTS: Final[Mapping[DeliveryState, Any]] = {
+_TIMESTAMP_BY_STATE: Final[Mapping[DeliveryState, Any]] = {
     DeliveryState.OPEN: Delivery.due_at,
     DeliveryState.DELIVERED: Delivery.delivered_at,
     DeliveryState.GIVEN_UP: Delivery.given_up_at,
 }
 
 
-def list_deliveries(wanted: WantedDeliveries, limit: int) -> Sequence[Delivery]:
+def list_deliveries(filters: DeliveryFilter, limit: int) -> Sequence[Delivery]:
     """Deliveries to receivers, newest first."""
     query = Delivery.select().where(Delivery.target != EVENTS)
-    if wanted.state is not None:
-        query = query.where(_MOMENTS[wanted.state].is_null(False))
-    if wanted.job_id is not None:
-        query = query.where(Delivery.job == wanted.job_id)
-    if wanted.tenant is not None:
-        query = query.where(Delivery.tenant == wanted.tenant)
+    if filters.state is not None:
+        query = query.where(_TIMESTAMP_BY_STATE[filters.state].is_null(False))
+    if filters.job_id is not None:
+        query = query.where(Delivery.job == filters.job_id)
+    if filters.tenant is not None:
+        query = query.where(Delivery.tenant == filters.tenant)
     with reading():
         return list(query.order_by(Delivery.created_at.desc(), Delivery.delivery_id).limit(limit))
 
@@ -159,7 +159,7 @@ def get_delivery(delivery_id: UUID, tenant: str | None) -> Delivery:
         return found
 
 
-def send_again(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) -> bool:
+def resend(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) -> bool:
     """Make a delivery due once more that was delivered or given up: the same event, with the same id.
 
     Args:
@@ -170,7 +170,7 @@ def send_again(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) 
         use us to flood a receiver.
     """
     with transaction():
-        again = (
+        updated = (
             Delivery.update(
                 due_at=due_at, delivered_at=None, given_up_at=None, last_error=None, tries=0, retried_at=now
             )
@@ -178,23 +178,23 @@ def send_again(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) 
                 Delivery.delivery_id == delivery_id,
                 Delivery.body != "",
                 Delivery.due_at.is_null(),
-                Delivery.retried_at.is_null() | (Delivery.retried_at < now - SENT_AGAIN_EVERY),
+                Delivery.retried_at.is_null() | (Delivery.retried_at < now - MIN_RESEND_INTERVAL),
             )
             .execute()
         )
-        if again:
-            record_change(What.DELIVERY_AGAIN, str(delivery_id), who=who, now=now)
-    return bool(again)
+        if updated:
+            record_change(ChangeKind.DELIVERY_RESENT, str(delivery_id), who=who, now=now)
+    return bool(updated)
 
 
-def delivered(delivery_id: UUID, now: datetime) -> None:
+def mark_delivered(delivery_id: UUID, now: datetime) -> None:
     """It arrived."""
     # Nothing else knows of it, and PostgreSQL may have been restarted meanwhile: this connects anew.
     with transaction():
-        _ARRIVED.run(now, delivery_id)
+        _MARK_DELIVERED.run(now, delivery_id)
 
 
-_ARRIVED: Final[Prepared[Any]] = Prepared(
+_MARK_DELIVERED: Final[Prepared[Any]] = Prepared(
     lambda now, delivery_id: Delivery.update(
         delivered_at=now, due_at=None, last_error=None, tries=Delivery.tries + 1
     ).where(Delivery.delivery_id == delivery_id, Delivery.due_at.is_null(False)),
@@ -202,7 +202,7 @@ _ARRIVED: Final[Prepared[Any]] = Prepared(
 )
 
 
-def failed(delivery_id: UUID, error: str, *, now: datetime, due_at: datetime | None) -> None:
+def mark_failed(delivery_id: UUID, error: str, *, now: datetime, due_at: datetime | None) -> None:
     """It did not arrive; it is due again at `due_at`, or given up if that is None."""
     with transaction():
         Delivery.update(
@@ -221,7 +221,7 @@ def postpone(delivery_id: UUID, due_at: datetime) -> None:
         ).execute()
 
 
-def forget_old(before: datetime) -> int:
+def delete_old(before: datetime) -> int:
     """Remove events about no single document that were sent, or given up, before a moment; answers how many.
 
     A document's go with it (`models.storage.erasures`).
@@ -231,5 +231,5 @@ def forget_old(before: datetime) -> int:
         if not Delivery.select().where(old).exists():
             return 0
     with transaction():
-        gone: int = Delivery.delete().where(old).execute()
-    return gone
+        deleted: int = Delivery.delete().where(old).execute()
+    return deleted

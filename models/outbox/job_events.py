@@ -8,7 +8,7 @@ from uuid import UUID
 
 from domain.job.states import STATUS_003, JobState
 from domain.money.amounts import to_credits
-from domain.wire.events import DocumentData, EventType, cloud_event, encode
+from domain.wire.events import DocumentData, EventType, cloud_event, encode_event
 from models.jobs import attempts
 from models.outbox import deliveries, job_webhooks
 from models.storage.completeness import completeness_of
@@ -32,11 +32,11 @@ def announce(
         exchange: whether there is an events exchange.
         due_at: see `models.outbox.deliveries.add_deliveries`.
     """
-    body = encode(cloud_event(event_type, job.job_id, event_data(job), instance=instance, now=now))
+    body = encode_event(cloud_event(event_type, job.job_id, event_data(job), instance=instance, now=now))
     bodies = dict.fromkeys(deliveries.targets_of(job.callback_url, exchange=exchange), body)
-    about = deliveries.About(job.tenant, job.job_id)
-    made = deliveries.add_deliveries(about, event_type, bodies, now, due_at=due_at)
-    return [*made, *job_webhooks.tell(job, now, due_at=due_at)]
+    about = deliveries.EventSubject(job.tenant, job.job_id)
+    delivery_ids = deliveries.add_deliveries(about, event_type, bodies, now, due_at=due_at)
+    return [*delivery_ids, *job_webhooks.add_state_event(job, now, due_at=due_at)]
 
 
 def event_data(job: Job) -> DocumentData:

@@ -13,7 +13,7 @@ from domain.errors import NotFound
 from domain.job.states import JobState
 from domain.wire.sealing import seal, unseal
 from models.db.database import reading, transaction
-from models.outbox.deliveries import About, add_deliveries
+from models.outbox.deliveries import EventSubject, add_deliveries
 from models.tables import Job, JobWebhook, Result
 
 TARGET: Final = "webhook:"
@@ -61,7 +61,7 @@ def add_webhooks(job: Job, webhooks: Sequence[Webhook], now: datetime) -> None:
             output_format=webhook.output_format,
             sealed=webhook.sealed,
         )
-    _tell(job, PENDING, now)
+    _add_event(job, PENDING, now)
 
 
 def webhooks_of(job_id: UUID) -> Sequence[Webhook]:
@@ -72,7 +72,7 @@ def webhooks_of(job_id: UUID) -> Sequence[Webhook]:
     ]
 
 
-def tell(job: Job, now: datetime, *, due_at: datetime | None = None) -> Sequence[UUID]:
+def add_state_event(job: Job, now: datetime, *, due_at: datetime | None = None) -> Sequence[UUID]:
     """Make the event of a job's present state due for each of its webhooks that wants it, once.
 
     Call it in the transaction that makes it true; answers the deliveries that were made.
@@ -85,28 +85,28 @@ def tell(job: Job, now: datetime, *, due_at: datetime | None = None) -> Sequence
         return []
     if job.state == JobState.COMPLETED and Result.get(Result.job == job.job_id).failed_pages:
         event = PARTIAL
-    return _tell(job, event, now, due_at)
+    return _add_event(job, event, now, due_at)
 
 
-def _tell(job: Job, event: str, now: datetime, due_at: datetime | None = None) -> list[UUID]:
-    made: list[UUID] = []
-    about = About(job.tenant, job.job_id)
+def _add_event(job: Job, event: str, now: datetime, due_at: datetime | None = None) -> list[UUID]:
+    delivery_ids: list[UUID] = []
+    about = EventSubject(job.tenant, job.job_id)
     for webhook in JobWebhook.select().where(JobWebhook.job == job.job_id):
         if webhook.events is None or event in webhook.events:
             body = _body(webhook, event, now)
-            made += add_deliveries(about, event, {f"{TARGET}{webhook.webhook_id}": body}, now, due_at=due_at)
-    return made
+            delivery_ids += add_deliveries(about, event, {f"{TARGET}{webhook.webhook_id}": body}, now, due_at=due_at)
+    return delivery_ids
 
 
 def _body(webhook: JobWebhook, event: str, now: datetime) -> str:
     """The event as LlamaCloud posts it; its id stays the same over every try."""
-    said = {
+    payload = {
         "event_id": str(uuid5(webhook.webhook_id, event)),
         "event_type": event,
         "timestamp": now.timestamp(),
         "data": {"id": str(webhook.job_id), "job_id": str(webhook.job_id)},
     }
-    body = json.dumps(said)
+    body = json.dumps(payload)
     return body if webhook.output_format == "json" else json.dumps(body)
 
 
@@ -125,11 +125,11 @@ def webhook_of(target: str) -> JobWebhook:
 
 def urls_of(targets: Iterable[str]) -> dict[str, str]:
     """Where deliveries to targets go, by target; to nowhere if that was deleted with its document."""
-    asked = {target: UUID(target.removeprefix(TARGET)) for target in targets if target.startswith(TARGET)}
+    webhook_ids = {target: UUID(target.removeprefix(TARGET)) for target in targets if target.startswith(TARGET)}
     with reading():
-        rows = JobWebhook.select().where(JobWebhook.webhook_id.in_(list(asked.values()))) if asked else ()
+        rows = JobWebhook.select().where(JobWebhook.webhook_id.in_(list(webhook_ids.values()))) if webhook_ids else ()
         found = {row.webhook_id: row.url for row in rows}
-    return {target: found.get(asked[target], "") if target in asked else target for target in targets}
+    return {target: found.get(webhook_ids[target], "") if target in webhook_ids else target for target in targets}
 
 
 def reseal(secret_keys: Sequence[bytes]) -> int:

@@ -10,21 +10,21 @@ from typing import Any, Final
 import structlog
 
 from domain.clock import format_utc
-from domain.config.servers import without_query
+from domain.config.servers import redact_query
 from domain.money.amounts import Millicredits, to_credits
 from domain.money.settlement import DriftKind
 from domain.ratelimit.policy import Route
-from domain.wire.events import EventType, cloud_event, encode
+from domain.wire.events import EventType, cloud_event, encode_event
 from models.db.database import after_commit
 from models.money import drifts
 from models.outbox import deliveries
-from models.ratelimit.breakers import Change
+from models.ratelimit.breakers import BreakerChange
 from models.service_tables import Endpoint
 from models.tables import Attempt
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
-NAMES: Final = {Route.UPLOAD: "uploads", Route.CREATE: "parse requests", Route.READ: "status requests"}
+ROUTE_LABELS: Final = {Route.UPLOAD: "uploads", Route.CREATE: "parse requests", Route.READ: "status requests"}
 
 
 @dataclass(frozen=True)
@@ -39,11 +39,13 @@ class ServiceEvents:
     instance: str
     exchange: bool
 
-    def tell(self, event_type: EventType, subject: str, data: Mapping[str, Any], now: datetime) -> None:
+    def publish(self, event_type: EventType, subject: str, data: Mapping[str, Any], now: datetime) -> None:
         """Make an event due for the events exchange; the clock sends it."""
         if self.exchange:
             event = cloud_event(event_type, subject, data, instance=self.instance, now=now)
-            deliveries.add_deliveries(deliveries.About(), event_type, {deliveries.EVENTS: encode(event)}, now)
+            deliveries.add_deliveries(
+                deliveries.EventSubject(), event_type, {deliveries.EVENTS: encode_event(event)}, now
+            )
 
     def report_drift(
         self,
@@ -62,9 +64,9 @@ class ServiceEvents:
             billed: millicredits; None if the provider has not told.
             explanation: what is known about it.
         """
-        if not drifts.report(attempt, kind, billed, now=now, explanation=explanation):
+        if not drifts.record_drift(attempt, kind, billed, now=now, explanation=explanation):
             return False
-        said = {
+        fields = {
             "drift": kind.value,
             "job_id": str(attempt.job_id),
             "attempt_id": str(attempt.attempt_id),
@@ -73,46 +75,48 @@ class ServiceEvents:
             "billed_credits": None if billed is None else float(to_credits(billed)),
             "explanation": explanation,
         }
-        self.tell(EventType.DRIFT, str(attempt.job_id), said, now)
-        after_commit(_logged(log.error, "billing discrepancy", said))
+        self.publish(EventType.DRIFT, str(attempt.job_id), fields, now)
+        after_commit(_log_later(log.error, "billing discrepancy", fields))
         return True
 
     def endpoint_disabled(self, endpoint: Endpoint, now: datetime) -> None:
         """A receiver of events has failed for so long that nothing is posted to it any more."""
-        said = {
+        fields = {
             "endpoint_id": str(endpoint.endpoint_id),
             "tenant": endpoint.tenant,
-            "url": without_query(endpoint.url),
+            "url": redact_query(endpoint.url),
             "failing_since": format_utc(endpoint.failing_since),
             "failures": endpoint.failures,
             "last_error": endpoint.last_error,
         }
-        self.tell(EventType.ENDPOINT_DISABLED, str(endpoint.endpoint_id), said, now)
-        after_commit(_logged(log.error, "callback endpoint disabled", said))
+        self.publish(EventType.ENDPOINT_DISABLED, str(endpoint.endpoint_id), fields, now)
+        after_commit(_log_later(log.error, "callback endpoint disabled", fields))
 
-    def breaker_changed(self, change: Change) -> None:
+    def breaker_changed(self, change: BreakerChange) -> None:
         """An endpoint of the provider is not called any more, or again."""
         before, after = change.before, change.after
         if before.is_open == after.is_open and before.refused_key == after.refused_key:
             return
-        said = {"endpoint": change.route.value, "why": after.why or before.why}
+        fields = {"endpoint": change.route.value, "why": after.why or before.why}
         if after.is_open:
             data = {
-                **said,
+                **fields,
                 "cause": "unavailable" if after.refused_key is None else "credential_refused",
                 "next_try_at": format_utc(after.probe_at) if after.probe_at is not None else None,
             }
-            self.tell(EventType.DEGRADED, change.route.value, data, change.at)
-            words = f"{NAMES[change.route]} paused"
-            after_commit(_logged(log.error, words, said))
+            self.publish(EventType.DEGRADED, change.route.value, data, change.at)
+            message = f"{ROUTE_LABELS[change.route]} paused"
+            after_commit(_log_later(log.error, message, fields))
         else:
             lasted_s = (change.at - before.opened_at).total_seconds() if before.opened_at is not None else 0.0
-            self.tell(EventType.RECOVERED, change.route.value, {**said, "seconds": round(lasted_s, 3)}, change.at)
-            after_commit(_logged(log.info, f"{NAMES[change.route]} resumed", {**said, "seconds": round(lasted_s, 1)}))
+            self.publish(EventType.RECOVERED, change.route.value, {**fields, "seconds": round(lasted_s, 3)}, change.at)
+            after_commit(
+                _log_later(log.info, f"{ROUTE_LABELS[change.route]} resumed", {**fields, "seconds": round(lasted_s, 1)})
+            )
 
 
-def _logged(write: Callable[..., Any], words: str, said: Mapping[str, Any]) -> Callable[[], None]:
+def _log_later(write: Callable[..., Any], message: str, fields: Mapping[str, Any]) -> Callable[[], None]:
     def run() -> None:
-        write(words, **said)
+        write(message, **fields)
 
     return run

@@ -8,14 +8,14 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from domain.ratelimit.breaker import (
-    MOST_COUNTED,
-    PROBE_LIMIT,
+    MAX_SAMPLE,
     PROBE_PAUSE,
+    PROBE_TIMEOUT,
     WINDOW,
     Breaker,
     BreakerState,
-    SeenCall,
-    trips,
+    CallSample,
+    trip_reason,
 )
 from domain.ratelimit.policy import Opening, Outcome, Route
 from models.db.compiled_queries import Prepared
@@ -33,7 +33,7 @@ _COLUMNS = {
 
 
 @dataclass(frozen=True)
-class Change:
+class BreakerChange:
     """A breaker opened, or closed."""
 
     route: Route
@@ -43,7 +43,7 @@ class Change:
 
 
 @dataclass(frozen=True)
-class EndpointView:
+class EndpointStatus:
     """An endpoint's breaker, for people and for the router.
 
     Args:
@@ -54,7 +54,7 @@ class EndpointView:
     state: BreakerState
     breaker: Breaker
 
-    def keeps_out(self, now: datetime) -> bool:
+    def blocks_calls(self, now: datetime) -> bool:
         """True if nothing can go there now: it is open, and no call may try yet, or one is trying."""
         probe_at = self.breaker.probe_at
         return self.state is BreakerState.HALF_OPEN or (
@@ -62,12 +62,12 @@ class EndpointView:
         )
 
 
-def breaker_of(row: Pace) -> Breaker:
+def load_breaker(row: Pace) -> Breaker:
     """What a route's row says of its breaker."""
     return Breaker(**{field: getattr(row, column) for field, column in _COLUMNS.items()})
 
 
-def view_breakers(now: datetime) -> list[EndpointView]:
+def list_breakers(now: datetime) -> list[EndpointStatus]:
     """Every endpoint's breaker.
 
     Raises:
@@ -75,20 +75,20 @@ def view_breakers(now: datetime) -> list[EndpointView]:
     """
     with reading():
         rows = {row.name: row for row in _PACES.rows()}
-        return [_view(route, rows[route], now) for route in Route]
+        return [_status(route, rows[route], now) for route in Route]
 
 
 _PACES: Final[Prepared[Pace]] = Prepared(Pace.select)
 
 
-def _view(route: Route, row: Pace, now: datetime) -> EndpointView:
-    breaker = breaker_of(row)
-    return EndpointView(route, breaker.state(is_probed=breaker.is_open and _is_probed(row, now)), breaker)
+def _status(route: Route, row: Pace, now: datetime) -> EndpointStatus:
+    breaker = load_breaker(row)
+    return EndpointStatus(route, breaker.state(is_probed=breaker.is_open and _is_probed(row, now)), breaker)
 
 
-def next_try(row: Pace, now: datetime) -> Opening | None:
+def next_probe(row: Pace, now: datetime) -> Opening | None:
     """When a call may try an endpoint whose breaker is open; None if it is closed."""
-    breaker = breaker_of(row)
+    breaker = load_breaker(row)
     if breaker.probe_at is None:
         return None
     if _is_probed(row, now):
@@ -101,9 +101,9 @@ def begin_probe(row: Pace, slot_id: int) -> None:
     Pace.update(probe=slot_id).where(Pace.name == row.name).execute()
 
 
-def judge(
-    rows: Mapping[str, Pace], slot: Slot, outcome: Outcome, *, said: str, key_id: str, slow: timedelta, now: datetime
-) -> list[Change]:
+def record_outcome(
+    rows: Mapping[str, Pace], slot: Slot, outcome: Outcome, *, error: str, key_id: str, slow: timedelta, now: datetime
+) -> list[BreakerChange]:
     """What the end of a call changes.
 
     Args:
@@ -112,9 +112,9 @@ def judge(
         slow: a call that took longer is slow.
     """
     route = Route(slot.route)
-    before = breaker_of(rows[route])
+    before = load_breaker(rows[route])
     if outcome is Outcome.REFUSED:
-        return list(_changed(rows, Route, lambda breaker: breaker.opened(said, now, refused_key=key_id), now))
+        return list(_update(rows, Route, lambda breaker: breaker.opened(error, now, refused_key=key_id), now))
     assert slot.used_at is not None
     assert slot.done_at is not None
     is_bad = outcome is Outcome.FAILED or slot.done_at - slot.used_at > slow
@@ -123,49 +123,49 @@ def judge(
     if outcome is Outcome.UNKNOWN or (before.opened_at is not None and slot.used_at < before.opened_at):
         return []
     if outcome is Outcome.FAILED:
-        again = slot.slot_id == rows[route].probe
-        return list(_changed(rows, [route], lambda breaker: breaker.opened(before.why, now), now)) if again else []
+        was_probe = slot.slot_id == rows[route].probe
+        return list(_update(rows, [route], lambda breaker: breaker.opened(before.why, now), now)) if was_probe else []
     # The same key opened all of them.
     routes = [name for name in Route if name is route or rows[name].refused_key is not None]
     return close(rows, routes, now)
 
 
-def trip(rows: Mapping[str, Pace], route: Route, slow: timedelta, now: datetime) -> list[Change]:
+def trip(rows: Mapping[str, Pace], route: Route, slow: timedelta, now: datetime) -> list[BreakerChange]:
     """Open a closed breaker if the last calls say so."""
-    why = trips(_seen(route, rows[route], slow, now))
-    return [] if why is None else list(_changed(rows, [route], lambda breaker: breaker.opened(why, now), now))
+    why = trip_reason(_recent_calls(route, rows[route], slow, now))
+    return [] if why is None else list(_update(rows, [route], lambda breaker: breaker.opened(why, now), now))
 
 
-def close(rows: Mapping[str, Pace], routes: Sequence[Route], now: datetime) -> list[Change]:
+def close(rows: Mapping[str, Pace], routes: Sequence[Route], now: datetime) -> list[BreakerChange]:
     """Close those that are open."""
     still_open = [route for route in routes if rows[route].broken_at is not None]
-    return list(_changed(rows, still_open, lambda breaker: breaker.closed(now), now))
+    return list(_update(rows, still_open, lambda breaker: breaker.closed(now), now))
 
 
-def _changed(rows: Mapping[str, Pace], routes: Any, change: Any, now: datetime) -> Iterator[Change]:
+def _update(rows: Mapping[str, Pace], routes: Any, change: Any, now: datetime) -> Iterator[BreakerChange]:
     for route in routes:
-        before = breaker_of(rows[route])
+        before = load_breaker(rows[route])
         after: Breaker = change(before)
         values = {_COLUMNS[field]: value for field, value in asdict(after).items()}
         Pace.update(probe=None, **values).where(Pace.name == route).execute()
-        yield Change(route, before, after, now)
+        yield BreakerChange(route, before, after, now)
 
 
 def _is_probed(row: Pace, now: datetime) -> bool:
     return (
         row.probe is not None
         and Slot.select()
-        .where(Slot.slot_id == row.probe, Slot.used_at > now - PROBE_LIMIT, Slot.done_at.is_null())
+        .where(Slot.slot_id == row.probe, Slot.used_at > now - PROBE_TIMEOUT, Slot.done_at.is_null())
         .exists()
     )
 
 
-def _seen(route: Route, row: Pace, slow: timedelta, now: datetime) -> list[SeenCall]:
+def _recent_calls(route: Route, row: Pace, slow: timedelta, now: datetime) -> list[CallSample]:
     """The latest calls, and those that have been under way for too long."""
-    since = row.recovered_at or _EVER
+    since = row.recovered_at or _EPOCH
     latest = _ENDED.rows(route, since, now - WINDOW)
-    calls = [SeenCall(outcome == Outcome.FAILED, done_at - used_at > slow) for outcome, used_at, done_at in latest]
-    return [SeenCall(False, True)] * len(_HANGING.rows(route, since, now - slow)) + calls
+    calls = [CallSample(outcome == Outcome.FAILED, done_at - used_at > slow) for outcome, used_at, done_at in latest]
+    return [CallSample(False, True)] * len(_HANGING.rows(route, since, now - slow)) + calls
 
 
 def _begun(route: Any, since: Any) -> Any:
@@ -175,11 +175,11 @@ def _begun(route: Any, since: Any) -> Any:
 
 
 def _ended(route: Any, since: Any, after: Any) -> Any:
-    told = Slot.outcome.in_([Outcome.OK, Outcome.BUSY, Outcome.FAILED])
-    return _begun(route, since).where(Slot.done_at > after, told).order_by(Slot.done_at.desc()).limit(MOST_COUNTED)
+    counted = Slot.outcome.in_([Outcome.OK, Outcome.BUSY, Outcome.FAILED])
+    return _begun(route, since).where(Slot.done_at > after, counted).order_by(Slot.done_at.desc()).limit(MAX_SAMPLE)
 
 
-_EVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _ENDED: Final[Prepared[tuple[str, datetime, datetime]]] = Prepared(_ended, Slot.route, Slot.used_at, Slot.done_at)
 _HANGING: Final[Prepared[Any]] = Prepared(
     lambda route, since, before: _begun(route, since).where(Slot.done_at.is_null(), Slot.used_at < before),

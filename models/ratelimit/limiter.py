@@ -20,78 +20,78 @@ from domain.clock import Clock
 from domain.job.states import JobState
 from domain.ratelimit.breaker import WINDOW
 from domain.ratelimit.policy import (
+    PERMIT_LEASE,
     PUBLISHED,
-    SLOT_LEASE,
     Gate,
     Learned,
     Limits,
     Opening,
     Outcome,
     Route,
-    hold_s,
     is_trusted,
     opens_at,
+    pause_s,
 )
 from domain.settings import Rate
 from models.db.compiled_queries import Prepared, PreparedUpdate, create
 from models.db.database import is_postgres, reading, transaction, writing
 from models.jobs.records import message_columns
 from models.ratelimit import breakers
-from models.ratelimit.breakers import Change
-from models.ratelimit.call_log import forget
-from models.ratelimit.overrides import in_force
-from models.ratelimit.permit_leases import SlotLeases
+from models.ratelimit.breakers import BreakerChange
+from models.ratelimit.call_log import archive_calls
+from models.ratelimit.overrides import effective_limits
+from models.ratelimit.permit_leases import PermitLeases
 from models.ratelimit.permits import (
     GRACE,
     StoredCalls,
+    build_gate,
     clamp,
-    gate_of,
-    learned_of,
-    make_due,
-    most_went_through,
-    return_orphans,
-    routes_waited_for,
+    count_busiest_window,
+    count_last_window,
+    delete_unneeded,
+    load_learned,
+    reschedule_job,
+    routes_with_waiters,
     standing,
-    waiting_slots,
+    waiting_permits,
     wake_senders,
-    went_through_last,
 )
 from models.service_tables import Pace, Slot
 from models.tables import Job
 
-MOVED_AT_ONCE: Final = 200
+REPLAN_BATCH: Final = 200
 """How many slots are promised new times at once; the later ones follow, since the clock looks again."""
-WORTH_MOVING: Final = timedelta(milliseconds=20)
-KEPT: Final = timedelta(hours=1)
+MIN_RESCHEDULE: Final = timedelta(milliseconds=20)
+CALL_RETENTION: Final = timedelta(hours=1)
 """How long an ended call keeps its slot, longer than any window counts it: for the metrics."""
-TWICE: Final = timedelta(seconds=1)
+DUPLICATE_DELAY: Final = timedelta(seconds=1)
 """How long a second question about a job waits while the first is being asked."""
-HELD_UP: Final = timedelta(seconds=60)
+HUNG_AFTER: Final = timedelta(seconds=60)
 """After so long, who has a call under way may make another: the first probably hangs."""
 RATE_LIMITED: Final = "rate_limited"
 """The message code of a job that waits for a permit."""
-UNDER_WAY: Final = "an earlier request is still in progress"
+IN_PROGRESS: Final = "an earlier request is still in progress"
 SLOW_S: Final = 20.0
 """A call that takes longer is slow, seconds; an upload may take `SLOW_UPLOAD` times as long."""
 SLOW_UPLOAD: Final = 6
 
 
 @dataclass(frozen=True)
-class Taken:
+class Granted:
     """The call may go now."""
 
-    slot_id: int
+    permit_id: int
 
 
 @dataclass(frozen=True)
-class Promised:
+class Scheduled:
     """The call may go at `at`; the job is due then. `why` says what it waits for."""
 
     at: datetime
     why: str
 
 
-class Pacer:
+class RateLimiter:
     """Hands out slots.
 
     Args:
@@ -109,17 +109,17 @@ class Pacer:
         published: dict[Route, Rate] | None = None,
         *,
         slow_s: float = SLOW_S,
-        on_change: Callable[[Change], None] | None = None,
+        on_change: Callable[[BreakerChange], None] | None = None,
     ) -> None:
         self.limits = limits
-        self.leases = SlotLeases(clock)
+        self.leases = PermitLeases(clock)
         self._clock = clock
         self._published = PUBLISHED if published is None else published
         self._slow = {route: timedelta(seconds=slow_s) for route in Route}
         self._slow[Route.UPLOAD] *= SLOW_UPLOAD
         self._on_change = on_change
 
-    def take(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Taken | Promised:
+    def acquire(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Granted | Scheduled:
         """Take a holder's slot if its call may go now; else it is promised, and the job is due at its time.
 
         Asking again gives the same slot. Call it outside any transaction.
@@ -128,7 +128,7 @@ class Pacer:
             StoreUnavailable: the database is away; nothing may go.
         """
         with self._locked() as (rows, now):
-            mine = standing(route, holder, now - HELD_UP)
+            mine = standing(route, holder, now - HUNG_AFTER)
             if mine.twice:
                 return _put_off(route, job_id, now)
             if mine.oldest is not None and now - mine.oldest > self._slow[route] and rows[route].broken_at is None:
@@ -142,8 +142,8 @@ class Pacer:
                 return _promise(route, holder, job_id, mine.slot_id, opening)
             taken = _use(route, holder, job_id, mine.slot_id, now)
             if rows[route].broken_at is not None:
-                breakers.begin_probe(rows[route], taken.slot_id)
-        self.leases.hold(taken.slot_id)
+                breakers.begin_probe(rows[route], taken.permit_id)
+        self.leases.hold(taken.permit_id)
         return taken
 
     def finish(
@@ -152,7 +152,7 @@ class Pacer:
         outcome: Outcome = Outcome.OK,
         *,
         retry_after_s: float | None = None,
-        said: str = "",
+        error: str = "",
         key_id: str = "",
     ) -> None:
         """The call of a slot has ended.
@@ -182,14 +182,14 @@ class Pacer:
             slot.done_at = max(now, slot.used_at)
             _SLOT.run({"outcome": slot.outcome, "done_at": slot.done_at}, slot_id)
             slow = self._slow[Route(slot.route)]
-            changes = breakers.judge(rows, slot, outcome, said=said, key_id=key_id, slow=slow, now=now)
+            changes = breakers.record_outcome(rows, slot, outcome, error=error, key_id=key_id, slow=slow, now=now)
             if outcome is Outcome.BUSY:
                 self._learn_from_refusal(rows, slot, retry_after_s, now)
             self._tell(changes, rows)
             for route in {Route(slot.route)} if outcome is Outcome.BUSY else {change.route for change in changes}:
                 self._replan(route, rows, now)
 
-    def close_breakers(self, *, other_key_than: str | None = None) -> None:
+    def close_breakers(self, *, unless_key: str | None = None) -> None:
         """A person has mended what kept us out: every endpoint may be called again.
 
         Args:
@@ -200,15 +200,13 @@ class Pacer:
                 return
         with self._locked() as (rows, now):
             routes = [
-                route
-                for route in Route
-                if other_key_than is None or rows[route].refused_key not in {None, other_key_than}
+                route for route in Route if unless_key is None or rows[route].refused_key not in {None, unless_key}
             ]
             self._tell(breakers.close(rows, routes, now), rows)
-            for route in routes_waited_for():
+            for route in routes_with_waiters():
                 self._replan(route, rows, now)
 
-    def _tell(self, changes: Sequence[Change], rows: dict[str, Pace]) -> None:
+    def _tell(self, changes: Sequence[BreakerChange], rows: dict[str, Pace]) -> None:
         """Read again what was changed, and tell of it."""
         if not changes:
             return
@@ -224,13 +222,13 @@ class Pacer:
         """How far away a promised time is, by the clock that promised it; below 0 once it has passed."""
         return (moment - self._clock()).total_seconds()
 
-    def give_back(self, slot_id: int) -> None:
+    def release(self, slot_id: int) -> None:
         """No call was made: the slot returns."""
         self.leases.release(slot_id)
         with transaction():
             Slot.delete().where(Slot.slot_id == slot_id, Slot.done_at.is_null()).execute()
 
-    def tidy(self, *, local: bool = False) -> None:
+    def maintain(self, *, local: bool = False) -> None:
         """Return slots that nobody will use, and move those who wait forward where that makes room.
 
         Args:
@@ -240,20 +238,20 @@ class Pacer:
             StoreUnavailable: the database is away.
         """
         with reading():
-            if not routes_waited_for():
+            if not routes_with_waiters():
                 return
         with self._locked() as (rows, now):
-            return_orphans(local, now)
-            for route in routes_waited_for():
+            delete_unneeded(local, now)
+            for route in routes_with_waiters():
                 self._learn_from_answers(route, rows)
                 self._replan(route, rows, now)
 
-    def reset(self, change: Callable[[dict[str, Pace], datetime], None]) -> None:
+    def reconfigure(self, change: Callable[[dict[str, Pace], datetime], None]) -> None:
         """Change what is set, under the lock, and promise new times to whoever waits."""
         with self._locked() as (rows, now):
             change(rows, now)
             rows = _rows()
-            for route in routes_waited_for():
+            for route in routes_with_waiters():
                 self._replan(route, rows, now)
 
     @contextmanager
@@ -278,29 +276,32 @@ class Pacer:
                         changes[field] = moment - (seen - now)
                 _ROW.run(changes, name)
             rows.update(_rows())
-            for route in routes_waited_for():
+            for route in routes_with_waiters():
                 self._replan(route, rows, now)
         elif now - seen > timedelta(seconds=1) or rows[Route.CREATE].seen_at is None:
             _ROW.run({"seen_at": now}, Route.CREATE)
             self.leases.expire(now)
-            forget(now - max(KEPT, self._longest(rows)))
+            archive_calls(now - max(CALL_RETENTION, self._longest(rows)))
 
     def _gate(self, route: Route, rows: dict[str, Pace], calls: StoredCalls, now: datetime) -> Gate:
-        return gate_of(route, rows, in_force(self.limits, rows), self._published[route], calls, now)
+        return build_gate(route, rows, effective_limits(self.limits, rows), self._published[route], calls, now)
 
     def _longest(self, rows: dict[str, Pace]) -> timedelta:
-        limits = in_force(self.limits, rows)
+        limits = effective_limits(self.limits, rows)
         rates = [*limits.hourly, *(rate for windows in limits.routes.values() for rate in windows)]
         return max(WINDOW, *(timedelta(seconds=rate.seconds) for rate in rates))
 
     def _learn_from_answers(self, route: Route, rows: dict[str, Pace]) -> None:
         """Remember how many good answers there were in a window. Those who had them did not hold the lock."""
-        row, windows = rows[route], in_force(self.limits, rows).routes[route]
-        before = learned_of(row, windows)
-        told = route in self.limits.told or row.override is not None
-        if before.known(trusted=is_trusted(route, windows, self._published[route], before.proven, told=told)) is None:
+        row, windows = rows[route], effective_limits(self.limits, rows).routes[route]
+        before = load_learned(row, windows)
+        told = route in self.limits.explicit or row.override is not None
+        if (
+            before.safe_rate(trusted=is_trusted(route, windows, self._published[route], before.proven, explicit=told))
+            is None
+        ):
             return
-        after = before.after_success(went_through_last(route, timedelta(seconds=before.window_s)))
+        after = before.after_success(count_last_window(route, timedelta(seconds=before.window_s)))
         if after != before:
             _change(route, rows, _learned_columns(after))
 
@@ -309,12 +310,12 @@ class Pacer:
     ) -> None:
         """Remember what a 429 teaches, and that nothing goes for a while."""
         route = Route(slot.route)
-        before = learned_of(rows[route], in_force(self.limits, rows).routes[route])
+        before = load_learned(rows[route], effective_limits(self.limits, rows).routes[route])
         assert slot.used_at is not None
         # Only calls that the provider must have counted in one window: never more than its limit.
-        went_through = most_went_through(route, timedelta(seconds=before.window_s), now)
+        went_through = count_busiest_window(route, timedelta(seconds=before.window_s), now)
         after = before.after_refusal(went_through, slot.used_at, now)
-        until, held = now + timedelta(seconds=hold_s(retry_after_s)), rows[route].hold_until
+        until, held = now + timedelta(seconds=pause_s(retry_after_s)), rows[route].hold_until
         changes: dict[str, Any] = {"hold_until": until if held is None else max(held, until)}
         _change(route, rows, changes if after == before else changes | _learned_columns(after))
 
@@ -322,16 +323,16 @@ class Pacer:
         """Promise those who wait the times that are right now, in order."""
         times: list[datetime] = []
         gate = self._gate(route, rows, StoredCalls(route, now, times=times), now)
-        for slot in waiting_slots(route, MOVED_AT_ONCE):
+        for slot in waiting_permits(route, REPLAN_BATCH):
             if slot.at <= now:
                 # Its job was told already; if nobody comes for it, it loses its place (`GRACE`), not its turn.
                 times += [slot.at] if slot.at > now - GRACE else []
                 continue
             opening = opens_at(gate, now)
             times.append(opening.at)
-            if abs(opening.at - slot.at) > WORTH_MOVING:
+            if abs(opening.at - slot.at) > MIN_RESCHEDULE:
                 _SLOT.run({"at": opening.at, "why": opening.why}, slot.slot_id)
-                make_due(route, slot.job_id, opening.at, **_wait_for(route, opening))
+                reschedule_job(route, slot.job_id, opening.at, **_wait_for(route, opening))
 
 
 def _done(now: Any, slot_id: Any, quick: Any, quick_upload: Any) -> Any:
@@ -376,37 +377,37 @@ def _learned_columns(learned: Learned) -> dict[str, Any]:
     }
 
 
-def _put_off(route: Route, job_id: UUID | None, now: datetime) -> Promised:
+def _put_off(route: Route, job_id: UUID | None, now: datetime) -> Scheduled:
     """A second message about the same thing waits until the first has its answer."""
     if route is not Route.READ:
         # Whoever sends has its own time to be looked at again. But in an upload that is a quarter of an hour away, and
         # this message may be the first one, handed out again because its worker died.
-        at = now + SLOT_LEASE + TWICE
+        at = now + PERMIT_LEASE + DUPLICATE_DELAY
         Job.update(due_at=at).where(Job.job_id == job_id, Job.state == JobState.RESERVED, Job.due_at > at).execute()
-        return Promised(at, UNDER_WAY)
+        return Scheduled(at, IN_PROGRESS)
     # A question could be the one that brings the result. It is no wait for a slot: nothing is said of it.
-    make_due(route, job_id, now + TWICE)
-    return Promised(now + TWICE, UNDER_WAY)
+    reschedule_job(route, job_id, now + DUPLICATE_DELAY)
+    return Scheduled(now + DUPLICATE_DELAY, IN_PROGRESS)
 
 
-def _use(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | None, now: datetime) -> Taken:
+def _use(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | None, now: datetime) -> Granted:
     if slot_id is None:
-        return Taken(create(Slot, route=route, holder=holder, job_id=job_id, at=now, used_at=now).slot_id)
+        return Granted(create(Slot, route=route, holder=holder, job_id=job_id, at=now, used_at=now).slot_id)
     _SLOT.run({"used_at": now, "at": now}, slot_id)
     if job_id is not None:
         # Rows from before migration 0032 have only the text that was written then.
         was_waiting = (Job.message_code == RATE_LIMITED) | Job.message.startswith("waits for its ")
         Job.update(**message_columns(None)).where(Job.job_id == job_id, was_waiting).execute()
-    return Taken(slot_id)
+    return Granted(slot_id)
 
 
-def _promise(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | None, opening: Opening) -> Promised:
+def _promise(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | None, opening: Opening) -> Scheduled:
     if slot_id is None:
         Slot.insert(route=route, holder=holder, job_id=job_id, at=opening.at, why=opening.why).execute()
     else:
         _SLOT.run({"at": opening.at, "why": opening.why}, slot_id)
-    make_due(route, job_id, opening.at, **_wait_for(route, opening))
-    return Promised(opening.at, opening.why)
+    reschedule_job(route, job_id, opening.at, **_wait_for(route, opening))
+    return Scheduled(opening.at, opening.why)
 
 
 def _wait_for(route: Route, opening: Opening) -> dict[str, str | None]:

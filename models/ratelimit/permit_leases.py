@@ -6,13 +6,13 @@ from datetime import datetime
 from typing import Any, Final
 
 from domain.clock import Clock
-from domain.ratelimit.policy import ABANDONED_AFTER, SLOT_LEASE, Route
+from domain.ratelimit.policy import ABANDONED_AFTER, PERMIT_LEASE, Route
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import writing
 from models.service_tables import Slot
 
 
-class SlotLeases:
+class PermitLeases:
     """The slots that the threads of one process are using.
 
     Args:
@@ -48,11 +48,11 @@ class SlotLeases:
 
     def expire(self, now: datetime) -> None:
         """End the calls whose lease has run out, or that are beyond the client's deadline. Under the limiter's lock."""
-        for slot in _BEGUN.rows(now - SLOT_LEASE):
+        for slot in _BEGUN.rows(now - PERMIT_LEASE):
             ends_at = slot.used_at + ABANDONED_AFTER[Route(slot.route)]
             # Of its own calls a process knows that they go on, also if it could not renew them.
             if slot.slot_id not in self._held:
-                ends_at = min(ends_at, slot.at + SLOT_LEASE)
+                ends_at = min(ends_at, slot.at + PERMIT_LEASE)
             if ends_at <= now:
                 _UNENDED.run({"done_at": ends_at, "outcome": "lost"}, slot.slot_id)
 

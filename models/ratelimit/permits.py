@@ -13,21 +13,30 @@ from uuid import UUID
 from peewee import Case, fn
 
 from domain.job.states import AttemptState, JobState, Provenance
-from domain.ratelimit.policy import STALLED_AFTER, Gate, Learned, Limits, Route, is_trusted, learning_window_s, words
+from domain.ratelimit.policy import (
+    STALLED_AFTER,
+    Gate,
+    Learned,
+    Limits,
+    Route,
+    describe_rate,
+    is_trusted,
+    learning_window_s,
+)
 from domain.settings import Rate
 from models.db.compiled_queries import Prepared
 from models.db.database import reading
-from models.ratelimit.breakers import next_try
+from models.ratelimit.breakers import next_probe
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
 
 BLOCK: Final = 64
 GRACE: Final = timedelta(seconds=2)
 """How long after its time a slot that nobody came for keeps its place before the later ones."""
-USUAL_CALL: Final = timedelta(milliseconds=50)
-LONGEST_CALL: Final = timedelta(seconds=5)
-LONGEST_PARSE: Final = timedelta(days=1)
-ASKED_ABOUT: Final = (JobState.IN_DOUBT, JobState.PARSING, JobState.INGESTING)
+DEFAULT_CALL_DURATION: Final = timedelta(milliseconds=50)
+MAX_CALL_ESTIMATE: Final = timedelta(seconds=5)
+MAX_PARSE_DURATION: Final = timedelta(days=1)
+POLLED_STATES: Final = (JobState.IN_DOUBT, JobState.PARSING, JobState.INGESTING)
 AT_PROVIDER: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT)
 
 
@@ -61,7 +70,7 @@ class StoredCalls:
         self._under_way = under_way
 
     @cached_property
-    def under_way(self) -> int:
+    def in_progress(self) -> int:
         """How many calls have started and not ended."""
         if self._under_way is not None:
             return self._under_way
@@ -91,17 +100,17 @@ class StoredCalls:
         return int(count), Slot.at.python_value(latest)
 
     @cached_property
-    def usual(self) -> timedelta:
+    def typical_duration(self) -> timedelta:
         """How long the last calls took."""
         last: Any = Slot.select(Slot.used_at, Slot.done_at).where(*self._of_route, Slot.done_at.is_null(False))
         last = last.order_by(Slot.done_at.desc()).limit(5)
         took: list[timedelta] = [row.done_at - row.used_at for row in last]
-        return min(sum(took, timedelta()) / len(took), LONGEST_CALL) if took else USUAL_CALL
+        return min(sum(took, timedelta()) / len(took), MAX_CALL_ESTIMATE) if took else DEFAULT_CALL_DURATION
 
-    def promised(self, rank: int) -> datetime:
+    def scheduled_at(self, rank: int) -> datetime:
         """The time of the `rank`-th latest of those ahead."""
         if self._queue is not None:
-            return self._queue.promised(rank)
+            return self._queue.scheduled_at(rank)
         if self._times is not None:
             return self._times[-rank]
         latest = self._stored[1]
@@ -113,7 +122,7 @@ class StoredCalls:
         moment: datetime = slot.at
         return moment
 
-    def ended(self, rank: int) -> datetime | None:
+    def ended_at(self, rank: int) -> datetime | None:
         """The end of the call that was the `rank`-th latest to end."""
         block, place = divmod(rank - 1, self._block)
         if block not in self._ends:
@@ -184,41 +193,43 @@ def standing(route: Route, holder: UUID, since: datetime) -> Standing:
     return Standing(slot_id, open_slots > under_way, under_way, bool(twice), Slot.used_at.python_value(oldest))
 
 
-def gate_of(
+def build_gate(
     route: Route, rows: dict[str, Pace], limits: Limits, published: Rate, calls: StoredCalls, now: datetime
 ) -> Gate:
     """What a next call of a route must heed now."""
     row, windows = rows[route], limits.routes[route]
-    learned = learned_of(row, windows)
-    told = [(rate, words(rate)) for rate in windows]
-    kept = learned.pace(now)
+    learned = load_learned(row, windows)
+    told = [(rate, describe_rate(rate)) for rate in windows]
+    kept = learned.reduced_rate(now)
     if kept is not None:
-        told.append((kept, f"{words(kept)}, reduced after HTTP 429"))
+        told.append((kept, f"{describe_rate(kept)}, reduced after HTTP 429"))
     in_flight = limits.in_flight if route is Route.CREATE else None
     return Gate(
         calls=calls,
         windows=told,
-        known=learned.known(trusted=is_trusted(route, windows, published, learned.proven, told=route in limits.told)),
-        hold_until=row.hold_until,
-        broken=next_try(row, now),
-        everything=StoredCalls(None, now, queue=calls) if limits.hourly else None,
+        safe_rate=learned.safe_rate(
+            trusted=is_trusted(route, windows, published, learned.proven, explicit=route in limits.explicit)
+        ),
+        paused_until=row.hold_until,
+        breaker_opening=next_probe(row, now),
+        all_calls=StoredCalls(None, now, queue=calls) if limits.hourly else None,
         hourly=limits.hourly,
-        room_in_flight=None if in_flight is None else in_flight - attempts_in_flight(now),
+        in_flight_remaining=None if in_flight is None else in_flight - attempts_in_flight(now),
     )
 
 
-def learned_of(row: Pace, windows: Sequence[Rate]) -> Learned:
+def load_learned(row: Pace, windows: Sequence[Rate]) -> Learned:
     """What is known of a route's limit; nothing if it was learned for another window."""
     window_s = learning_window_s(windows)
     if row.window_s != window_s or row.proven is None:
-        return Learned.nothing(window_s)
+        return Learned.initial(window_s)
     return Learned(row.ceiling, row.cut_at, row.proven, window_s)
 
 
 def attempts_in_flight(now: datetime) -> int:
     """How many attempts are at the provider, or just about to be."""
     # Nobody parses for so long: it went to an address, or a project, that can't be asked any more.
-    is_fresh = Attempt.submitted_at.is_null() | (Attempt.submitted_at > now - LONGEST_PARSE)
+    is_fresh = Attempt.submitted_at.is_null() | (Attempt.submitted_at > now - MAX_PARSE_DURATION)
     at_provider = Attempt.state.in_(AT_PROVIDER) & (Attempt.provenance == Provenance.REAL) & is_fresh
     about_to_be = (
         Slot.select(Slot.slot_id)
@@ -229,7 +240,7 @@ def attempts_in_flight(now: datetime) -> int:
     return int(Attempt.select().where(at_provider).count()) + int(about_to_be.count())
 
 
-def was_answered(route: Route, holder: UUID, since: datetime) -> datetime | None:
+def last_answered_at(route: Route, holder: UUID, since: datetime) -> datetime | None:
     """When the last call of a holder ended, if that was after a moment."""
     with reading():
         [(latest,)] = _ANSWERED.rows(route, since, holder)
@@ -247,7 +258,7 @@ _ANSWERED: Final[Prepared[tuple[Any]]] = Prepared(
 )
 
 
-def went_through_last(route: Route, window: timedelta) -> int:
+def count_last_window(route: Route, window: timedelta) -> int:
     """How many calls lay wholly inside the window that ended with the latest good answer."""
     [(latest,)] = _LAST_GOOD.rows(route, "ok")
     if latest is None:
@@ -278,7 +289,7 @@ _GOOD: Final[Prepared[tuple[int]]] = Prepared(
 )
 
 
-def most_went_through(route: Route, window: timedelta, now: datetime) -> int:
+def count_busiest_window(route: Route, window: timedelta, now: datetime) -> int:
     """The most calls that lay wholly inside one window, of those windows that ended in the last quarter of one.
 
     The provider let through so many not long ago, so its limit was no lower.
@@ -301,7 +312,7 @@ def clamp(now: datetime) -> None:
     Slot.update(done_at=now).where(Slot.done_at > now).execute()
 
 
-def return_orphans(local: bool, now: datetime) -> bool:
+def delete_unneeded(local: bool, now: datetime) -> bool:
     """Give back slots whose job will not use them: it ended, went another way, or is parsed here now.
 
     Args:
@@ -339,11 +350,11 @@ _NOBODYS: Final[Prepared[Any]] = Prepared(
 )
 
 
-def make_due(route: Route, job_id: UUID | None, at: datetime, **said: str | None) -> None:
+def reschedule_job(route: Route, job_id: UUID | None, at: datetime, **said: str | None) -> None:
     """The job is due at `at`, and says why it waits if there is something to say. Call it in a transaction."""
     if job_id is None:
         return
-    states = ASKED_ABOUT if route is Route.READ else (JobState.RESERVED,)
+    states = POLLED_STATES if route is Route.READ else (JobState.RESERVED,)
     moved = Job.update(due_at=at, **said).where(Job.job_id == job_id, Job.state.in_(states)).execute()
     if not moved and route is Route.READ:
         # The job has ended; what waits is the question what it cost.
@@ -358,7 +369,7 @@ def wake_senders(now: datetime) -> None:
     Job.update(due_at=now).where(Job.state == JobState.RESERVED, Job.due_at > now, Job.job_id.not_in(calling)).execute()
 
 
-def waiting_slots(route: Route, limit: int) -> list[Slot]:
+def waiting_permits(route: Route, limit: int) -> list[Slot]:
     """The first slots that are still to be used, in order."""
     return _WAITING.rows(route, limit)
 
@@ -371,7 +382,7 @@ _WAITING: Final[Prepared[Slot]] = Prepared(
 )
 
 
-def routes_waited_for() -> list[Route]:
+def routes_with_waiters() -> list[Route]:
     """The routes that somebody waits for."""
     return sorted(Route(route) for (route,) in _WAITED_FOR.rows())
 

@@ -9,20 +9,20 @@ from typing import Final
 from peewee import fn
 
 from domain.clock import format_utc, parse_utc
-from models.admin.audit_log import OPERATOR, What, record_change
-from models.admin.runtime_settings import find_setting, put
+from models.admin.audit_log import OPERATOR, ChangeKind, record_change
+from models.admin.runtime_settings import find_setting, put_setting
 from models.db.database import reading, transaction
 from models.recovery.sent_attempts import last_sent_at
 from models.service_tables import Setting
 from models.tables import History
 
-EVERY: Final = timedelta(hours=1)
+SCAN_INTERVAL: Final = timedelta(hours=1)
 """Between two comparisons."""
-FIRST: Final = timedelta(hours=24)
+FIRST_SCAN_PERIOD: Final = timedelta(hours=24)
 """How far back the first one goes."""
 MARGIN: Final = timedelta(hours=1)
 """How far before the last one, or before the copy was made, the list is asked for: clocks differ, and lists lag."""
-_ROUND: Final = "round"
+_CHECKPOINT: Final = "round"
 _RESTORED: Final = "restored"
 
 
@@ -52,8 +52,10 @@ def mark_restored(now: datetime) -> Restored:
             # What that copy did not know of is not found yet: its own entries since then say nothing about it.
             copied_at = min(copied_at, earlier.copied_at)
         restored = Restored(min(copied_at, now), now)
-        put(_RESTORED, {"copied_at": format_utc(restored.copied_at)}, OPERATOR, now)
-        record_change(What.RESTORED, "database", who=OPERATOR, now=now, after={"copied_at": format_utc(copied_at)})
+        put_setting(_RESTORED, {"copied_at": format_utc(restored.copied_at)}, OPERATOR, now)
+        record_change(
+            ChangeKind.RESTORED, "database", who=OPERATOR, now=now, after={"copied_at": format_utc(copied_at)}
+        )
     return restored
 
 
@@ -68,7 +70,7 @@ def unmark_restored(now: datetime) -> bool:
         if row is None:
             return False
         Setting.delete().where(Setting.name == _RESTORED).execute()
-        record_change(What.RESTORED, "database", who=OPERATOR, now=now, before=row.value)
+        record_change(ChangeKind.RESTORED, "database", who=OPERATOR, now=now, before=row.value)
     return True
 
 
@@ -84,7 +86,7 @@ def read_restored() -> Restored | None:
 
 
 @dataclass(frozen=True)
-class Round:
+class Scan:
     """A comparison of the provider's list with what is on record.
 
     Args:
@@ -98,7 +100,7 @@ class Round:
     restored_at: datetime | None = None
 
 
-def next_round(now: datetime, doubt: timedelta) -> Round | None:
+def next_scan(now: datetime, doubt_period: timedelta) -> Scan | None:
     """The next comparison; None if nobody can say yet when that is.
 
     Args:
@@ -109,23 +111,23 @@ def next_round(now: datetime, doubt: timedelta) -> Round | None:
     """
     restored = read_restored()
     if restored is not None:
-        return Round(restored.at + doubt, restored.copied_at - MARGIN, restored.at)
+        return Scan(restored.at + doubt_period, restored.copied_at - MARGIN, restored.at)
     with reading():
-        last = find_setting(_ROUND)
-    if last is not None and last.changed_at <= now < last.changed_at + EVERY:
+        last = find_setting(_CHECKPOINT)
+    if last is not None and last.changed_at <= now < last.changed_at + SCAN_INTERVAL:
         return None
-    since: datetime = (now - FIRST if last is None else min(last.changed_at, now)) - MARGIN
+    since: datetime = (now - FIRST_SCAN_PERIOD if last is None else min(last.changed_at, now)) - MARGIN
     sent_at = last_sent_at()
-    return Round(now, since) if sent_at is not None and sent_at >= since else None
+    return Scan(now, since) if sent_at is not None and sent_at >= since else None
 
 
-def round_ended(began: datetime, *, all_stopped: bool) -> None:
+def finish_scan(began: datetime, *, all_cancelled: bool) -> None:
     """A complete list that was begun at `began` has been compared.
 
     Raises:
         StoreUnavailable: the database is away.
     """
     with transaction():
-        if all_stopped:
-            put(_ROUND, {}, "reconciler", began)
+        if all_cancelled:
+            put_setting(_CHECKPOINT, {}, "reconciler", began)
         Setting.delete().where(Setting.name == _RESTORED, Setting.changed_at <= began).execute()

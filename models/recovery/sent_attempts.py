@@ -13,7 +13,7 @@ from models.db.database import reading
 from models.tables import Attempt, Job
 
 
-def were_sent_since(moment: datetime) -> int:
+def count_sent_since(moment: datetime) -> int:
     """How many were sent to the provider since a moment."""
     with reading():
         return int(Attempt.select().where(Attempt.submitted_at >= moment).count())
@@ -29,7 +29,7 @@ def last_sent_at() -> datetime | None:
 _LAST: Final[Prepared[tuple[datetime | None]]] = Prepared(lambda: Attempt.select(fn.MAX(Attempt.submitted_at)).tuples())
 
 
-def newest_sent(before: datetime) -> Attempt | None:
+def last_sent_before(before: datetime) -> Attempt | None:
     """The one that was sent to the provider last, until a moment."""
     with reading():
         query = Attempt.select().where(Attempt.submitted_at < before)
@@ -37,11 +37,11 @@ def newest_sent(before: datetime) -> Attempt | None:
         return found
 
 
-def were_made(since: datetime, until: datetime) -> bool:
+def any_created_between(since: datetime, until: datetime) -> bool:
     """True if the provider has made a job of any that was sent between two moments."""
-    made = Attempt.select().where(Attempt.submitted_at.between(since, until), Attempt.provider_job_id.is_null(False))
+    created = Attempt.select().where(Attempt.submitted_at.between(since, until), Attempt.provider_job_id.is_null(False))
     with reading():
-        return bool(made.exists())
+        return bool(created.exists())
 
 
 def failed_since_last_accepted(reason: str, now: datetime) -> int:

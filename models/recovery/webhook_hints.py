@@ -11,12 +11,12 @@ from datetime import datetime
 from uuid import UUID
 
 from models.db.database import transaction
-from models.jobs.attempts import attempts_of
+from models.jobs.attempts import for_job
 from models.jobs.schedule import wake
 from models.tables import Attempt
 
 
-def remember(known: Sequence[Attempt], provider_job_id: str | None) -> None:
+def record_hint(job_attempts: Sequence[Attempt], provider_job_id: str | None) -> None:
     """Keep the job that an event names with the latest attempt that may have made it, also one that was given up.
 
     Args:
@@ -27,15 +27,17 @@ def remember(known: Sequence[Attempt], provider_job_id: str | None) -> None:
     """
     if not provider_job_id or not provider_job_id.isprintable():
         return
-    if any(provider_job_id in (attempt.provider_job_id, attempt.told_of) for attempt in known):
+    if any(provider_job_id in (attempt.provider_job_id, attempt.told_of) for attempt in job_attempts):
         return
-    unanswered = [attempt for attempt in known if attempt.submitted_at is not None and attempt.provider_job_id is None]
+    unanswered = [
+        attempt for attempt in job_attempts if attempt.submitted_at is not None and attempt.provider_job_id is None
+    ]
     if unanswered:
         with transaction():
             Attempt.update(told_of=provider_job_id).where(Attempt.attempt_id == unanswered[-1].attempt_id).execute()
 
 
-def outlast_event(job_id: UUID, provider_job_id: str | None, due_at: datetime) -> None:
+def persist_event(job_id: UUID, provider_job_id: str | None, due_at: datetime) -> None:
     """Commit what must be left of an event whose message may be lost: what it names, and that its job is looked at.
 
     Raises:
@@ -43,4 +45,4 @@ def outlast_event(job_id: UUID, provider_job_id: str | None, due_at: datetime) -
     """
     with transaction():
         wake(job_id, due_at)
-        remember(attempts_of(job_id), provider_job_id)
+        record_hint(for_job(job_id), provider_job_id)

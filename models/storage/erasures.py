@@ -17,7 +17,7 @@ from peewee import fn
 
 from domain.job.states import FINAL
 from domain.job.submission import archive_path, pages_path, parsed_path
-from models.admin.audit_log import What, find_strays, record_change
+from models.admin.audit_log import ChangeKind, find_orphans, record_change
 from models.db.database import is_postgres, reading, transaction
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
@@ -26,14 +26,14 @@ from models.outbox.deliveries import EVENTS
 from models.storage.store import Store
 from models.tables import Delivery, Document, ErasedThing, Erasure, History, Job, JobWebhook
 
-GONE: Final = "its document was deleted"
-FIRST_LOOK: Final = timedelta(seconds=60)
+DELETED_MESSAGE: Final = "its document was deleted"
+FIRST_RETRY: Final = timedelta(seconds=60)
 """When the clock looks at an erasure if the nudge got lost."""
-BLANK: Final = "deleted"
+DELETED_FILENAME: Final = "deleted"
 """In the place of the file's name."""
 
 
-class Thing(StrEnum):
+class ResourceKind(StrEnum):
     """What of a document is removed."""
 
     RAW_FILE = "raw_file"
@@ -52,7 +52,7 @@ class Removal(StrEnum):
 
 
 @dataclass(frozen=True)
-class AtProvider:
+class ProviderResource:
     """A file or a job at the provider, or the files of uploads whose answer never came.
 
     Args:
@@ -61,19 +61,19 @@ class AtProvider:
         may_still_come: an upload began, and its answer is not there.
     """
 
-    what: Thing
+    kind: ResourceKind
     base_url: str
-    thing_id: str
-    is_sought: bool = False
-    may_still_come: bool = False
+    resource_id: str
+    by_external_id: bool = False
+    may_be_uploading: bool = False
 
     @property
-    def place(self) -> str:
+    def url(self) -> str:
         """Its URL."""
-        if self.is_sought:
-            return f"{self.base_url}/api/v1/beta/files?external_file_id={self.thing_id}"
-        kind = "api/v1/beta/files" if self.what is Thing.PROVIDER_FILE else "api/v2/parse"
-        return f"{self.base_url}/{kind}/{self.thing_id}"
+        if self.by_external_id:
+            return f"{self.base_url}/api/v1/beta/files?external_file_id={self.resource_id}"
+        path = "api/v1/beta/files" if self.kind is ResourceKind.PROVIDER_FILE else "api/v2/parse"
+        return f"{self.base_url}/{path}/{self.resource_id}"
 
 
 def open_erasure(document_id: UUID, *, who: str, why: str, now: datetime, instance: str, exchange: bool) -> None:
@@ -85,19 +85,19 @@ def open_erasure(document_id: UUID, *, who: str, why: str, now: datetime, instan
     """
     with transaction():
         if lock_document(document_id).deleted_at is None:
-            for job in _open_jobs(document_id):
+            for job in _lock_unfinished_jobs(document_id):
                 cancel_job(job.job_id, who=who, now=now, instance=instance, exchange=exchange)
-            record_change(What.DOCUMENT_DELETED, str(document_id), who=who, now=now, after=why)
+            record_change(ChangeKind.DOCUMENT_DELETED, str(document_id), who=who, now=now, after=why)
             _delete(document_id, who=who, why=why, now=now)
 
 
-def _open_jobs(document_id: UUID) -> Sequence[Job]:
+def _lock_unfinished_jobs(document_id: UUID) -> Sequence[Job]:
     """The jobs that have not ended, locked: who ends one at this moment is waited for, and it is not among them."""
     query = Job.select().where(Job.document == document_id, Job.state.not_in(FINAL)).order_by(Job.job_id)
     return list(query.for_update() if is_postgres() else query)
 
 
-def open_aged_erasure(document_id: UUID, until: datetime, *, why: str, now: datetime) -> bool:
+def open_expired_erasure(document_id: UUID, until: datetime, *, why: str, now: datetime) -> bool:
     """Delete a document all of whose jobs had ended by `until`; False if that is not so (any more)."""
     with transaction():
         if lock_document(document_id).deleted_at is not None:
@@ -115,11 +115,13 @@ def open_aged_erasure(document_id: UUID, until: datetime, *, why: str, now: date
 def _delete(document_id: UUID, *, who: str, why: str, now: datetime) -> None:
     _blank(document_id, now)
     # Whoever asks for it nudges, and may remove the files itself: two at once would tell each other's as absent.
-    Erasure.create(document=document_id, asked_at=now, asked_by=who, why=why, due_at=now + FIRST_LOOK)
+    Erasure.create(document=document_id, asked_at=now, asked_by=who, why=why, due_at=now + FIRST_RETRY)
 
 
 def _blank(document_id: UUID, now: datetime) -> None:
-    Document.update(deleted_at=now, filename=BLANK, source=None).where(Document.document_id == document_id).execute()
+    Document.update(deleted_at=now, filename=DELETED_FILENAME, source=None).where(
+        Document.document_id == document_id
+    ).execute()
     Job.update(erased_at=now, user_metadata=None, reader_format=None, callback_url=None, work_key=None).where(
         Job.document == document_id
     ).execute()
@@ -128,11 +130,13 @@ def _blank(document_id: UUID, now: datetime) -> None:
 
 def _blank_texts(document_id: UUID) -> None:
     """Blank the free text about a document: an error may quote its name, URL or content in any form."""
-    Job.update(**message_columns(GONE), warnings=None).where(Job.document == document_id).execute()
-    History.update(why=GONE).where(History.job_id.in_(_job_ids(document_id)), History.why != GONE).execute()
+    Job.update(**message_columns(DELETED_MESSAGE), warnings=None).where(Job.document == document_id).execute()
+    History.update(why=DELETED_MESSAGE).where(
+        History.job_id.in_(_job_ids(document_id)), History.why != DELETED_MESSAGE
+    ).execute()
 
 
-def find_aged(until: datetime, limit: int) -> Sequence[UUID]:
+def find_expired(until: datetime, limit: int) -> Sequence[UUID]:
     """Documents that are kept still, all of whose jobs had ended by `until`, oldest first."""
     other: Any = Job.alias()
     younger = other.select().where(
@@ -143,9 +147,9 @@ def find_aged(until: datetime, limit: int) -> Sequence[UUID]:
         return [row.document_id for row in query.order_by(Job.finished_at).limit(limit)]
 
 
-def count_due(until: datetime, most: int) -> int:
+def count_due(until: datetime, limit: int) -> int:
     """How many documents are to be removed by then; `most` if there are more."""
-    query = Erasure.select(Erasure.document).where(Erasure.due_at <= until).limit(most)
+    query = Erasure.select(Erasure.document).where(Erasure.due_at <= until).limit(limit)
     with reading():
         return int(query.count())
 
@@ -159,13 +163,13 @@ def get_erasure(document_id: UUID) -> Erasure | None:
     return found
 
 
-def things_of(document_id: UUID) -> Sequence[ErasedThing]:
+def list_removals(document_id: UUID) -> Sequence[ErasedThing]:
     """What was removed, in the order in which that happened."""
     with reading():
         return list(ErasedThing.select().where(ErasedThing.document == document_id).order_by(ErasedThing.thing_id))
 
 
-def record_removal(document_id: UUID, what: Thing, place: str, outcome: Removal, now: datetime) -> None:
+def record_removal(document_id: UUID, what: ResourceKind, place: str, outcome: Removal, now: datetime) -> None:
     """Put on record what was removed; the first word about a thing stays."""
     with transaction():
         ErasedThing.insert(
@@ -184,12 +188,12 @@ def remove_stored(store: Store, document: Document, now: datetime) -> None:
         # What was cut off on its way to its place.
         store.delete_staged(f"{job_id}.")
     places = {
-        document.raw_path: Thing.RAW_FILE,
-        parsed_path(user_id, document_id): Thing.RESULT,
-        pages_path(user_id, document_id): Thing.RESULT,
-        archive_path(user_id, document_id): Thing.RESULT,
+        document.raw_path: ResourceKind.RAW_FILE,
+        parsed_path(user_id, document_id): ResourceKind.RESULT,
+        pages_path(user_id, document_id): ResourceKind.RESULT,
+        archive_path(user_id, document_id): ResourceKind.RESULT,
     }
-    known = {thing.place for thing in things_of(document_id)}
+    known = {resource.place for resource in list_removals(document_id)}
     for place, what in places.items():
         if place not in known:
             was_there = store.exists(place)
@@ -202,63 +206,71 @@ def _job_ids(document_id: UUID) -> Sequence[UUID]:
         return [job.job_id for job in Job.select(Job.job_id).where(Job.document == document_id)]
 
 
-def left_at_provider(document_id: UUID) -> Sequence[AtProvider]:
+def remaining_at_provider(document_id: UUID) -> Sequence[ProviderResource]:
     """What the document's attempts have left at the provider and was not removed, jobs before the files they are of.
 
     A process that ended during an upload has left a file whose id nobody knows: it is looked for.
     """
-    known = {(thing.what, thing.place) for thing in things_of(document_id)}
+    known = {(resource.what, resource.place) for resource in list_removals(document_id)}
     jobs, files, uploads = [], [], []
-    for attempt in attempts.of_document(document_id):
+    for attempt in attempts.for_document(document_id):
         if attempt.base_url is None:
             continue
         if attempt.provider_job_id is not None and not attempt.borrowed:
-            jobs.append(AtProvider(Thing.PROVIDER_JOB, attempt.base_url, attempt.provider_job_id))
+            jobs.append(ProviderResource(ResourceKind.PROVIDER_JOB, attempt.base_url, attempt.provider_job_id))
         if attempt.file_id is not None:
-            files.append(AtProvider(Thing.PROVIDER_FILE, attempt.base_url, attempt.file_id))
-        sought, may_still_come = str(attempt.attempt_id), attempt.file_id is None
+            files.append(ProviderResource(ResourceKind.PROVIDER_FILE, attempt.base_url, attempt.file_id))
+        external_id, may_be_uploading = str(attempt.attempt_id), attempt.file_id is None
         uploads.append(
-            AtProvider(Thing.PROVIDER_FILE, attempt.base_url, sought, is_sought=True, may_still_come=may_still_come)
+            ProviderResource(
+                ResourceKind.PROVIDER_FILE,
+                attempt.base_url,
+                external_id,
+                by_external_id=True,
+                may_be_uploading=may_be_uploading,
+            )
         )
-    things = dict.fromkeys([*jobs, *_left_by_strays(document_id), *files, *uploads])
-    return [thing for thing in things if (thing.what, thing.place) not in known]
+    resources = dict.fromkeys([*jobs, *_orphan_resources(document_id), *files, *uploads])
+    return [resource for resource in resources if (resource.kind, resource.url) not in known]
 
 
-def _left_by_strays(document_id: UUID) -> Iterator[AtProvider]:
+def _orphan_resources(document_id: UUID) -> Iterator[ProviderResource]:
     """What attempts have left of which a restored copy of the database knows nothing."""
-    strays = find_strays(document_id)
-    job_ids = {str(job_id) for job_id in _job_ids(document_id)} if strays else set()
-    for provider_job_id, said in strays.items():
-        if _is_adopted(said):
+    orphans = find_orphans(document_id)
+    job_ids = {str(job_id) for job_id in _job_ids(document_id)} if orphans else set()
+    for provider_job_id, metadata in orphans.items():
+        if _is_adopted(metadata):
             continue  # it goes with the document whose attempt it is now
         # Not by the document's id alone: that of a lost document may have been given to another one.
-        if said.get("parsegate_job") in job_ids and said.get("base_url"):
-            yield AtProvider(Thing.PROVIDER_JOB, said["base_url"], provider_job_id)
-            if said.get("parsegate_attempt"):
-                yield AtProvider(Thing.PROVIDER_FILE, said["base_url"], said["parsegate_attempt"], is_sought=True)
+        if metadata.get("parsegate_job") in job_ids and metadata.get("base_url"):
+            yield ProviderResource(ResourceKind.PROVIDER_JOB, metadata["base_url"], provider_job_id)
+            if metadata.get("parsegate_attempt"):
+                yield ProviderResource(
+                    ResourceKind.PROVIDER_FILE, metadata["base_url"], metadata["parsegate_attempt"], by_external_id=True
+                )
 
 
-def _is_adopted(said: Mapping[str, str]) -> bool:
+def _is_adopted(metadata: Mapping[str, str]) -> bool:
     try:
-        return bool(attempts.by_ids([UUID(said.get("parsegate_attempt", ""))]))
+        return bool(attempts.by_ids([UUID(metadata.get("parsegate_attempt", ""))]))
     except ValueError:
         return False
 
 
-def money_is_open(document_id: UUID) -> bool:
+def has_unsettled_attempts(document_id: UUID) -> bool:
     """True while an attempt is not settled: the provider's job is needed there to tell what it did and cost.
 
     What was settled at its estimate is not waited for: who wants a document gone is not to wait for a correction.
     """
-    return any(attempt.settled_at is None for attempt in attempts.of_document(document_id))
+    return any(attempt.settled_at is None for attempt in attempts.for_document(document_id))
 
 
 def blank_deliveries(document_id: UUID) -> bool:
     """Blank the events about a document that need not be sent any more; False while some are on their way."""
     with transaction():
-        of_document = Job.select(Job.job_id).where(Job.document == document_id)
+        job_ids = Job.select(Job.job_id).where(Job.document == document_id)
         closed = Delivery.select(Delivery.delivery_id, Delivery.target).where(
-            Delivery.job.in_(of_document), Delivery.due_at.is_null(), Delivery.body != ""
+            Delivery.job.in_(job_ids), Delivery.due_at.is_null(), Delivery.body != ""
         )
         for delivery in list(closed):
             # A receiver's URL may hold secrets of its own; what stands in its place is no other delivery's.
@@ -266,9 +278,9 @@ def blank_deliveries(document_id: UUID) -> bool:
             Delivery.update(body="", last_error=None, target=target).where(
                 Delivery.delivery_id == delivery.delivery_id
             ).execute()
-        if Delivery.select().where(Delivery.job.in_(of_document), Delivery.due_at.is_null(False)).exists():
+        if Delivery.select().where(Delivery.job.in_(job_ids), Delivery.due_at.is_null(False)).exists():
             return False
-        JobWebhook.delete().where(JobWebhook.job.in_(of_document)).execute()
+        JobWebhook.delete().where(JobWebhook.job.in_(job_ids)).execute()
         return True
 
 
@@ -279,7 +291,7 @@ def finish_erasure(document_id: UUID, now: datetime) -> bool:
             # Jobs first, as whoever reopens it: in the other order each would wait for the other.
             list(Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.job_id).for_update())
             Erasure.select().where(Erasure.document == document_id).for_update().get()
-        if left_at_provider(document_id) or money_is_open(document_id):
+        if remaining_at_provider(document_id) or has_unsettled_attempts(document_id):
             return False
         # Until now an attempt that was not settled needed them.
         Job.update(options={}).where(Job.document == document_id).execute()

@@ -12,11 +12,11 @@ from domain.errors import NotFound
 from models.db.database import reading, transaction
 from models.tables import UploadFile
 
-ORDERS: Final = ("created_at", "name", "id")
+SORT_KEYS: Final = ("created_at", "name", "id")
 
 
 @dataclass(frozen=True)
-class WantedFiles:
+class FileFilter:
     """Which files of a tenant; None is any."""
 
     tenant: str
@@ -25,11 +25,11 @@ class WantedFiles:
     name: str | None = None
 
 
-def add_file(file: UploadFile, put_in_place: Callable[[], None]) -> None:
+def add_file(file: UploadFile, store_content: Callable[[], None]) -> None:
     """Put a file on record and its bytes in their place, or do neither."""
     with transaction():
         file.save(force_insert=True)
-        put_in_place()
+        store_content()
 
 
 def get_file(file_id: UUID | None, tenant: str) -> UploadFile:
@@ -45,7 +45,7 @@ def get_file(file_id: UUID | None, tenant: str) -> UploadFile:
     return found
 
 
-def find_file(file_id: UUID) -> UploadFile:
+def get_file_of_any_tenant(file_id: UUID) -> UploadFile:
     """A file, whosever it is.
 
     Raises:
@@ -58,13 +58,13 @@ def find_file(file_id: UUID) -> UploadFile:
     return found
 
 
-def forget_file(file: UploadFile) -> None:
+def delete_file(file: UploadFile) -> None:
     """Take a file off the record; its bytes are the caller's to remove. Documents made of it have their own."""
     with transaction():
         UploadFile.delete().where(UploadFile.file_id == file.file_id).execute()
 
 
-def find_aged(until: datetime, limit: int) -> Sequence[UploadFile]:
+def find_expired(until: datetime, limit: int) -> Sequence[UploadFile]:
     """Files that were uploaded before a moment, oldest first."""
     query = UploadFile.select().where(UploadFile.created_at <= until)
     with reading():
@@ -72,7 +72,7 @@ def find_aged(until: datetime, limit: int) -> Sequence[UploadFile]:
 
 
 def list_files(
-    wanted: WantedFiles, order_by: str, most: int, after: tuple[Any, UUID] | None = None
+    filters: FileFilter, order_by: str, limit: int, after: tuple[Any, UUID] | None = None
 ) -> Sequence[UploadFile]:
     """At most so many files: the newest first, or by name or id.
 
@@ -81,7 +81,7 @@ def list_files(
         after: the key and the id of the last one of the page before, which may be gone.
     """
     key: Any = {"created_at": UploadFile.created_at, "name": UploadFile.name, "id": UploadFile.file_id}[order_by]
-    newest_first, query = order_by == "created_at", UploadFile.select().where(*_conditions(wanted))
+    newest_first, query = order_by == "created_at", UploadFile.select().where(*_conditions(filters))
     if after is not None:
         value, file_id = after
         if newest_first:
@@ -90,15 +90,15 @@ def list_files(
             query = query.where(key >= value, (key > value) | (UploadFile.file_id > file_id))
     order = (key.desc(), UploadFile.file_id.desc()) if newest_first else (key, UploadFile.file_id)
     with reading():
-        return list(query.order_by(*order).limit(most))
+        return list(query.order_by(*order).limit(limit))
 
 
-def _conditions(wanted: WantedFiles) -> list[Any]:
-    found: list[Any] = [UploadFile.tenant == wanted.tenant]
-    if wanted.external_file_id is not None:
-        found.append(UploadFile.external_file_id == wanted.external_file_id)
-    if wanted.file_ids is not None:
-        found.append(UploadFile.file_id.in_(list(wanted.file_ids)))
-    if wanted.name is not None:
-        found.append(UploadFile.name == wanted.name)
-    return found
+def _conditions(filters: FileFilter) -> list[Any]:
+    conditions: list[Any] = [UploadFile.tenant == filters.tenant]
+    if filters.external_file_id is not None:
+        conditions.append(UploadFile.external_file_id == filters.external_file_id)
+    if filters.file_ids is not None:
+        conditions.append(UploadFile.file_id.in_(list(filters.file_ids)))
+    if filters.name is not None:
+        conditions.append(UploadFile.name == filters.name)
+    return conditions

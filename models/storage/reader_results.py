@@ -14,7 +14,7 @@ from domain.job.completeness import Completeness
 from domain.job.reader_format import with_notice
 from domain.job.results import pages_of
 from models.jobs.reader_jobs import format_of
-from models.jobs.redo import with_result
+from models.jobs.redo import job_with_result
 from models.storage.completeness import completeness_of
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import read_pages
@@ -39,11 +39,11 @@ class ReaderResult:
         stored, parsed_pages: the pages as `read_pages` returns them, and as objects.
     """
 
-    def __init__(self, store: Store, asked: Job, job: Job, archive: ResultArchive | None) -> None:
+    def __init__(self, store: Store, requested: Job, job: Job, archive: ResultArchive | None) -> None:
         self.job, self.archive = job, archive
         self.stored = read_pages(store, job)
         self.parsed_pages = pages_of(self.stored).pages
-        self._format = format_of(asked)
+        self._format = format_of(requested)
 
     def part_by_page(self, name: str) -> Mapping[int, Json]:
         """The pages of one part of the provider's response, by page number; empty if it sent no such part."""
@@ -101,19 +101,21 @@ class ReaderResult:
         """
         artifacts = () if self.archive is None else self.archive.artifacts.values()
         images = [artifact for artifact in artifacts if artifact.kind == IMAGE and artifact.is_stored]
-        found: dict[int, list[Json]] = {page.page_number: [] for page in self.parsed_pages}
-        if images and found:
+        images_by_page: dict[int, list[Json]] = {page.page_number: [] for page in self.parsed_pages}
+        if images and images_by_page:
             linked = {
                 name: page.page_number
                 for page in reversed(self.parsed_pages)
                 for name in _IMAGE_LINK.findall(page.markdown)
             }
-            offset = _index_offset(images, found)
+            offset = _index_offset(images, images_by_page)
             for image in images:
                 # An image whose page cannot be told is listed on the first, so that it can still be downloaded.
-                number = next((n for n in _page_hints(image, linked, offset) if n in found), next(iter(found)))
-                found[number].append(_image(image))
-        return found
+                number = next(
+                    (n for n in _page_hints(image, linked, offset) if n in images_by_page), next(iter(images_by_page))
+                )
+                images_by_page[number].append(_image(image))
+        return images_by_page
 
     def webhook_fields(self) -> Json:
         """The body that a v1 webhook receiver expects."""
@@ -135,17 +137,17 @@ def open_reader_result(store: Store, job: Job) -> Iterator[ReaderResult]:
         ResultLost: it is missing or damaged.
         StoreUnavailable: the store can't be read now.
     """
-    last = with_result(job)
+    last = job_with_result(job)
     with open_archive(store, last) as archive:
         yield ReaderResult(store, job, last, archive)
 
 
 def reader_completeness(job: Job) -> Completeness:
     """`completeness_of`, with a note on how its advice applies to the reader."""
-    found = completeness_of(job)
-    if found["truncated"] or found["failed_pages"] != []:
-        found["warnings"] = [*found["warnings"], _NUMBERING]
-    return found
+    completeness = completeness_of(job)
+    if completeness["truncated"] or completeness["failed_pages"] != []:
+        completeness["warnings"] = [*completeness["warnings"], _NUMBERING]
+    return completeness
 
 
 def by_page(part: object) -> Mapping[int, Json]:

@@ -20,7 +20,7 @@ from uuid import UUID
 from domain.errors import NotFound, ResultLost
 from domain.job.artifacts import LINK_FIELD, Artifact
 from domain.job.submission import archive_path
-from models.storage.store import CHUNK, Store, Writer, reaching
+from models.storage.store import CHUNK_BYTES, Store, Writer, store_errors
 from models.tables import Job
 
 FORMAT_VERSION: Final = 1
@@ -97,12 +97,12 @@ class ResultArchive:
 
     def _chunks(self, member: str) -> Iterator[bytes]:
         with self._reading(), self._zip.open(member) as opened:
-            while chunk := opened.read(CHUNK):
+            while chunk := opened.read(CHUNK_BYTES):
                 yield chunk
 
     @contextmanager
     def _reading(self) -> Iterator[None]:
-        with reaching("read", is_local=False):
+        with store_errors("read", is_local=False):
             try:
                 yield
             except _DAMAGE:
@@ -149,7 +149,9 @@ class ArchiveWriter:
     def add_part(self, name: str, encoded: bytes | memoryview) -> None:
         """Add a part of the provider's response, as JSON text."""
         view = memoryview(encoded)
-        self._parts[name] = self._add("parts", (view[start : start + CHUNK] for start in range(0, len(view), CHUNK)))
+        self._parts[name] = self._add(
+            "parts", (view[start : start + CHUNK_BYTES] for start in range(0, len(view), CHUNK_BYTES))
+        )
 
     def add_artifact(self, artifact: Artifact, chunks: Iterable[bytes]) -> None:
         """Add a file. If `chunks` raises, the manifest does not list what was written, and it can be added again."""

@@ -25,9 +25,9 @@ def read_markdown(store: Store, job: Job) -> bytes:
         ResultLost: the store has it no more, or not with its checksum.
         StoreUnavailable: it can't be read now.
     """
-    with _kept(job.job_id):
+    with _as_result_lost(job.job_id):
         content = store.read(str(job.parsed_path))
-        _check(job, content)
+        _verify_checksum(job, content)
         return content
 
 
@@ -38,15 +38,15 @@ def read_pages(store: Store, job: Job) -> dict[str, Any]:
         ResultLost: the store has it no more, or its pages' Markdown has not its checksum.
         StoreUnavailable: it can't be read now.
     """
-    with _kept(job.job_id):
-        said: dict[str, Any] = json.loads(store.read(pages_path(job.document.user_id, job.document_id)))
-        parsed = pages_of(said)
+    with _as_result_lost(job.job_id):
+        stored: dict[str, Any] = json.loads(store.read(pages_path(job.document.user_id, job.document_id)))
+        parsed = pages_of(stored)
         if job.parsed_pages is not None:  # what came in one piece has the checksum of that piece
-            _check(job, parsed.markdown.encode())
-        return said
+            _verify_checksum(job, parsed.markdown.encode())
+        return stored
 
 
-def is_whole(store: Store, job: Job) -> bool:
+def is_intact(store: Store, job: Job) -> bool:
     """True if the Markdown, the pages and the archive can all be read.
 
     Raises:
@@ -63,14 +63,14 @@ def is_whole(store: Store, job: Job) -> bool:
     return True
 
 
-def _check(job: Job, markdown: bytes) -> None:
+def _verify_checksum(job: Job, markdown: bytes) -> None:
     # `jobs redo` replaces what the local parser made, and a moment before its own job says so.
     if job.provenance != Provenance.MOCK and sha256(markdown).hexdigest() != job.parsed_sha256:
         raise ValueError("The stored result does not match its checksum.")
 
 
 @contextmanager
-def _kept(job_id: UUID) -> Iterator[None]:
+def _as_result_lost(job_id: UUID) -> Iterator[None]:
     try:
         yield
     except (NotFound, ValueError):

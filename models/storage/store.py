@@ -16,17 +16,17 @@ import fsspec
 from fsspec.implementations.local import LocalFileSystem
 
 from domain.errors import BadSetting, NotFound, OrderRefused, ParsegateError, StoreUnavailable
-from domain.job.submission import size_limit
-from models.db.database import long_standstill
-from models.jobs.records import Content
+from domain.job.submission import describe_size_limit
+from models.db.database import allow_long_idle
+from models.jobs.records import StoredFile
 
-CHUNK: Final = 256 * 1024
+CHUNK_BYTES: Final = 256 * 1024
 """Bytes moved at a time."""
 STAGING: Final = "staging"
 """Where files lie until they are whole."""
 FILES: Final = "files"
 """Where `domain.job.submission.raw_path` and its like begin."""
-LEFTOVER_S: Final = 24 * 3600.0
+MAX_STAGED_AGE_S: Final = 24 * 3600.0
 
 
 def staged_path(job_id: UUID) -> str:
@@ -35,7 +35,7 @@ def staged_path(job_id: UUID) -> str:
 
 
 @contextmanager
-def reaching(done: str, *, is_local: bool) -> Iterator[None]:
+def store_errors(action: str, *, is_local: bool) -> Iterator[None]:
     """Around what is asked of the store.
 
     Args:
@@ -49,12 +49,12 @@ def reaching(done: str, *, is_local: bool) -> Iterator[None]:
     except ParsegateError:
         raise
     except OSError as error:
-        raise StoreUnavailable(f"The file store could not be {done}: {error.strerror or error}") from error
+        raise StoreUnavailable(f"The file store could not be {action}: {error.strerror or error}") from error
     except Exception as error:
         # The libraries of remote stores have errors of their own for a service that can't be reached.
         if is_local:
             raise
-        raise StoreUnavailable(f"The file store could not be {done}: {type(error).__name__}: {error}") from error
+        raise StoreUnavailable(f"The file store could not be {action}: {type(error).__name__}: {error}") from error
 
 
 class Store:
@@ -80,7 +80,7 @@ class Store:
         """Where it lies on this disk; None if it lies elsewhere."""
         return Path(self._root) if self._local else None
 
-    def write(self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None) -> Content:
+    def write(self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None) -> StoredFile:
         """Write a file as a whole or not at all, and answer its hash and size.
 
         Raises:
@@ -92,7 +92,7 @@ class Store:
                 writer.write(chunk)
         return writer.content
 
-    def write_bytes(self, path: str, data: bytes) -> Content:
+    def write_bytes(self, path: str, data: bytes) -> StoredFile:
         """Write a whole file at once; it may be empty."""
         with self.writing(path, allow_empty=True) as writer:
             writer.write(data)
@@ -113,7 +113,7 @@ class Store:
         part = f"{self._root}/{STAGING}/{uuid4().hex}.part" if self._local else None
         return Writer(self._files, f"{self._root}/{path}", part, max_bytes, allow_empty)
 
-    def tidy(self, now: datetime) -> int:
+    def delete_stale_staged(self, now: datetime) -> int:
         """Remove what writes and uploads that were cut off have left in `staging`, once it is a day old.
 
         Raises:
@@ -122,23 +122,23 @@ class Store:
         folder, removed = f"{self._root}/{STAGING}", 0
         if not self._local or not os.path.isdir(folder):
             return 0
-        with self._reaching("cleaned up"), os.scandir(folder) as found:
-            for entry in found:
+        with self._store_errors("cleaned up"), os.scandir(folder) as entries:
+            for entry in entries:
                 # Whoever writes it may put it in its place now.
                 with suppress(FileNotFoundError):
-                    if now.timestamp() - entry.stat().st_mtime > LEFTOVER_S:
+                    if now.timestamp() - entry.stat().st_mtime > MAX_STAGED_AGE_S:
                         os.unlink(entry.path)
                         removed += 1
         return removed
 
-    def delete_staged(self, beginning: str) -> None:
+    def delete_staged(self, prefix: str) -> None:
         """Remove what lies in `staging` under names that begin so: what was cut off before it had its place.
 
         Raises:
             StoreUnavailable: it can't be removed now.
         """
-        with self._reaching("read"):
-            found = self._files.glob(f"{glob.escape(self._root)}/{STAGING}/{beginning}*")
+        with self._store_errors("read"):
+            found = self._files.glob(f"{glob.escape(self._root)}/{STAGING}/{prefix}*")
         for path in found:
             self.delete(f"{STAGING}/{os.path.basename(path)}")
 
@@ -150,7 +150,7 @@ class Store:
             NotFound: there is none.
             StoreUnavailable: it can't be opened now.
         """
-        with self._reaching("read"), _there(path):
+        with self._store_errors("read"), _must_exist(path):
             opened = self._files.open(f"{self._root}/{path}", "rb")
         with opened:
             yield cast(BinaryIO, opened)
@@ -161,10 +161,10 @@ class Store:
         Raises:
             NotFound, StoreUnavailable: see `open`.
         """
-        with self._reaching("read"), self.open(path) as opened:
+        with self._store_errors("read"), self.open(path) as opened:
             return opened.read()
 
-    def share(self, source: str, target: str) -> None:
+    def link(self, source: str, target: str) -> None:
         """Let a file's bytes appear under another path too; on a local disk they are there once.
 
         No file is ever changed in its place, so neither sees what becomes of the other.
@@ -174,7 +174,7 @@ class Store:
             StoreUnavailable: it can't be written now.
         """
         old, new = f"{self._root}/{source}", f"{self._root}/{target}"
-        with self._reaching("written"), _there(source):
+        with self._store_errors("written"), _must_exist(source):
             if self._local:
                 os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
                 os.link(old, new)
@@ -192,7 +192,7 @@ class Store:
         """
         old, new = f"{self._root}/{source}", f"{self._root}/{target}"
         # Elsewhere it is copied, however large it is.
-        with nullcontext() if self._local else long_standstill(), self._reaching("written"), _there(source):
+        with nullcontext() if self._local else allow_long_idle(), self._store_errors("written"), _must_exist(source):
             if self._local:
                 os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
                 os.replace(old, new)
@@ -207,7 +207,7 @@ class Store:
         Raises:
             StoreUnavailable: it can't be removed now.
         """
-        with self._reaching("written"), suppress(FileNotFoundError):
+        with self._store_errors("written"), suppress(FileNotFoundError):
             self._files.rm_file(f"{self._root}/{path}")
 
     def exists(self, path: str) -> bool:
@@ -216,15 +216,15 @@ class Store:
         Raises:
             StoreUnavailable: nobody can say now.
         """
-        with self._reaching("read"):
+        with self._store_errors("read"):
             return bool(self._files.exists(f"{self._root}/{path}"))
 
-    def _reaching(self, done: str) -> AbstractContextManager[None]:
-        return reaching(done, is_local=self._local)
+    def _store_errors(self, action: str) -> AbstractContextManager[None]:
+        return store_errors(action, is_local=self._local)
 
 
 @contextmanager
-def _there(path: str) -> Iterator[None]:
+def _must_exist(path: str) -> Iterator[None]:
     try:
         yield
     except FileNotFoundError:
@@ -240,7 +240,7 @@ class Writer:
         self._file: Any
         self._hash, self._size = sha256(), 0
         self._is_local = part is not None
-        with self._reaching("written"):
+        with self._store_errors("written"):
             if part is None:
                 files.makedirs(os.path.dirname(path), exist_ok=True)
                 # Elsewhere than on a local disk a file appears when it is closed, as a whole.
@@ -250,13 +250,13 @@ class Writer:
                     os.makedirs(folder, mode=0o700, exist_ok=True)
                 self._file = os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
 
-    def _reaching(self, done: str) -> AbstractContextManager[None]:
-        return reaching(done, is_local=self._is_local)
+    def _store_errors(self, action: str) -> AbstractContextManager[None]:
+        return store_errors(action, is_local=self._is_local)
 
     @property
-    def content(self) -> Content:
+    def content(self) -> StoredFile:
         """Hash and size of what was written."""
-        return Content(self._hash.hexdigest(), self._size)
+        return StoredFile(self._hash.hexdigest(), self._size)
 
     def write(self, chunk: bytes) -> None:
         """Add to the file.
@@ -267,12 +267,12 @@ class Writer:
         """
         self._size += len(chunk)
         if self._max_bytes is not None and self._size > self._max_bytes:
-            raise OrderRefused(f"The file exceeds {size_limit(self._max_bytes)}.", reason="file_too_large")
+            raise OrderRefused(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
         self._hash.update(chunk)
-        with self._reaching("written"):
+        with self._store_errors("written"):
             self._file.write(chunk)
 
-    def commit(self) -> Content:
+    def commit(self) -> StoredFile:
         """Let the file appear, safe on the disk.
 
         Raises:
@@ -281,7 +281,7 @@ class Writer:
         """
         if not self._size and not self._allow_empty:
             raise OrderRefused("The file is empty.", reason="file_empty")
-        with self._reaching("written"):
+        with self._store_errors("written"):
             if self._part is None:
                 self._file.close()
                 self._file.commit()
@@ -298,7 +298,7 @@ class Writer:
         """Forget what was not committed; after a commit it does nothing."""
         if self._file.closed and self._part is None:
             return
-        with self._reaching("cleaned up"):
+        with self._store_errors("cleaned up"):
             if self._part is None:
                 self._file.close()
                 self._file.discard()

@@ -12,7 +12,7 @@ from urllib.parse import quote, urlsplit
 
 import httpx
 
-from domain.config.sources import TOKEN_FILE, URL_FILE, without_password
+from domain.config.sources import TOKEN_FILE, URL_FILE, redact_url
 from domain.errors import BadSetting, CallRefused, CredentialRefused, OddAnswer, ProviderUnavailable
 from domain.job.states import FINAL, JobState
 from domain.settings import Settings
@@ -259,7 +259,7 @@ class Api:
 
     @property
     def _shown_url(self) -> str:
-        return without_password(self.url)
+        return redact_url(self.url)
 
     def _stranger(self, answer: httpx.Response) -> OddAnswer:
         return OddAnswer(

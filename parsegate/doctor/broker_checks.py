@@ -13,8 +13,14 @@ import httpx
 import pika
 from pika.exceptions import AMQPError, ChannelClosedByBroker, UnroutableError
 
-from domain.config.servers import BLOCKED_TIMEOUT_S, amqp_address, broker_trouble, malformed_amqp_url, place
-from domain.config.sources import without_password
+from domain.config.servers import (
+    BLOCKED_TIMEOUT_S,
+    build_amqp_url,
+    classify_broker_error,
+    display_address,
+    malformed_amqp_url,
+)
+from domain.config.sources import redact_url
 from domain.errors import BadSetting, StoreUnavailable
 from domain.wire.messages import QUEUES, declarations
 
@@ -36,11 +42,11 @@ def look_at_broker(url: str) -> str:
         version = _version(connection)
         if missing := _missing(connection):
             names = ", ".join(missing)
-            return f"{version} at {place(url)} accepts the login; a gateway or worker will create {names}"
+            return f"{version} at {display_address(url)} accepts the login; a gateway or worker will create {names}"
         dead = sum(_count(connection, f"{name}.XQ") for name in QUEUES)
         _try_rights(connection)
     said = f"; {dead} dead letters ('parsegate dead-letters list')" if dead else ""
-    return f"{version} at {place(url)} accepts the login and has all required queues and permissions{said}"
+    return f"{version} at {display_address(url)} accepts the login and has all required queues and permissions{said}"
 
 
 def look_at_workers(url: str) -> str:
@@ -62,14 +68,16 @@ def look_at_workers(url: str) -> str:
 @contextmanager
 def _connected(url: str) -> Iterator[pika.BlockingConnection]:
     try:
-        parameters = pika.URLParameters(amqp_address(url, name="parsegate doctor", blocked_timeout_s=BLOCKED_TIMEOUT_S))
+        parameters = pika.URLParameters(
+            build_amqp_url(url, name="parsegate doctor", blocked_timeout_s=BLOCKED_TIMEOUT_S)
+        )
     except (ValueError, TypeError):
         raise malformed_amqp_url() from None
     try:
         with pika.BlockingConnection(parameters) as connection:
             yield connection
     except (AMQPError, OSError) as error:
-        raise broker_trouble(error) from error
+        raise classify_broker_error(error) from error
 
 
 def look_at_policies(management: str, amqp_url: str) -> str:
@@ -85,7 +93,7 @@ def look_at_policies(management: str, amqp_url: str) -> str:
     if re.fullmatch(r"https?://([^/?#@]*@)?[\w.:\[\]-]+/?", management) is None:
         # Not repeated: it may hold a password where none is looked for.
         raise BadSetting("Invalid --management URL. Use http://HOST:PORT or http://USER:PASSWORD@HOST:PORT.")
-    asked, broker, shown = urlsplit(management), urlsplit(amqp_url), without_password(management)
+    asked, broker, shown = urlsplit(management), urlsplit(amqp_url), redact_url(management)
     user = asked if asked.username else broker
     address = f"{asked.scheme}://{asked.netloc.rpartition('@')[2]}/api/queues/{broker.path[1:]}"
     try:

@@ -13,16 +13,16 @@ import httpx
 import peewee
 import psycopg
 
-from domain.config.sources import SECRET_KEY_FILE, URL_FILE, without_password
+from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
 from domain.errors import BadSetting, CredentialRefused, ParsegateError, ProviderUnavailable, StoreUnavailable
 from domain.settings import Mode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from models.admin.gauges import overdue_s
-from models.admin.runtime_settings import ModeNow, mode_in_force
+from models.admin.runtime_settings import EffectiveMode, effective_mode
 from models.db.database import close_connection, is_postgres, open_database, server_now, server_version
-from models.db.startup import check_start, database_url, store_url
+from models.db.startup import check_startup_settings, database_url, store_url
 from models.migrations import check_schema
-from models.money.ledger_check import find_faults
+from models.money.ledger_check import find_ledger_inconsistencies
 from models.recovery.checkpoint import read_restored
 from models.storage.store import Store
 from parsegate.cli.http_client import connect
@@ -71,9 +71,9 @@ def examine(settings: Settings, faults: list[str], management: str | None = None
     yield from _webhook_secret(settings)
     database = _guarded("database", lambda: _database(settings), "start the database, or check PARSEGATE_DATABASE_URL")
     yield database
-    mode = ModeNow(settings.effective_mode, settings.mode_source)
+    mode = EffectiveMode(settings.effective_mode, settings.mode_source)
     if database.well:
-        mode = mode_in_force(mode.mode, mode.source)
+        mode = effective_mode(mode.mode, mode.source)
         yield from _ledger()
         yield _clocks()
         yield from _restored(settings)
@@ -99,7 +99,7 @@ def examine(settings: Settings, faults: list[str], management: str | None = None
     if settings.public_url is not None:
         mend = "start the gateway and check that PARSEGATE_PUBLIC_URL reaches it, also from the internet"
         yield _guarded("public URL", lambda: _public_url(str(settings.public_url)), mend)
-    if running is not None and running["provider"] not in {None, without_password(settings.base_url)}:
+    if running is not None and running["provider"] not in {None, redact_url(settings.base_url)}:
         yield Finding("provider", True, f"the local 'parsegate up' uses {running['provider']}")
     else:
         now = mode.mode if running is None else Mode(running["mode"])
@@ -136,7 +136,7 @@ def _gateway(settings: Settings) -> tuple[Finding, Mapping[str, Any] | None]:
         return Finding("gateway", False, str(error)), None
     except ParsegateError as error:
         return Finding("gateway", False, str(error)), None
-    return Finding("gateway", True, f"{without_password(api.url)} is reachable and accepts the token"), said
+    return Finding("gateway", True, f"{redact_url(api.url)} is reachable and accepts the token"), said
 
 
 def _settings(settings: Settings, faults: list[str]) -> Iterator[Finding]:
@@ -152,7 +152,7 @@ def _settings(settings: Settings, faults: list[str]) -> Iterator[Finding]:
 def _start(settings: Settings) -> str:
     has_own_key = settings.amqp_url is None and not settings.secret_key
     # `up` alone uses the data folder's key, and makes one on its first start.
-    check_start(settings.model_copy(update={"public_url": None}) if has_own_key else settings)
+    check_startup_settings(settings.model_copy(update={"public_url": None}) if has_own_key else settings)
     return "all required settings are present"
 
 
@@ -192,11 +192,11 @@ def _database(settings: Settings) -> str:
     if is_postgres() and int(version.partition(".")[0]) < LEAST_POSTGRESQL:
         raise BadSetting(f"PostgreSQL {version} is not supported. Upgrade to {LEAST_POSTGRESQL} or newer.")
     name = "PostgreSQL" if is_postgres() else "SQLite"
-    return f"{name} {version} at {without_password(url)} has the current schema"
+    return f"{name} {version} at {redact_url(url)} has the current schema"
 
 
 def _ledger() -> Iterator[Finding]:
-    found = find_faults()
+    found = find_ledger_inconsistencies()
     for words in found[:MOST_FAULTS]:
         yield Finding("ledger", False, words, "leave the database unchanged and report this as a bug")
     if len(found) > MOST_FAULTS:
@@ -237,16 +237,16 @@ def _public_url(url: str) -> str:
     try:
         answer = httpx.get(f"{url}/healthz", timeout=WAIT_S)
     except httpx.HTTPError as error:
-        raise StoreUnavailable(f"Cannot reach {without_password(url)} ({type(error).__name__}).") from None
+        raise StoreUnavailable(f"Cannot reach {redact_url(url)} ({type(error).__name__}).") from None
     if answer.status_code != 200 or answer.text != '{"status": "ok"}':
-        raise StoreUnavailable(f"{without_password(url)} is not a Parsegate gateway (HTTP {answer.status_code}).")
-    return f"{without_password(url)} reaches a gateway from this host"
+        raise StoreUnavailable(f"{redact_url(url)} is not a Parsegate gateway (HTTP {answer.status_code}).")
+    return f"{redact_url(url)} reaches a gateway from this host"
 
 
 def _store(settings: Settings) -> str:
     url = store_url(settings)
     folder = Path(url.removeprefix("file://"))
-    shown = without_password(url)
+    shown = redact_url(url)
     if ("://" not in url or url.startswith("file://")) and not folder.exists():
         return f"{shown} will be created at the first start"
     store, probe = Store(url), f"doctor-{uuid4().hex}"
@@ -274,4 +274,4 @@ def _provider(settings: Settings, mode: Mode) -> str:
     timeouts = Timeouts(connect_s=WAIT_S, read_s=WAIT_S, write_s=WAIT_S, deadline_s=2 * WAIT_S)
     with LlamaParseClient(settings.base_url, settings.api_key.get_secret_value(), timeouts=timeouts) as client:
         client.list_jobs(page_size=1)  # not the versions: that route needs no key
-    return f"{without_password(settings.base_url)} accepts the key"
+    return f"{redact_url(settings.base_url)} accepts the key"

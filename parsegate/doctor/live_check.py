@@ -15,12 +15,12 @@ from typing import Final
 from uuid import uuid4
 
 from domain.errors import CallRefused, CredentialRefused, CreditsExhausted, ParsegateError, ProviderBusy
-from domain.money.amounts import format_credits, name_credits
+from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.pricing import Terms
 from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import Job, JobStatus, WebhookConfiguration
-from models.admin.rejected_webhooks import rejected_for
+from models.admin.rejected_webhooks import rejections_for_job
 from parsegate.doctor import live_probes
 from parsegate.doctor.checks import Finding
 from parsegate.doctor.live_probes import REPORT
@@ -194,17 +194,17 @@ class LiveCheck:
         self._settle_s = min(self._session.wait_s, MIN_SETTLE_S + 3 * took_s)
         if billed != expected:
             raise Differs(
-                f"a page of {TIER} cost {name_credits(billed)} instead of the expected {format_credits(expected)}",
+                f"a page of {TIER} cost {format_credits_with_unit(billed)} instead of the expected {format_credits(expected)}",
                 "set PARSEGATE_PRICES to the provider's new prices",
             )
-        return f"{name_credits(billed)} for a page of {TIER}, as expected, reported after {took_s:.1f} s"
+        return f"{format_credits_with_unit(billed)} for a page of {TIER}, as expected, reported after {took_s:.1f} s"
 
     def _webhook(self) -> Observation | str:
         if not self._secret_keys:
             return Observation(SKIPPED, "without PARSEGATE_PUBLIC_URL and a secret key, results are polled")
 
         def look() -> str | None:
-            found = [row.reason for row in rejected_for(self._session.check_id)]
+            found = [row.reason for row in rejections_for_job(self._session.check_id)]
             return found[-1] if found else None
 
         mend = "start the gateway and a worker, and make sure that PARSEGATE_PUBLIC_URL reaches them from outside"

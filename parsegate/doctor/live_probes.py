@@ -7,7 +7,7 @@ from http import HTTPStatus
 from typing import Final
 
 from domain.errors import CallRefused, failure_reason
-from domain.money.amounts import format_credits, name_credits
+from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.pricing import Terms
 from llamaparse.downloads import DownloadFailed
 from llamaparse.egress.address_guard import AddressGuard
@@ -95,7 +95,7 @@ def same_file(session: Session, sample: Sample, first_id: str, settle_s: float) 
     if billed is None:
         return Observation("new_job_no_usage", f"a new job; its usage is still null after {settle_s:.0f} s")
     if billed:
-        return Observation("billed_again", f"a new job, billed again: {name_credits(billed)}")
+        return Observation("billed_again", f"a new job, billed again: {format_credits_with_unit(billed)}")
     details = session.get(job.id, "job_metadata").raw.get("job_metadata")
     if isinstance(details, dict) and details.get("job_is_cache_hit") is True:
         return Observation("free_marked", "a new job at 0 credits, marked as a cache hit")
@@ -117,7 +117,7 @@ def failed_job(session: Session, settle_s: float) -> Observation:
     words = f"a broken PDF ends as {job.status} ({detail})"
     if billed is None:
         return Observation("usage_null", f"{words}; its usage is still null after {settle_s:.0f} s")
-    return Observation("billed" if billed else "free", f"{words} and costs {name_credits(billed)}")
+    return Observation("billed" if billed else "free", f"{words} and costs {format_credits_with_unit(billed)}")
 
 
 def spreadsheet(session: Session, settle_s: float) -> Observation:
@@ -129,7 +129,7 @@ def spreadsheet(session: Session, settle_s: float) -> Observation:
     what = f"{SHEETS} sheets of {CELLS_PER_SHEET} cells"
     if billed is None:
         return Observation("usage_null", f"the usage for {what} is still null after {settle_s:.0f} s")
-    words = f"{what} cost {name_credits(billed)}; Parsegate estimates {format_credits(expected)}"
+    words = f"{what} cost {format_credits_with_unit(billed)}; Parsegate estimates {format_credits(expected)}"
     if billed > expected:
         raise Differs(words, f"raise sheet and thousand_cells in PARSEGATE_PRICES, and {REPORT}", "above_estimate")
     return Observation("as_estimated" if billed == expected else "below_estimate", words)

@@ -82,7 +82,7 @@ def read_line(path: Path) -> str | None:
 
 
 @contextlib.contextmanager
-def sole_use(data_dir: Path) -> Iterator[TextIO]:
+def lock_data_dir(data_dir: Path) -> Iterator[TextIO]:
     """Hold the data folder: an embedded installation is one process. Who comes second is told the URL written here.
 
     Raises:
@@ -91,16 +91,16 @@ def sole_use(data_dir: Path) -> Iterator[TextIO]:
     with contextlib.ExitStack() as stack:
         try:
             data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-            held = stack.enter_context((data_dir / LOCK_FILE).open("a"))
-            fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            held.truncate(0)
+            lock_file = stack.enter_context((data_dir / LOCK_FILE).open("a"))
+            fcntl.flock(lock_file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock_file.truncate(0)
         except BlockingIOError:
             url = read_line(data_dir / LOCK_FILE)
-            who = f"Another Parsegate process is using {data_dir}" + (f" and listening on {url}" if url else "")
-            raise StoreUnavailable(f"{who}. Use it, stop it, or set a different PARSEGATE_DATA_DIR.") from None
+            message = f"Another Parsegate process is using {data_dir}" + (f" and listening on {url}" if url else "")
+            raise StoreUnavailable(f"{message}. Use it, stop it, or set a different PARSEGATE_DATA_DIR.") from None
         except OSError as error:
             raise StoreUnavailable(f"Cannot use the data directory {data_dir}: {error.strerror}.") from error
-        yield held
+        yield lock_file
 
 
 def write_private(path: Path, text: str) -> None:
@@ -109,12 +109,12 @@ def write_private(path: Path, text: str) -> None:
     Raises:
         StoreUnavailable: it can't be written.
     """
-    part = path.with_name(f"{path.name}.{secrets.token_hex(4)}.part")
+    temporary = path.with_name(f"{path.name}.{secrets.token_hex(4)}.part")
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-        with os.fdopen(descriptor, "w") as opened:
-            opened.write(text + "\n")
-        part.replace(path)
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        with os.fdopen(descriptor, "w") as file:
+            file.write(text + "\n")
+        temporary.replace(path)
     except OSError as error:
         raise StoreUnavailable(f"Cannot write {path}: {error.strerror}.") from error

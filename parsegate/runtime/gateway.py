@@ -10,22 +10,22 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
 from domain.clock import Clock
-from domain.config.servers import place
+from domain.config.servers import display_address
 from domain.settings import Settings
 from gateway.app import Dependencies, create_app
 from gateway.publishing.publisher import AmqpPublisher, Publisher
 from gateway.server.event_lane import lane_of
 from gateway.server.threaded import ServerThread
-from models.db.database import CLOCK_CHECK_S, DatabaseClock, close_connection
+from models.db.database import CLOCK_REFRESH_S, DatabaseClock, close_connection
 from models.db.startup import configure_budget, store_url, wait_for
 from models.storage.store import Store
-from parsegate.runtime.supervisor import Part, Running, running_thread
+from parsegate.runtime.supervisor import Component, RunningServer, running_thread
 
 POOL_THREADS: Final = 8
 
 
 @contextlib.contextmanager
-def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[Running]:
+def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[RunningServer]:
     """The gateway over RabbitMQ, which is waited for. The database is open.
 
     Raises:
@@ -35,18 +35,18 @@ def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[Ru
     configure_budget(settings, DatabaseClock()())
     url = settings.amqp_url_with_vhost()
     publisher = AmqpPublisher(url)
-    keeper = Part("the gateway's connection to RabbitMQ", lambda: publisher.is_running)
+    connector = Component("the gateway's connection to RabbitMQ", lambda: publisher.is_running)
     with thread_pool() as pool, serving(settings, publisher, pool, listening) as gateway:
-        wait_for(f"RabbitMQ at {place(url)}", publisher.check, settings.start_wait_seconds)
-        yield Running(gateway.url, (*gateway.parts, keeper))
+        wait_for(f"RabbitMQ at {display_address(url)}", publisher.check, settings.start_wait_seconds)
+        yield RunningServer(gateway.url, (*gateway.components, connector))
 
 
 @contextlib.contextmanager
 def serving(
     settings: Settings, publisher: Publisher, pool: ThreadPoolExecutor, listening: socket.socket
-) -> Iterator[Running]:
+) -> Iterator[RunningServer]:
     """The HTTP server alone, over any publisher. The database is open."""
-    with _ticking_clock() as (clock, ticking):
+    with _background_clock() as (clock, ticking):
         dependencies = Dependencies(
             settings=settings,
             publisher=publisher,
@@ -65,24 +65,24 @@ def serving(
         )
         gateway.start()
         try:
-            yield Running(gateway.url, (Part("the gateway", lambda: gateway.is_running), ticking))
+            yield RunningServer(gateway.url, (Component("the gateway", lambda: gateway.is_running), ticking))
         finally:
             gateway.stop()
             dependencies.parsers.close()
 
 
 @contextlib.contextmanager
-def _ticking_clock() -> Iterator[tuple[Clock, Part]]:
+def _background_clock() -> Iterator[tuple[Clock, Component]]:
     """The database's time for an event loop: a thread asks the database, the loop never waits for it."""
     clock = DatabaseClock()
     clock.refresh()
 
     def run(stop: threading.Event) -> None:
-        while not stop.wait(CLOCK_CHECK_S):
+        while not stop.wait(CLOCK_REFRESH_S):
             clock.refresh()
 
     with running_thread("the database time sync", run) as part:
-        yield clock.steady, part
+        yield clock.cached, part
 
 
 @contextlib.contextmanager
@@ -94,11 +94,11 @@ def thread_pool() -> Iterator[ThreadPoolExecutor]:
     finally:
         barrier = threading.Barrier(POOL_THREADS)
         for _ in range(POOL_THREADS):
-            pool.submit(_leave, barrier)
+            pool.submit(_close_thread_connection, barrier)
         pool.shutdown()
 
 
-def _leave(barrier: threading.Barrier) -> None:
+def _close_thread_connection(barrier: threading.Barrier) -> None:
     # Each thread comes here once: none may take two of these calls while another has not closed its connection.
     barrier.wait()
     close_connection()

@@ -5,17 +5,17 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
-from actors.context import Services
-from actors.recovery.dead_letters import DeadOrders
-from actors.scheduler.loop import run_clock
-from parsegate.runtime.supervisor import Part, running_thread
+from actors.context import Context
+from actors.recovery.dead_letters import DeadLetterMonitor
+from actors.scheduler.loop import run_scheduler
+from parsegate.runtime.supervisor import Component, running_thread
 
 
 @contextlib.contextmanager
-def running_clock(services: Services) -> Iterator[tuple[Part, ...]]:
+def running_scheduler(context: Context) -> Iterator[tuple[Component, ...]]:
     """The clock in a thread, and beside it who looks at the dead letters."""
     with (
-        running_thread("the dead-letter monitor", DeadOrders(services).watch) as looking,
-        running_thread("the scheduler", lambda stop: run_clock(services, stop)) as clock,
+        running_thread("the dead-letter monitor", DeadLetterMonitor(context).watch) as monitor,
+        running_thread("the scheduler", lambda stop: run_scheduler(context, stop)) as scheduler,
     ):
-        yield clock, looking
+        yield scheduler, monitor

@@ -18,7 +18,7 @@ SIMULATOR_BUDGET_USD: Final = Decimal(10)
 
 
 @contextlib.contextmanager
-def simulated(settings: Settings, listening: socket.socket) -> Iterator[Settings]:
+def running_simulator(settings: Settings, listener: socket.socket) -> Iterator[Settings]:
     """Run it on its usual port if that is free; answers the settings that use it in the provider's place."""
     try:
         # Taken, not looked at first: another process may be starting just now.
@@ -26,19 +26,19 @@ def simulated(settings: Settings, listening: socket.socket) -> Iterator[Settings
     except OSError:
         simulator = serve(SimulatorSettings())
     try:
-        yield _using(settings, simulator, listening)
+        yield _settings_for(settings, simulator, listener)
     finally:
         simulator.stop()
 
 
-def _using(settings: Settings, simulator: RunningSimulator, listening: socket.socket) -> Settings:
-    host, port = listening.getsockname()[:2]
-    here = {"0.0.0.0": "127.0.0.1", "::": "[::1]"}.get(host, f"[{host}]" if ":" in host else host)  # noqa: S104
+def _settings_for(settings: Settings, simulator: RunningSimulator, listener: socket.socket) -> Settings:
+    host, port = listener.getsockname()[:2]
+    address = {"0.0.0.0": "127.0.0.1", "::": "[::1]"}.get(host, f"[{host}]" if ":" in host else host)  # noqa: S104
     changes: dict[str, object] = {
         "base_url": simulator.base_url,
         "api_key": SecretStr(SIMULATOR_KEY),
         # Whatever address the provider is told: the simulator is here.
-        "public_url": f"http://{here}:{port}",
+        "public_url": f"http://{address}:{port}",
     }
     if not settings.budget_is_set:
         changes["daily_budget_usd"] = SIMULATOR_BUDGET_USD

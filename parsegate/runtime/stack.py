@@ -14,11 +14,11 @@ import dramatiq
 import actors
 from actors.broker import EmbeddedBroker
 from actors.context import log
-from actors.middleware.chain import around_actors
-from actors.recovery.in_doubt import recover
+from actors.middleware.chain import build_middleware
+from actors.recovery.in_doubt import recover_after_restart
 from actors.registry import declare_actors
-from actors.startup import build_services, close_services, tell_mode
-from domain.config.servers import place
+from actors.startup import build_context, close_context, store_configured_mode
+from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
 from domain.errors import OrderRefused
 from domain.settings import Settings
@@ -26,24 +26,26 @@ from gateway.publishing.publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
 from models.admin.tokens import Scope, create_token, find_bearer, revoke_token
 from models.db.database import DatabaseClock, close_connection, open_database
-from models.db.startup import check_start, database_url, wait_for
+from models.db.startup import check_startup_settings, database_url, wait_for
 from models.migrations import migrate
-from models.recovery.sent_attempts import newest_sent
-from parsegate.runtime.data_folder import read_line, sole_use, with_secret_key, write_private
+from models.recovery.sent_attempts import last_sent_before
+from parsegate.runtime.data_folder import lock_data_dir, read_line, with_secret_key, write_private
 from parsegate.runtime.gateway import running_gateway, serving, thread_pool
-from parsegate.runtime.scheduler import running_clock
-from parsegate.runtime.supervisor import Part, Running
+from parsegate.runtime.scheduler import running_scheduler
+from parsegate.runtime.supervisor import Component, RunningServer
 
 WORKER_THREADS: Final = 8
 STOP_MS: Final = 10_000
 ADMIN_NAME: Final = "admin of the data folder"
 
-Provider = Callable[[Settings, socket.socket], contextlib.AbstractContextManager[Settings]]
+ProviderOverride = Callable[[Settings, socket.socket], contextlib.AbstractContextManager[Settings]]
 """Given the settings and where the gateway listens, it answers the settings that use it."""
 
 
 @contextlib.contextmanager
-def running_up(settings: Settings, host: str, port: int, provider: Provider | None = None) -> Iterator[Running]:
+def running_up(
+    settings: Settings, host: str, port: int, provider: ProviderOverride | None = None
+) -> Iterator[RunningServer]:
     """Gateway, workers and clock in this process, over RabbitMQ and PostgreSQL if they are set, else embedded.
 
     Args:
@@ -54,23 +56,23 @@ def running_up(settings: Settings, host: str, port: int, provider: Provider | No
     """
     with contextlib.ExitStack() as stack:
         # Before the port: who starts it twice is told of the one that runs, not to choose another port.
-        lock = stack.enter_context(sole_use(settings.data_dir)) if settings.amqp_url is None else None
-        listening = bind(host, port)
-        stack.callback(listening.close)
+        lock = stack.enter_context(lock_data_dir(settings.data_dir)) if settings.amqp_url is None else None
+        listener = bind(host, port)
+        stack.callback(listener.close)
         if provider is not None:
-            settings = stack.enter_context(provider(settings, listening))
+            settings = stack.enter_context(provider(settings, listener))
         had_key = bool(settings.secret_key) or (settings.data_dir / SECRET_KEY_FILE).exists()
         settings = with_secret_key(settings)
-        check_start(settings)
+        check_startup_settings(settings)
         _migrate(settings)
         if not had_key:
-            _warn_if_a_key_is_lost()
+            _warn_if_key_was_lost()
         if lock is not None:
-            running = stack.enter_context(_embedded(settings, listening))
+            running = stack.enter_context(_embedded(settings, listener))
         else:
-            clock = stack.enter_context(running_worker(settings))
-            gateway = stack.enter_context(running_gateway(settings, listening))
-            running = Running(gateway.url, (*clock, *gateway.parts))
+            scheduler = stack.enter_context(running_worker(settings))
+            gateway = stack.enter_context(running_gateway(settings, listener))
+            running = RunningServer(gateway.url, (*scheduler, *gateway.components))
         _ensure_admin_token(settings.data_dir, DatabaseClock()())
         write_private(settings.data_dir / URL_FILE, running.url)
         if lock is not None:
@@ -78,8 +80,8 @@ def running_up(settings: Settings, host: str, port: int, provider: Provider | No
         yield running
 
 
-def _warn_if_a_key_is_lost() -> None:
-    if newest_sent(DatabaseClock()()) is not None:
+def _warn_if_key_was_lost() -> None:
+    if last_sent_before(DatabaseClock()()) is not None:
         log.warning(
             "created a new secret key for a database that used another one",
             fix="Restore the old key. Otherwise webhooks for running jobs are rejected and callback signatures change.",
@@ -90,41 +92,41 @@ def _warn_if_a_key_is_lost() -> None:
 def _migrate(settings: Settings) -> None:
     url = database_url(settings)
     open_database(url)
-    wait_for(f"the database at {place(url)}", migrate, settings.start_wait_seconds)
+    wait_for(f"the database at {display_address(url)}", migrate, settings.start_wait_seconds)
     close_connection()
 
 
 @contextlib.contextmanager
-def _embedded(settings: Settings, listening: socket.socket) -> Iterator[Running]:
+def _embedded(settings: Settings, listener: socket.socket) -> Iterator[RunningServer]:
     """SQLite and the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
-        services = build_services(settings, send=broker.send, emit=None)
-        stack.callback(close_services, services)
-        tell_mode(services)
-        for middleware in around_actors(lambda: services):
+        context = build_context(settings, send=broker.send, emit=None)
+        stack.callback(close_context, context)
+        store_configured_mode(context)
+        for middleware in build_middleware(lambda: context):
             broker.add_middleware(middleware)
-        declare_actors(broker, lambda: services)
-        recover(services)
+        declare_actors(broker, lambda: context)
+        recover_after_restart(context)
         worker = dramatiq.Worker(broker, worker_threads=WORKER_THREADS, worker_timeout=100)
         worker.start()
         stack.callback(worker.stop, STOP_MS)
-        clock = stack.enter_context(running_clock(services))
+        scheduler = stack.enter_context(running_scheduler(context))
         pool = stack.enter_context(thread_pool())
-        publisher = EmbeddedPublisher(broker.send, pool, services.clock)
-        gateway = stack.enter_context(serving(settings, publisher, pool, listening))
-        yield Running(gateway.url, (*clock, *gateway.parts))
+        publisher = EmbeddedPublisher(broker.send, pool, context.clock)
+        gateway = stack.enter_context(serving(settings, publisher, pool, listener))
+        yield RunningServer(gateway.url, (*scheduler, *gateway.components))
 
 
 @contextlib.contextmanager
-def running_worker(settings: Settings) -> Iterator[tuple[Part, ...]]:
+def running_worker(settings: Settings) -> Iterator[tuple[Component, ...]]:
     """Worker threads and a clock in this process, over RabbitMQ."""
-    services = actors.boot.start(actors.broker, settings)
-    tell_mode(services)
+    context = actors.boot.start(actors.broker, settings)
+    store_configured_mode(context)
     worker = dramatiq.Worker(actors.broker, worker_threads=WORKER_THREADS)
     worker.start()
     try:
-        with running_clock(services) as parts:
+        with running_scheduler(context) as parts:
             yield parts
     finally:
         worker.stop(STOP_MS)

@@ -15,13 +15,13 @@ from typing import Final
 from domain.errors import ParsegateError
 from models.db.database import close_connection
 
-WATCH_S: Final = 1.0
-ONE_WISH_S: Final = 1.0
+CHECK_INTERVAL_S: Final = 1.0
+DUPLICATE_SIGNAL_S: Final = 1.0
 """A terminal and `timeout` tell both a process and its group, so that one wish comes twice."""
 
 
 @dataclass(frozen=True)
-class Part:
+class Component:
     """Something that must not end by itself.
 
     Args:
@@ -33,7 +33,7 @@ class Part:
 
 
 @dataclass(frozen=True)
-class Running:
+class RunningServer:
     """A process that serves.
 
     Args:
@@ -41,11 +41,11 @@ class Running:
     """
 
     url: str
-    parts: tuple[Part, ...]
+    components: tuple[Component, ...]
 
 
 @contextlib.contextmanager
-def running_thread(name: str, run: Callable[[threading.Event], None]) -> Iterator[Part]:
+def running_thread(name: str, run: Callable[[threading.Event], None]) -> Iterator[Component]:
     """A thread that works until the event is set; its database connection is closed at its end."""
     stop = threading.Event()
 
@@ -58,13 +58,13 @@ def running_thread(name: str, run: Callable[[threading.Event], None]) -> Iterato
     thread = threading.Thread(target=work, name=name)
     thread.start()
     try:
-        yield Part(name, thread.is_alive)
+        yield Component(name, thread.is_alive)
     finally:
         stop.set()
         thread.join()
 
 
-def wait_for_signal(parts: Sequence[Part], monotonic: Callable[[], float] = time.monotonic) -> None:
+def wait_for_signal(components: Sequence[Component], monotonic: Callable[[], float] = time.monotonic) -> None:
     """Until SIGTERM or SIGINT. Whoever asks again after more than a second ends the process at once.
 
     Args:
@@ -73,22 +73,24 @@ def wait_for_signal(parts: Sequence[Part], monotonic: Callable[[], float] = time
     Raises:
         ParsegateError: a part has ended before.
     """
-    stop, asked_at = threading.Event(), math.inf
+    stop, first_signal_at = threading.Event(), math.inf
 
-    def ask(number: int, frame: FrameType | None) -> None:
-        nonlocal asked_at
+    def handle_signal(number: int, frame: FrameType | None) -> None:
+        nonlocal first_signal_at
         now = monotonic()
-        asked_at = min(asked_at, now)
-        if now - asked_at > ONE_WISH_S:
+        first_signal_at = min(first_signal_at, now)
+        if now - first_signal_at > DUPLICATE_SIGNAL_S:
             # Not an exception: what is being closed would catch it, and threads would be waited for.
             signal.signal(number, signal.SIG_DFL)
             signal.raise_signal(number)
         stop.set()
 
     for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, ask)
+        signal.signal(number, handle_signal)
     while not stop.is_set():
-        for part in parts:
-            if not part.is_running():
-                raise ParsegateError(f"Exiting because {part.name} stopped unexpectedly. See the log for the cause.")
-        stop.wait(WATCH_S)
+        for component in components:
+            if not component.is_running():
+                raise ParsegateError(
+                    f"Exiting because {component.name} stopped unexpectedly. See the log for the cause."
+                )
+        stop.wait(CHECK_INTERVAL_S)

@@ -9,7 +9,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable_budgets
 from domain.money.settlement import DriftKind
 from domain.wire.messages import Message
 from models.admin import rejected_webhooks
@@ -36,7 +36,7 @@ def spend(credits_amount: float, at: datetime, *, settle: bool = True, zone: Zon
     job = a_job(at, **said)
     amount = Millicredits(round(credits_amount * 1000))
     attempt = attempt_of(job, amount, at)
-    keys = applicable(job.tenant, Document.get_by_id(job.document_id).user_id, job.token)
+    keys = applicable_budgets(job.tenant, Document.get_by_id(job.document_id).user_id, job.token)
     with transaction():
         assert ledger.reserve(attempt.attempt_id, amount, keys, now=at, zone=zone, why="estimated cost") is None
     if settle:
@@ -53,7 +53,7 @@ def drifted(
     is_assumed = kind in {DriftKind.UNEXPLAINED_ZERO, DriftKind.NEVER_TOLD}
     amount = Millicredits(attempt.estimate) if told is None or is_assumed else told
     attempts.settle(attempt, amount, now=at, why="billed by the provider", assumed=is_assumed)
-    drifts.report(attempt, kind, told, now=at)
+    drifts.record_drift(attempt, kind, told, now=at)
     return attempt
 
 
@@ -65,7 +65,7 @@ def troubles(graves: Graves, now: datetime = NOON) -> None:
     forged = [("User-Agent", "curl/7.88.1"), ("Content-Type", "application/json")]
     for minutes, reason in ((3, "signature_wrong"), (9, "signature_missing")):
         at = now - timedelta(minutes=minutes)
-        rejected_webhooks.keep([Rejection(at, "/webhooks/llamaparse/{job_id}", reason, str(USER), forged)])
+        rejected_webhooks.record_rejections([Rejection(at, "/webhooks/llamaparse/{job_id}", reason, str(USER), forged)])
     order = an_order().model_dump(mode="json", exclude_unset=True)
     graves.bury(
         "submit",

@@ -15,9 +15,9 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from domain.money.settlement import DriftKind
-from gateway.dashboard.money import KINDS
+from gateway.dashboard.money import DRIFT_LABELS
 from models.admin.tokens import Scope, create_token, revoke_token
-from models.jobs.listing import Wanted, list_jobs
+from models.jobs.listing import JobFilter, list_jobs
 from models.money import drifts
 from tests.browser.conftest import NARROW, WIDE, Visit
 from tests.browser.day import NOON, drifted, spend, troubles
@@ -113,7 +113,7 @@ def test_a_drift_is_explained(visit: Visit) -> None:
     visit.expected.append("status of 422")
     page = visit.log_in()
     hands = visit.hands(page)
-    expect(page.get_by_role("row", name=f"{KINDS[DriftKind.UNEXPLAINED_ZERO]} assumed")).to_be_visible()
+    expect(page.get_by_role("row", name=f"{DRIFT_LABELS[DriftKind.UNEXPLAINED_ZERO]} assumed")).to_be_visible()
     hands.press(page.get_by_role("link", name="Explain discrepancy 1"))
     hands.write(page.get_by_role("textbox", name="Explanation"), f"As agreed {HOSTILE}")
     hands.write(page.get_by_label("Actual cost in credits"), "some")
@@ -124,7 +124,7 @@ def test_a_drift_is_explained(visit: Visit) -> None:
     hands.press(page.get_by_role("button", name="Save"))
     expect(page.get_by_role("status").first).to_contain_text("1")
     expect(page.locator("#badge-drifts")).to_have_text(re.compile("1"))
-    assert (drifts.get(1).explanation, drifts.get(1).attempt.billed) == (f"As agreed {HOSTILE}", 12_500)
+    assert (drifts.get_drift(1).explanation, drifts.get_drift(1).attempt.billed) == (f"As agreed {HOSTILE}", 12_500)
     page.goto(f"{visit.gateway.url}/dashboard/drifts/1")
     expect(page.get_by_text(HOSTILE)).to_be_visible()
     page.goto(f"{visit.gateway.url}/dashboard/drifts/2")
@@ -136,7 +136,7 @@ def test_a_drift_is_explained(visit: Visit) -> None:
 
 def test_who_may_not_act_sees_no_form(visit: Visit) -> None:
     page = visit.log_in(Scope.READ, "northlight")
-    expect(page.get_by_text(KINDS[DriftKind.OVER_RESERVATION])).to_be_visible()
+    expect(page.get_by_text(DRIFT_LABELS[DriftKind.OVER_RESERVATION])).to_be_visible()
     assert page.get_by_role("link", name=re.compile("Explain")).count() == 0
     expect(page.get_by_text("harbour-claims")).to_have_count(0)
     page.goto(f"{visit.gateway.url}/dashboard/drifts/2")
@@ -177,7 +177,7 @@ def test_each_link_leads_where_it_says(visit: Visit, graves: Graves) -> None:
     page.goto(f"{home}/nowhere")
     follow("Back to the dashboard", "")
     follow(re.compile("^Jobs"), "/jobs")
-    [job] = list_jobs(Wanted(), 1)
+    [job] = list_jobs(JobFilter(), 1)
     follow(job.document.filename, f"/jobs/{job.job_id}")
     follow(re.compile("^Money"), "")
 
@@ -223,7 +223,7 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
     page.keyboard.press("Tab")
     page.keyboard.press("Enter")
     expect(page.get_by_role("status").first).to_contain_text("2")
-    assert drifts.get(2).explanation == "By keyboard"
+    assert drifts.get_drift(2).explanation == "By keyboard"
 
 
 def pages_of(visit: Visit, graves: Graves) -> list[Page]:
@@ -236,7 +236,7 @@ def pages_of(visit: Visit, graves: Graves) -> list[Page]:
     money = visit.log_in()
     money.locator("#hours-details summary").click()
     found = [log_in, money]
-    [job] = list_jobs(Wanted(), 1)
+    [job] = list_jobs(JobFilter(), 1)
     troubles(graves)
     work = ("/dashboard/jobs", f"/dashboard/jobs/{job.job_id}", "/dashboard/service", "/dashboard/dead-letters")
     for path in (*work, "/dashboard/webhooks", "/dashboard/drifts/1", "/dashboard/nowhere"):

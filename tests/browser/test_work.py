@@ -16,12 +16,12 @@ from domain.ratelimit.policy import Route
 from domain.settings import Mode
 from domain.wire.messages import Message
 from gateway.dashboard.frame import NOTICES
-from gateway.dashboard.service_pages import USED
-from models.admin.rejected_webhooks import Rejection, keep
+from gateway.dashboard.service_pages import BREAKER_LABELS
+from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.admin.runtime_settings import set_mode
 from models.admin.tokens import Scope
 from models.jobs.cancel import cancel_job
-from models.jobs.listing import Wanted, list_jobs
+from models.jobs.listing import JobFilter, list_jobs
 from models.jobs.records import get_job
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.browser.conftest import Visit
@@ -46,7 +46,7 @@ def test_a_document_is_ordered_found_read_and_its_story_told(visit: Visit) -> No
     hands.press(page.get_by_role("button", name="Submit"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["ordered"])
     expect(page.get_by_role("heading", level=1)).to_have_text(LETTER.name)
-    [job] = list_jobs(Wanted(text=LETTER.name), 2)
+    [job] = list_jobs(JobFilter(text=LETTER.name), 2)
     assert (job.tier, job.document.raw_bytes) == ("agentic", LETTER.stat().st_size)
     complete(visit.gateway, str(job.job_id), [ParsedPage(1, "# A letter", "A letter", True)])
     expect(page.get_by_text("Result as Markdown")).to_be_visible(timeout=SOON_MS)
@@ -136,12 +136,12 @@ def test_a_stopped_endpoint_is_shown_and_goes_again_with_a_switch_to_hybrid(visi
     hands = visit.hands(page)
     hands.press(page.get_by_role("link", name="Service"))
     upload = page.locator(".endpoints li", has_text="upload")
-    expect(upload).to_contain_text(re.compile(rf"upload: {USED[BreakerState.OPEN]} .*\d\d:\d\d.*: .*3"))
+    expect(upload).to_contain_text(re.compile(rf"upload: {BREAKER_LABELS[BreakerState.OPEN]} .*\d\d:\d\d.*: .*3"))
     hands.pick(page.get_by_label("hybrid"))
     hands.press(page.get_by_role("button", name="Switch"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["mode"])
     expect(page.locator("#figures .lead strong")).to_have_text("hybrid")
-    expect(upload).to_have_text(f"upload: {USED[BreakerState.CLOSED]}")
+    expect(upload).to_have_text(f"upload: {BREAKER_LABELS[BreakerState.CLOSED]}")
 
 
 @BOTH_WAYS
@@ -165,7 +165,9 @@ def test_dead_letters_are_sent_again_and_dropped(visit: Visit, graves: Graves) -
 
 @BOTH_WAYS
 def test_rejected_webhooks_are_shown_as_text(visit: Visit) -> None:
-    keep([Rejection(NOON, "/webhooks/llamaparse/{job_id}", "bad_signature", HOSTILE, [("User-Agent", HOSTILE)])])
+    record_rejections(
+        [Rejection(NOON, "/webhooks/llamaparse/{job_id}", "bad_signature", HOSTILE, [("User-Agent", HOSTILE)])]
+    )
     page = visit.log_in()
     hands = visit.hands(page)
     hands.press(page.get_by_role("link", name="Webhooks"))

@@ -17,7 +17,7 @@ from uuid import UUID
 import psycopg
 
 from actors.context import LEASE
-from actors.recovery.in_doubt import PAID_CALL_S
+from actors.recovery.in_doubt import MAX_CREATE_CALL_S
 from tests.chaos.site import SETTINGS, Distributed, Site
 from tests.support.gateway_harness import sign
 from tests.support.system.installation import SECRET_KEY
@@ -34,7 +34,7 @@ STILL_S: Final = 0.3
 """Nobody who runs holds a lock for so long, or waits for the provider's answer."""
 TEN_MINUTES_S: Final = 600.0
 BEYOND_LEASE_S: Final = LEASE.total_seconds() + 5
-BEYOND_CALL_S: Final = PAID_CALL_S + 2 * float(SETTINGS["PARSEGATE_DOUBT_SECONDS"]) + 5
+BEYOND_CALL_S: Final = MAX_CREATE_CALL_S + 2 * float(SETTINGS["PARSEGATE_DOUBT_SECONDS"]) + 5
 """Time for another worker to give the attempt up, and to pay in its place."""
 WITH_A_LOCK: Final = (
     "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND clock_timestamp() - state_change > %s"

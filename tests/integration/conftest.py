@@ -40,4 +40,4 @@ def world(simulator: RunningSimulator, hands: Hands, tmp_path: Path) -> Iterator
     ):
         yield built
         assert hands.failed == []
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []

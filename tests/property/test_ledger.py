@@ -26,7 +26,7 @@ from hypothesis.stateful import (
 
 from domain.job.states import AttemptState, Provenance
 from domain.money.amounts import Millicredits, from_usd, to_usd
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, applicable, window_at
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, applicable_budgets, window_at
 from models.db.database import database, transaction
 from models.jobs import attempts, records
 from models.money import budgets, ledger, ledger_check
@@ -94,7 +94,7 @@ class Ledger(RuleBasedStateMachine):
         self.reserved: dict[tuple[str, str], int] = {}
         self.spent: dict[tuple[str, str], int] = {}
         self.held: dict[UUID, Held] = {}
-        budgets.configure_daily(limit, str(limit), now=self.now, zone=ZONE)
+        budgets.configure_daily_budget(limit, str(limit), now=self.now, zone=ZONE)
         self.change(str(GLOBAL_DAY), amount=limit)
 
     def change(self, budget: str, **changes: Any) -> None:
@@ -134,8 +134,8 @@ class Ledger(RuleBasedStateMachine):
     )
     def reserve(self, tenant: str, user: UUID, token: str | None, amount: Millicredits) -> None:
         order = an_order(tenant=tenant, user_id=user)
-        job = records.accept_order(order, who="t", now=self.now, due_at=self.now, token=token).job
-        keys = applicable(tenant, user, token)
+        job = records.accept_submission(order, who="t", now=self.now, due_at=self.now, token=token).job
+        keys = applicable_budgets(tenant, user, token)
         concerned = [str(key) for key in keys if str(key) in self.limits]
         refusal, attempt_id = _reserve(job, amount, keys, self.now)
         assert (refusal is None) == self.all_fit(concerned, amount)
@@ -221,7 +221,7 @@ class Ledger(RuleBasedStateMachine):
     def set_limit(
         self, tenant: str, user: UUID, token: str, which: int, limit: Millicredits | None, in_dollars: bool
     ) -> None:
-        key = applicable(tenant, user, token)[which]
+        key = applicable_budgets(tenant, user, token)[which]
         is_new = str(key) not in self.limits
         usd = to_usd(limit, self.price) if in_dollars and limit is not None else None
         budgets.set_budget(key, limit, who="t", now=self.now, zone=ZONE, usd=usd)
@@ -235,7 +235,7 @@ class Ledger(RuleBasedStateMachine):
         place = str(key), window.name
         for attempt in attempts.by_ids(list(self.held)).values():
             job, held = records.get_job(attempt.job_id), self.held[attempt.attempt_id]
-            if key not in applicable(job.tenant, job.document.user_id, job.token):
+            if key not in applicable_budgets(job.tenant, job.document.user_id, job.token):
                 continue
             if not held.settled:
                 held.windows[place[0]] = place[1]
@@ -282,7 +282,7 @@ class Ledger(RuleBasedStateMachine):
 
     @invariant()
     def everything_adds_up(self) -> None:
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
         for entry in LedgerEntry.select().where(LedgerEntry.kind == "reserve", ~LedgerEntry.carried):
             assert entry.limit_then is None or entry.reserved_after + entry.spent_after <= entry.limit_then
 

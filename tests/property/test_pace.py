@@ -22,15 +22,15 @@ from hypothesis.stateful import (
 )
 
 from domain.job.states import AttemptState, JobState, Provenance
-from domain.ratelimit.breaker import PROBE_LIMIT, PROBE_PAUSE, REFUSED_OPEN
+from domain.ratelimit.breaker import PROBE_PAUSE, PROBE_TIMEOUT, REFUSED_OPEN
 from domain.ratelimit.policy import ABANDONED_AFTER, Limits, Outcome, Route
 from domain.settings import Rate, parse_rates
 from models.db.database import database
 from models.jobs import records
-from models.ratelimit.breakers import Change
-from models.ratelimit.limiter import WORTH_MOVING, Pacer, Taken
-from models.ratelimit.overrides import change
-from models.ratelimit.permits import GRACE, LONGEST_CALL
+from models.ratelimit.breakers import BreakerChange
+from models.ratelimit.limiter import MIN_RESCHEDULE, Granted, RateLimiter
+from models.ratelimit.overrides import prepare_overrides
+from models.ratelimit.permits import GRACE, MAX_CALL_ESTIMATE
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, an_order, state_of
@@ -88,9 +88,9 @@ class Windows(RuleBasedStateMachine):
         self.limits = {Route.CREATE: parse_rates(create), Route.UPLOAD: (Rate(2, 5),), Route.READ: (Rate(9, 9),)}
         self.hourly = hourly
         self.learned = False
-        self.changes: list[Change] = []
+        self.changes: list[BreakerChange] = []
         limits = Limits(dict(self.limits), hourly)
-        self.pacer = Pacer(limits, lambda: self.true + self.skew, on_change=self.changes.append)
+        self.pacer = RateLimiter(limits, lambda: self.true + self.skew, on_change=self.changes.append)
 
     @property
     def now(self) -> datetime:
@@ -111,10 +111,10 @@ class Windows(RuleBasedStateMachine):
             return
         before = self.waiting(route)
         row = Pace.get(Pace.name == route)
-        answer = self.pacer.take(route, holder)
-        if isinstance(answer, Taken):
-            self.goes(route, holder, answer.slot_id, before)
-            self.tries_alone(row, answer.slot_id)
+        answer = self.pacer.acquire(route, holder)
+        if isinstance(answer, Granted):
+            self.goes(route, holder, answer.permit_id, before)
+            self.tries_alone(row, answer.permit_id)
         else:
             assert answer.at > self.now
             assert answer.why
@@ -145,7 +145,8 @@ class Windows(RuleBasedStateMachine):
 
     def is_under_way(self, slot_id: int) -> bool:
         return any(
-            call.slot_id == slot_id and call.end is None and call.start > self.true - PROBE_LIMIT for call in self.calls
+            call.slot_id == slot_id and call.end is None and call.start > self.true - PROBE_TIMEOUT
+            for call in self.calls
         )
 
     def within(self, rate: Rate, route: Route | None) -> int:
@@ -160,12 +161,12 @@ class Windows(RuleBasedStateMachine):
     def a_call_ends(self, data: st.DataObject, how: str) -> None:
         call = data.draw(st.sampled_from([call for call in self.calls if call.end is None]))
         if how == "unused":
-            self.pacer.give_back(call.slot_id)
+            self.pacer.release(call.slot_id)
             self.calls.remove(call)
             return
         retry_after_s = data.draw(st.sampled_from([None, 3.0])) if how == "busy" else None
         before = Pace.get(Pace.name == call.route)
-        self.pacer.finish(call.slot_id, Outcome(how), retry_after_s=retry_after_s, said="no", key_id="key")
+        self.pacer.finish(call.slot_id, Outcome(how), retry_after_s=retry_after_s, error="no", key_id="key")
         self.learned |= how == "busy"
         call.end = self.true
         row = Pace.get(Pace.name == call.route)
@@ -177,14 +178,14 @@ class Windows(RuleBasedStateMachine):
 
     @rule()
     def somebody_mends_the_key(self) -> None:
-        self.pacer.close_breakers(other_key_than="another")
+        self.pacer.close_breakers(unless_key="another")
         assert not Pace.select().where(Pace.refused_key.is_null(False)).exists()
 
     @rule(holder=st.sampled_from(HOLDERS))
     def somebody_is_cancelled(self, holder: UUID) -> None:
         """The slot of who will not come returns by itself."""
         Attempt.update(state=AttemptState.CANCELLED).where(Attempt.attempt_id == holder).execute()
-        self.pacer.tidy()
+        self.pacer.maintain()
         for route in Route:
             self.asked.pop((route, holder), None)
             assert holder not in [slot.holder for slot in self.waiting(route)]
@@ -192,12 +193,12 @@ class Windows(RuleBasedStateMachine):
 
     @rule(by=st.sampled_from([1, 30, 3600]))
     def the_databases_clock_is_set_back(self, by: int) -> None:
-        self.pacer.tidy()
+        self.pacer.maintain()
         self.skew -= timedelta(seconds=by)
 
     @rule(text=st.sampled_from(["1/10", "2/10", "5/10,6/20", "default"]))
     def somebody_sets_the_limit(self, text: str) -> None:
-        self.pacer.reset(change({"parse": text}, "test"))
+        self.pacer.reconfigure(prepare_overrides({"parse": text}, "test"))
         self.limits[Route.CREATE] = self.pacer.limits.routes[Route.CREATE] if text == "default" else parse_rates(text)
 
     @invariant()
@@ -222,29 +223,29 @@ class Windows(RuleBasedStateMachine):
     @rule(route=routes)
     def who_waits_is_promised_the_right_time(self, route: Route) -> None:
         """What was returned is used by the first who waits, and a clock that went back makes nobody wait long."""
-        self.pacer.tidy()
+        self.pacer.maintain()
         slots = self.waiting(route)
         waiting = [slot.at for slot in slots if slot.at > self.now]
         if not waiting or len(waiting) != len(slots):
             return
-        assert all(later > earlier - WORTH_MOVING for earlier, later in pairwise(waiting))
+        assert all(later > earlier - MIN_RESCHEDULE for earlier, later in pairwise(waiting))
         broken = Pace.get(Pace.name == route).broken_at is not None
         longest = max(rate.seconds for rate in (*self.limits[route], *self.hourly, Rate(1, 10)))
         longest = max(longest, REFUSED_OPEN // SECOND if broken else 0, PROBE_PAUSE // SECOND)
         # A window begins when the call that fills it ends: one under way is taken to last as long as the others.
-        under_way = LONGEST_CALL if any(call.end is None for call in self.calls) else timedelta()
+        under_way = MAX_CALL_ESTIMATE if any(call.end is None for call in self.calls) else timedelta()
         assert waiting[0] <= self.now + (longest + 1) * SECOND + under_way
         has_room = all(self.within(rate, route) < rate.count for rate in self.limits[route]) and all(
             self.within(rate, None) < rate.count for rate in self.hourly
         )
         is_known = self.skew == timedelta() and not self.learned and not broken and route is Route.UPLOAD
-        assert not (has_room and is_known) or waiting[0] <= self.now + WORTH_MOVING
+        assert not (has_room and is_known) or waiting[0] <= self.now + MIN_RESCHEDULE
 
 
 def make_holders() -> None:
     """Attempts that are about to be sent, each of a job of its own."""
     for holder in HOLDERS:
-        job = records.accept_order(an_order(), who="test", now=START, due_at=START).job
+        job = records.accept_submission(an_order(), who="test", now=START, due_at=START).job
         Job.update(state=JobState.RESERVED).where(Job.job_id == job.job_id).execute()
         Attempt.create(
             attempt_id=holder,

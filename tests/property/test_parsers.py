@@ -22,15 +22,15 @@ from pydantic import BaseModel
 from domain.errors import ParsegateError
 from domain.job.results import decode_pages, encode_pages
 from domain.job.states import Provenance
-from domain.wire.messages import ACTORS, QUEUES, Message, admit
+from domain.wire.messages import ACTORS, QUEUES, Message, validate_message
 from domain.wire.signatures import job_secret, lc_signature
 from domain.wire.webhook_003 import Malformed003, parse_003
-from gateway.http.bodies import Allowance
-from gateway.http.problems import Problem, install
-from gateway.webhooks.intake import Events
-from gateway.webhooks.llamaparse import MAX_EVENT, LlamaParseWebhook
-from llamaparse.responses import Answer, Reply, Rules, json_object, judge
-from llamaparse.schemas import Deleted, File, Job, JobPage, ParseResult, Versions, failure
+from gateway.http.bodies import ByteQuota
+from gateway.http.problems import Problem, add_error_handlers
+from gateway.webhooks.intake import WebhookIntake
+from gateway.webhooks.llamaparse import MAX_EVENT_BYTES, LlamaParseWebhook
+from llamaparse.responses import JsonResponse, RawResponse, ResponsePolicy, json_object, status_error
+from llamaparse.schemas import Deleted, File, Job, JobPage, ParseResult, Versions, failure_error
 
 JOB: Final = "0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001"
 KEY: Final = bytes(range(32))
@@ -100,7 +100,7 @@ def read_003(body: bytes) -> None:
         assert decode_pages(encode_pages(event.result, Provenance.REAL, truncated=False)) == event.result
     said = {"job_id": JOB, "status": event.status.value, "parse_job_id": event.parse_job_id, "error": event.error}
     named = {name: value for name, value in said.items() if value is not None}
-    assert admit(Message("ingest_003", named, "m", 1).encode(), "result-ingest").kwargs == named
+    assert validate_message(Message("ingest_003", named, "m", 1).encode(), "result-ingest").kwargs == named
     check_storable(named)
 
 
@@ -110,12 +110,12 @@ def read_message(body: bytes) -> None:
     problems = list[ParsegateError]()
     for queue in QUEUES:
         try:
-            taken[queue] = admit(body, queue)
+            taken[queue] = validate_message(body, queue)
         except ParsegateError as error:
             str(error).encode()
             problems.append(error)
     for queue, message in taken.items():
-        assert admit(message.encode(), queue) == message
+        assert validate_message(message.encode(), queue) == message
         check_storable(message.kwargs)
         assert [*taken] == [ACTORS[message.actor_name].queue]
     if not taken:
@@ -144,15 +144,15 @@ def read_answer(body: bytes) -> None:
     """As the client reads one, by each status and as each shape, of a call that was paid for and of another."""
     raised = list[ParsegateError]()
     for paid in (False, True):
-        rules = Rules(paid=paid, secrets=("llx-secret",))
+        rules = ResponsePolicy(paid=paid, secrets=("llx-secret",))
         for status in (400, 403, 422, 429, 503):
-            judged = judge(Reply(status, httpx.Headers(), body), rules)
+            judged = status_error(RawResponse(status, httpx.Headers(), body), rules)
             assert isinstance(judged, ParsegateError)
             str(judged).encode()
-        reply = Reply(200, httpx.Headers(), body)
+        reply = RawResponse(200, httpx.Headers(), body)
         for shape in SHAPES:
             try:
-                read = Answer(json_object(reply, rules), reply, rules).read(shape)
+                read = JsonResponse(json_object(reply, rules), reply, rules).parse(shape)
             except ParsegateError as error:
                 str(error).encode()
                 raised.append(error)
@@ -161,7 +161,7 @@ def read_answer(body: bytes) -> None:
                 assert "\0" not in text.encode().decode()
             if isinstance(read, Job):
                 assert read.millicredits is None or read.millicredits >= 0
-                assert failure(read) is None or read.status == "FAILED"
+                assert failure_error(read) is None or read.status == "FAILED"
     if len(raised) == 2 * len(SHAPES):
         raise raised[0]
 
@@ -183,10 +183,10 @@ class Entrance:
             self.sent.append(message)
 
         self.app: Any = falcon.asgi.App(middleware=[NoToken()])
-        install(self.app, refetch=Mock())
+        add_error_handlers(self.app, refetch=Mock())
         none = Mock()
         webhook = LlamaParseWebhook(
-            Events([KEY], Mock(send=send), lambda: datetime.now(UTC)), none, Allowance(MAX_EVENT)
+            WebhookIntake([KEY], Mock(send=send), lambda: datetime.now(UTC)), none, ByteQuota(MAX_EVENT_BYTES)
         )
         self.app.add_route("/{job_id}", webhook)
 
@@ -203,7 +203,7 @@ class Entrance:
         assert answer.status_code in {204, 400}, answer.text
         assert [message.actor_name for message in self.sent] == ["ingest_result"] * (answer.status_code == 204)
         for message in self.sent:
-            assert admit(message.encode(), "result-ingest").kwargs == {"job_id": JOB} | dict(message.kwargs)
+            assert validate_message(message.encode(), "result-ingest").kwargs == {"job_id": JOB} | dict(message.kwargs)
             check_storable(message.kwargs)
         if not self.sent:
             raise Problem(answer.status_code, "refused", answer.text)
@@ -369,11 +369,11 @@ def large(size: int) -> dict[str, bytes]:
 
 def one_shape(shape: type[BaseModel]) -> Parser:
     """Reads an answer as what was asked for."""
-    rules = Rules(paid=False, secrets=("llx-secret",))
+    rules = ResponsePolicy(paid=False, secrets=("llx-secret",))
 
     def read(body: bytes) -> None:
-        reply = Reply(200, httpx.Headers(), body)
-        Answer(json_object(reply, rules), reply, rules).read(shape)
+        reply = RawResponse(200, httpx.Headers(), body)
+        JsonResponse(json_object(reply, rules), reply, rules).parse(shape)
 
     return read
 
@@ -381,7 +381,7 @@ def one_shape(shape: type[BaseModel]) -> Parser:
 LARGE: Final[dict[str, Parser]] = {
     "003": parse_003,
     "event": PARSERS["event"][0],
-    "message": lambda body: admit(body, "submit"),
+    "message": lambda body: validate_message(body, "submit"),
     "a page of jobs": one_shape(JobPage),
     "a result": one_shape(ParseResult),
 }
@@ -389,8 +389,8 @@ LARGE: Final[dict[str, Parser]] = {
 
 @pytest.mark.parametrize("name", LARGE)
 def test_what_is_large_is_read_or_refused_soon(name: str) -> None:
-    for what, body in large(MAX_EVENT).items():
-        assert MAX_EVENT * 3 // 4 < len(body) <= MAX_EVENT or what in {"names", "a text of texts"}, what
+    for what, body in large(MAX_EVENT_BYTES).items():
+        assert MAX_EVENT_BYTES * 3 // 4 < len(body) <= MAX_EVENT_BYTES or what in {"names", "a text of texts"}, what
         with soon(LARGE_S):
             LARGE[name](body)
 

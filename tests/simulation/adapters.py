@@ -112,7 +112,7 @@ class SimDatabase(SqliteDatabase):
         return cursor
 
     def ask(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
-        """See `models.db.engines.ServerDatabase.ask`."""
+        """See `models.db.engines.ServerDatabase.run_sql`."""
         return self.execute_sql(sql, parameters)
 
     def begin(self, lock_type: str | None = None) -> None:
@@ -159,10 +159,10 @@ class SimStore(Store):
         self._reach(f"reading {path}")
         return super().open(path)
 
-    def share(self, source: str, target: str) -> None:
+    def link(self, source: str, target: str) -> None:
         """See `Store.share`."""
         self._reach(f"sharing {source}")
-        super().share(source, target)
+        super().link(source, target)
 
     def move(self, source: str, target: str) -> None:
         """See `Store.move`; it is called inside transactions, where nobody else has a turn."""

@@ -161,7 +161,7 @@ class History:
                 self._checked = self.database.bookings
             self._strike()
         # What was cut off stays for a day at most; files have the machine's time, not the history's.
-        Store(str(self.folder / "store")).tidy(datetime.now(UTC) + timedelta(hours=25))
+        Store(str(self.folder / "store")).delete_stale_staged(datetime.now(UTC) + timedelta(hours=25))
         events = None if self.profile.embedded else self.around.events
         self.invariants.at_the_end(self.folder / "store", events)
 

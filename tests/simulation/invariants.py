@@ -12,12 +12,12 @@ from typing import Any, Final
 from uuid import UUID
 from zipfile import ZipFile, is_zipfile
 
-from domain.job.states import ATTEMPT_FINAL, FINAL, AttemptState, JobState, may_step
+from domain.job.states import ATTEMPT_FINAL, FINAL, AttemptState, JobState, can_transition
 from domain.settings import OnExhausted
 from domain.wire.events import EventType
 from models.db.compiled_queries import Prepared
 from models.db.database import database
-from models.money.ledger_check import find_faults
+from models.money.ledger_check import find_ledger_inconsistencies
 from models.tables import Attempt, BudgetWindow, Delivery, Erasure, History, Job, Result
 from tests.simulation.people import People
 from tests.simulation.profile import Profile
@@ -71,7 +71,7 @@ class Invariants:
 
     def after_commit(self) -> None:
         """Our own books."""
-        for broken in (*self._steps(), *self._windows(), *find_faults()):
+        for broken in (*self._steps(), *self._windows(), *find_ledger_inconsistencies()):
             raise Broken(broken)
 
     def _steps(self) -> Iterator[str]:
@@ -86,7 +86,7 @@ class Invariants:
                 yield f"{about} went from {row.before} to {row.after}, but it was {known}"
             if row.before is None:
                 continue
-            if row.attempt_id is None and not may_step(JobState(row.before), JobState(row.after)):
+            if row.attempt_id is None and not can_transition(JobState(row.before), JobState(row.after)):
                 yield f"job {about} went from {row.before} to {row.after}"
             if row.attempt_id is not None and AttemptState(row.before) in ATTEMPT_FINAL:
                 yield f"attempt {about} reopened from {row.before}"

@@ -16,7 +16,7 @@ from models.admin.runtime_settings import set_mode
 from models.db.compiled_queries import Prepared
 from models.db.database import reading
 from models.jobs.cancel import cancel_job
-from models.jobs.redo import open_retry
+from models.jobs.redo import create_retry
 from models.storage.erasures import get_erasure, open_erasure, remove_stored
 from models.storage.store import Store
 from models.tables import Job
@@ -115,9 +115,9 @@ class People:
 
     def _retry(self, job: Job) -> None:
         now = self._fibers.now
-        again = open_retry(job, who=WHO, token=None, now=now, due_at=now + timedelta(seconds=60))
+        again = create_retry(job, who=WHO, token=None, now=now, due_at=now + timedelta(seconds=60))
         actor = "fetch_source" if again.document.raw_sha256 is None else "check_budget"
-        self._network.put(Message.nudge(actor, now, job_id=again.job_id))
+        self._network.put(Message.for_actor(actor, now, job_id=again.job_id))
 
     def _delete(self, job: Job) -> None:
         now, document_id = self._fibers.now, job.document_id
@@ -126,4 +126,4 @@ class People:
         assert erasure is not None
         remove_stored(self._store, erasure.document, now)
         self.deleted.add(document_id)
-        self._network.put(Message.nudge("erase_document", now, document_id=document_id))
+        self._network.put(Message.for_actor("erase_document", now, document_id=document_id))

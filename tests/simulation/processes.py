@@ -15,27 +15,27 @@ from dramatiq.brokers.stub import StubBroker
 from dramatiq.middleware import SkipMessage
 from peewee import OperationalError
 
-from actors.broker import Delivered, for_dramatiq
-from actors.context import Services
-from actors.middleware.failures import Outcome
-from actors.middleware.limited_client import PacedClient
+from actors.broker import DeliveredMessage, to_dramatiq_message
+from actors.context import Context
+from actors.middleware.failures import FailureHandler
+from actors.middleware.limited_client import LimitedClient
 from actors.middleware.rate_limit import RateLimit
-from actors.parser_bulkhead import FairTurns
-from actors.recovery.in_doubt import recover
-from actors.recovery.poison import unexpected
+from actors.parser_bulkhead import ParserBulkhead
+from actors.recovery.in_doubt import recover_after_restart
+from actors.recovery.poison import record_crash
 from actors.registry import declare_actors
-from actors.scheduler.loop import AHEAD, IDLE_S, run_clock
+from actors.scheduler.loop import IDLE_S, LOOKAHEAD, run_scheduler
 from domain.errors import StoreUnavailable
-from domain.ratelimit.policy import limits_of
+from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings
-from domain.wire.messages import Message, admit
+from domain.wire.messages import Message, validate_message
 from llamaparse.local.pool import ParserPool
-from models.admin.runtime_settings import Cached, CachedMode, read_account
+from models.admin.runtime_settings import Cached, CachedMode, read_exhausted
 from models.db.database import database, reading
 from models.jobs.schedule import next_due, next_waiting_due
 from models.outbox.service_events import ServiceEvents
-from models.ratelimit.breakers import view_breakers
-from models.ratelimit.limiter import Pacer
+from models.ratelimit.breakers import list_breakers
+from models.ratelimit.limiter import RateLimiter
 from models.recovery.checkpoint import read_restored
 from tests.simulation.adapters import Faults, Letter, Network, Parsers, SimStore
 from tests.simulation.fibers import Fiber, Fibers, Process
@@ -75,14 +75,14 @@ class Surroundings:
             raise StoreUnavailable("the broker did not confirm it")
         self.events.append((routing_key, body))
 
-    def services(self) -> Services:
+    def services(self) -> Context:
         """What a process that starts works with."""
         fibers, settings = self.fibers, self.settings
         embedded = self.faults.profile.embedded
         told = ServiceEvents(INSTANCE, exchange=not embedded)
-        client = PacedClient(BASE_URL, KEY, transport=self.provider)
+        client = LimitedClient(BASE_URL, KEY, transport=self.provider)
         client.sleep = fibers.sleep
-        services = Services(
+        services = Context(
             settings=settings,
             clock=fibers.clock,
             store=SimStore(str(self.folder / "store"), fibers, self.faults),
@@ -92,14 +92,14 @@ class Surroundings:
             emit=None if embedded else self.emit,
             http=httpx.Client(transport=httpx.MockTransport(_nobody_answers)),
             instance=INSTANCE,
-            pacer=Pacer(limits_of(settings), fibers.clock, on_change=told.breaker_changed),
+            limiter=RateLimiter(configured_limits(settings), fibers.clock, on_change=told.breaker_changed),
             random=random_module.Random(self.seed),
             parsers=cast(ParserPool, Parsers()),
-            turns=FairTurns(lambda: 0.0),  # no document is slow
-            account=Cached(read_account, fibers.monotonic),
+            parser_bulkhead=ParserBulkhead(lambda: 0.0),  # no document is slow
+            account=Cached(read_exhausted, fibers.monotonic),
             restored=Cached(read_restored, fibers.monotonic),
         )
-        breakers = Cached(lambda: view_breakers(fibers.clock()), fibers.monotonic)
+        breakers = Cached(lambda: list_breakers(fibers.clock()), fibers.monotonic)
         object.__setattr__(services, "endpoints", breakers)
         return services
 
@@ -134,7 +134,7 @@ class Stop:
 def next_look() -> datetime | None:
     """When a clock has something to do next; None while nothing is due at any time."""
     moments = (next_due(), next_waiting_due())
-    return min((moment - AHEAD for moment in moments if moment is not None), default=None)
+    return min((moment - LOOKAHEAD for moment in moments if moment is not None), default=None)
 
 
 @dataclass
@@ -142,7 +142,7 @@ class Running:
     """A process: its threads, and what it is doing with which message."""
 
     process: Process
-    services: Services
+    services: Context
     threads: list[Fiber]
     clock: Fiber | None
     handled: dict[str, Letter] = field(default_factory=dict)
@@ -170,7 +170,7 @@ class Host:
         self._threads = [fibers.spawn(f"{name}.{number}") for number in range(THREADS)] if has_worker else []
         self._clock = fibers.spawn(f"{name}.clock") if has_clock else None
         middleware = [
-            Outcome(self._probe, self._count, monotonic=fibers.monotonic, pause=self._pause),
+            FailureHandler(self._probe, self._count, monotonic=fibers.monotonic, pause=self._pause),
             RateLimit(lambda: self._now_running().services, sleep=fibers.sleep),
         ]
         self._broker = StubBroker(middleware=middleware)
@@ -184,7 +184,7 @@ class Host:
             database.execute_sql("SELECT 1")
 
     def _count(self, said: Mapping[str, Any], error: BaseException) -> None:
-        unexpected(self._now_running().services, said, error)
+        record_crash(self._now_running().services, said, error)
 
     def _pause(self, seconds: float) -> bool:
         self._around.fibers.sleep(seconds)
@@ -204,20 +204,20 @@ class Host:
         elif self._clock is not None:
             self._begin_clock(services, process)
 
-    def _recover(self, services: Services, process: Process) -> None:
+    def _recover(self, services: Context, process: Process) -> None:
         while True:
             try:
-                recover(services)
+                recover_after_restart(services)
                 break
             except StoreUnavailable:
                 self._around.fibers.sleep(1.0)
         if self._clock is not None:
             self._begin_clock(services, process)
 
-    def _begin_clock(self, services: Services, process: Process) -> None:
+    def _begin_clock(self, services: Context, process: Process) -> None:
         assert self._clock is not None
         self._stop = Stop(self._around.fibers)
-        self._clock.begin(process, "the clock starts", lambda: run_clock(services, cast(Event, self._stop)))
+        self._clock.begin(process, "the clock starts", lambda: run_scheduler(services, cast(Event, self._stop)))
 
     def wake_clock(self, at: datetime) -> None:
         """What its clock sleeps for may have come closer since it fell asleep."""
@@ -253,9 +253,9 @@ class Host:
     def _handle(self, letter: Letter, fiber: Fiber) -> None:
         """What Dramatiq's worker does with a message, and the consumer with its end."""
         said = letter.message
-        message = for_dramatiq(admit(said.encode(), said.queue_name), said.queue_name)
-        delivered = Delivered(message, self, 0)
-        delivered.taken_at = self._around.fibers.monotonic()
+        message = to_dramatiq_message(validate_message(said.encode(), said.queue_name), said.queue_name)
+        delivered = DeliveredMessage(message, self, 0)
+        delivered.received_at = self._around.fibers.monotonic()
         try:
             self._broker.emit_before("process_message", delivered)
             self._broker.get_actor(message.actor_name)(**message.kwargs)

@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from urllib.parse import urlsplit
 from uuid import uuid4
 
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from models.db.database import close_connection, open_database
 from models.migrations import migrate
 from tests.conftest import fresh_database
@@ -64,6 +64,6 @@ def _copy_of(migrated: str, kind: str, folder: Path) -> Iterator[str]:
             yield url
 
 
-def an_order(**said: object) -> Order:
+def an_order(**said: object) -> Submission:
     """An order of a new document."""
-    return Order.model_validate({"document_id": uuid4(), "source": "file:///srv/a.pdf", **said})
+    return Submission.model_validate({"document_id": uuid4(), "source": "file:///srv/a.pdf", **said})

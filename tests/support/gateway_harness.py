@@ -23,8 +23,8 @@ from domain.errors import StoreUnavailable
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.states import JobState
 from domain.job.submission import pages_path, parsed_path
-from domain.ratelimit.breaker import LEAST_BAD
-from domain.ratelimit.policy import Outcome, Route, limits_of
+from domain.ratelimit.breaker import MIN_BAD_CALLS
+from domain.ratelimit.policy import Outcome, Route, configured_limits
 from domain.settings import Settings
 from domain.wire.messages import Message
 from domain.wire.signatures import job_secret, lc_signature
@@ -33,11 +33,11 @@ from gateway.dependencies import host_now
 from gateway.publishing.publisher import Publisher
 from gateway.server.event_lane import lane_of
 from gateway.server.threaded import ServerThread, bind
-from gateway.server.timeouts import Patience
+from gateway.server.timeouts import ConnectionLimits
 from models.admin.tokens import Scope, create_token
 from models.db.database import close_connection, server_now, transaction
 from models.jobs.records import get_job, step
-from models.ratelimit.limiter import Pacer, Taken
+from models.ratelimit.limiter import Granted, RateLimiter
 from models.storage.store import Store
 from models.tables import Job
 from tests.support.samples.parsers import shared_parsers
@@ -162,7 +162,7 @@ def running_gateway(
     publisher: Callable[[ThreadPoolExecutor], Publisher] | None = None,
     store: Store | None = None,
     monotonic: Callable[[], float] = time.monotonic,
-    patience: Patience | None = None,
+    patience: ConnectionLimits | None = None,
     clock: Clock = host_now,
 ) -> Iterator[Gateway]:
     """A gateway over the database that the models are bound to, its store in `folder`.
@@ -193,7 +193,7 @@ def running_gateway(
             listening,
             before=made.start,
             after=made.stop,
-            patience=patience,
+            limits=patience,
             lane=lane_of(dependencies),
         )
         server.start()
@@ -243,11 +243,11 @@ def end(job: Job, before: JobState, after: JobState, **changes: Any) -> None:
 
 def stop_endpoint(route: Route) -> None:
     """Let calls to an endpoint of the provider fail until nothing is sent there any more."""
-    pacer = Pacer(limits_of(Settings()), server_now)
-    for _ in range(LEAST_BAD):
-        taken = pacer.take(route, uuid4())
-        assert isinstance(taken, Taken)
-        pacer.finish(taken.slot_id, Outcome.FAILED)
+    pacer = RateLimiter(configured_limits(Settings()), server_now)
+    for _ in range(MIN_BAD_CALLS):
+        taken = pacer.acquire(route, uuid4())
+        assert isinstance(taken, Granted)
+        pacer.finish(taken.permit_id, Outcome.FAILED)
 
 
 def uuid_of(text: str) -> Any:

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
-from domain.money.budgets import BudgetKey, applicable
+from domain.money.budgets import BudgetKey, applicable_budgets
 from gateway.dependencies import host_now
 from models.db.database import transaction
 from models.jobs import records
@@ -23,7 +23,7 @@ ZONE = ZoneInfo("UTC")
 
 def a_job(now: datetime, *, token: str | None = None, **said: object) -> Job:
     """A job that was just ordered, with a token of that name or by message."""
-    return records.accept_order(an_order(**said), who="test", now=now, due_at=now, token=token).job
+    return records.accept_submission(an_order(**said), who="test", now=now, due_at=now, token=token).job
 
 
 def attempt_of(job: Job, estimate: int, now: datetime, *, billed: int | None = None) -> Attempt:
@@ -70,7 +70,7 @@ def hold(credits_amount: int, *, settle: int | None = None, token: str | None = 
     now = host_now()
     job = a_job(now, token=token, **said)
     attempt = attempt_of(job, credits_amount * 1000, now)
-    keys = applicable(job.tenant, Document.get_by_id(job.document_id).user_id, token)
+    keys = applicable_budgets(job.tenant, Document.get_by_id(job.document_id).user_id, token)
     with transaction():
         refused = ledger.reserve(
             attempt.attempt_id, Millicredits(credits_amount * 1000), keys, now=now, zone=ZONE, why="test"

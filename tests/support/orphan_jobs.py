@@ -6,19 +6,19 @@ from collections.abc import Sequence
 from datetime import timedelta
 from uuid import uuid4
 
-from actors.recovery.orphans import mark_of
-from actors.scheduler.loop import TOGETHER, look_round
+from actors.recovery.orphans import job_fingerprint
+from actors.scheduler.loop import BATCH_POLL_THRESHOLD, schedule_reconciliation
 from domain.wire.messages import EventMessage
 from llamaparse.schemas import Job as ProviderJob
 from llamaparse.schemas import ParseRequest
 from models.jobs import attempts, records
-from models.recovery.checkpoint import EVERY, mark_restored, read_restored
+from models.recovery.checkpoint import SCAN_INTERVAL, mark_restored, read_restored
 from models.tables import Job
 from tests.support.provider.proxy import PARSE, Exchange, Hands
 from tests.support.world import World
 
 
-def letters(world: World, count: int = TOGETHER) -> list[Job]:
+def letters(world: World, count: int = BATCH_POLL_THRESHOLD) -> list[Job]:
     """Documents, no two alike, as far as they come at once."""
     found = []
     for number in range(count):
@@ -38,7 +38,7 @@ def made_there(world: World, job: Job, **said: str) -> ProviderJob:
     """The provider makes a job with our mark, of which nobody here takes note."""
     provider = world.services.provider
     assert provider is not None
-    attempt = attempts.attempt_under_way(job.job_id)
+    attempt = attempts.active_attempt(job.job_id)
     with world.services.store.open(job.document.raw_path) as content:
         file = provider.upload_file(content, "stray.txt", content_type="text/plain", external_file_id=str(uuid4()))
     metadata = {
@@ -46,7 +46,7 @@ def made_there(world: World, job: Job, **said: str) -> ProviderJob:
         "parsegate_job": str(job.job_id),
         "parsegate_attempt": str(attempt.attempt_id if attempt is not None else uuid4()),
         "parsegate_document": str(job.document_id),
-        "parsegate_order": mark_of(job) or "",
+        "parsegate_order": job_fingerprint(job) or "",
     }
     request = ParseRequest(tier=job.tier, version="latest", file_id=file.id, user_metadata=metadata | said)
     return provider.create_job(request).job
@@ -54,8 +54,8 @@ def made_there(world: World, job: Job, **said: str) -> ProviderJob:
 
 def look(world: World) -> None:
     """The hour is over, and the clock has the list compared."""
-    world.ahead += EVERY + timedelta(seconds=1)
-    look_round(world.services)
+    world.ahead += SCAN_INTERVAL + timedelta(seconds=1)
+    schedule_reconciliation(world.services)
     assert [message.actor_name for message in world.queue] == ["reconcile"]
     world.drain()
 
@@ -63,16 +63,16 @@ def look(world: World) -> None:
 def restore(world: World) -> None:
     """This is an older copy, and a process starts on it."""
     mark_restored(world.now())
-    world.services.restored.forget()
+    world.services.restored.invalidate()
 
 
 def search(world: World) -> None:
     """The doubt time is over, and the clock has the list compared."""
     world.ahead += timedelta(seconds=world.services.settings.doubt_seconds + 1)
-    look_round(world.services)
+    schedule_reconciliation(world.services)
     world.drain()
     assert read_restored() is None
-    world.services.restored.forget()
+    world.services.restored.invalidate()
 
 
 def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage]:

@@ -13,9 +13,9 @@ import dramatiq
 from dramatiq import Broker, Middleware
 
 from actors.broker import EmbeddedBroker
-from actors.context import Services
-from actors.middleware.failures import Outcome
-from actors.middleware.limited_client import PacedClient
+from actors.context import Context
+from actors.middleware.failures import FailureHandler
+from actors.middleware.limited_client import LimitedClient
 from actors.middleware.rate_limit import RateLimit
 from actors.registry import declare_actors
 from actors.scheduler.loop import sweep
@@ -23,7 +23,7 @@ from domain.job.states import FINAL, JobState
 from domain.wire.messages import Message
 from models.db.database import close_connection
 from models.jobs import records
-from models.ratelimit.limiter import Pacer
+from models.ratelimit.limiter import RateLimiter
 from models.tables import Job
 from tests.support.world import KEY, World
 
@@ -34,7 +34,7 @@ class Worker:
 
     world: World
     broker: EmbeddedBroker
-    services: Services
+    services: Context
     ran: list[str] = field(default_factory=list)
     slept: list[float] = field(default_factory=list)
 
@@ -67,8 +67,8 @@ class Worker:
                 return found
             self.world.ahead += step
             self.world.settle_simulator()
-            self.services.endpoints.forget()
-            self.services.account.forget()
+            self.services.endpoints.invalidate()
+            self.services.account.invalidate()
             sweep(self.services)
         raise AssertionError(f"{job.job_id} is {found.state} ({found.message}), wanted {wanted}")
 
@@ -82,13 +82,13 @@ def working(
     world: World, step: Callable[[Worker, Any], None] | None = None, *, key: str = KEY, slow_s: float = 20.0
 ) -> Iterator[Worker]:
     """A worker whose actors are the real ones, or call `step`."""
-    broker = EmbeddedBroker(middleware=[Outcome(lambda: None), _Closing()])
-    client = PacedClient(world.services.settings.base_url, key)
-    pacer = Pacer(
-        world.services.pacer.limits, world.now, slow_s=slow_s, on_change=world.services.events.breaker_changed
+    broker = EmbeddedBroker(middleware=[FailureHandler(lambda: None), _Closing()])
+    client = LimitedClient(world.services.settings.base_url, key)
+    pacer = RateLimiter(
+        world.services.limiter.limits, world.now, slow_s=slow_s, on_change=world.services.events.breaker_changed
     )
-    pacer.close_breakers(other_key_than=client.key_id)
-    worker = Worker(world, broker, replace(world.services, provider=client, pacer=pacer))
+    pacer.close_breakers(unless_key=client.key_id)
+    worker = Worker(world, broker, replace(world.services, provider=client, limiter=pacer))
     broker.add_middleware(RateLimit(lambda: worker.services, worker.slept.append))
     declare_actors(broker, lambda: worker.services)
     if step is not None:

@@ -14,14 +14,14 @@ from typing import Any
 
 import httpx
 
-from actors.context import Services
+from actors.context import Context
 from actors.recovery.in_doubt import search_in_doubt
 from actors.recovery.reconcile import reconcile
 from actors.results.ingest import ingest_result
 from actors.results.ingest_003 import ingest_003
 from actors.results.refetch import refetch_result
 from actors.scheduler.loop import sweep
-from actors.startup import close_services
+from actors.startup import close_context
 from actors.steps.budget_check import check_budget, check_waiting
 from actors.steps.erase import erase_document
 from actors.steps.notify import notify
@@ -29,10 +29,10 @@ from actors.steps.send import start_parse, upload_file
 from actors.steps.submit import fetch_source, submit_document
 from actors.steps.versions import refresh_versions
 from domain.job.states import FINAL, JobState
-from domain.job.submission import Order
-from domain.ratelimit.policy import limits_of
+from domain.job.submission import Submission
+from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode, read_settings
-from domain.wire.events import DATA, EventType
+from domain.wire.events import EVENT_DATA_TYPES, EventType
 from domain.wire.messages import (
     ACTORS,
     DeliveryMessage,
@@ -41,7 +41,7 @@ from domain.wire.messages import (
     JobMessage,
     Message,
     QueueMessage,
-    admit,
+    validate_message,
 )
 from llamaparse.client import LlamaParseClient
 from llamaparse.egress.transport import guarded_client
@@ -49,7 +49,7 @@ from llamaparse.simulator import RunningSimulator
 from models.db.startup import configure_budget
 from models.jobs import records
 from models.jobs.cancel import cancel_job
-from models.ratelimit.limiter import Pacer
+from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 from models.tables import Job
 from parsegate.demo.documents import SAMPLES, sample_path
@@ -59,7 +59,7 @@ from tests.support.waiting import looks, until
 KEY = "llx-test"
 SECRET_KEY = "0123456789abcdef" * 4
 
-_STEPS: dict[str, Callable[[Services, Any], None]] = {
+_STEPS: dict[str, Callable[[Context, Any], None]] = {
     "submit_document": submit_document,
     "fetch_source": lambda services, said: fetch_source(services, said.job_id),
     "check_budget": lambda services, said: check_budget(services, said.job_id),
@@ -93,7 +93,7 @@ class World:
     queue: deque[Message] = field(default_factory=deque)
     ahead: timedelta = timedelta()
     events: list[tuple[str, str]] = field(default_factory=list)
-    services: Services = field(init=False)
+    services: Context = field(init=False)
 
     def now(self) -> datetime:
         """The test's present."""
@@ -101,9 +101,9 @@ class World:
 
     def handle(self, message: Message) -> None:
         """Give a message to its actor's function, the way the broker would."""
-        admitted = admit(message.encode(), message.queue_name)
+        admitted = validate_message(message.encode(), message.queue_name)
         payload = ACTORS[admitted.actor_name].payload.model_validate(dict(admitted.kwargs))
-        assert isinstance(payload, Order | JobMessage | DeliveryMessage | DocumentMessage | QueueMessage)
+        assert isinstance(payload, Submission | JobMessage | DeliveryMessage | DocumentMessage | QueueMessage)
         _STEPS[admitted.actor_name](self.services, payload)
 
     def drain(self) -> None:
@@ -126,14 +126,14 @@ class World:
         """Give the provider's event to its actor's function."""
         ingest_result(self.services, event)
 
-    def submit(self, order: Order) -> Job:
+    def submit(self, order: Submission) -> Job:
         """Order a document as a message would, without handling what follows."""
         submit_document(self.services, order)
         return Job.select().where(Job.document == order.document_id).get()
 
     def order_file(self, path: Path, **said: Any) -> Job:
         """Order a local file."""
-        return self.submit(Order.model_validate({"document_id": random_uuid(), "source": path.as_uri(), **said}))
+        return self.submit(Submission.model_validate({"document_id": random_uuid(), "source": path.as_uri(), **said}))
 
     def order_sample(self, **said: Any) -> Job:
         """Order a one-page sample."""
@@ -184,7 +184,7 @@ def random_uuid() -> str:
 def check_event(body: str) -> None:
     """An event says what the reference says that it does, no more and no less."""
     event = json.loads(body)
-    form: Any = DATA[EventType(event["type"])]
+    form: Any = EVENT_DATA_TYPES[EventType(event["type"])]
     said = set(event["data"])
     assert said <= set(form.__annotations__) | {"correlation_id"}, said - set(form.__annotations__)
     assert said >= form.__required_keys__, form.__required_keys__ - said
@@ -220,7 +220,7 @@ def world_of(
         check_event(body)
         world.events.append((routing_key, body))
 
-    world.services = Services(
+    world.services = Context(
         settings=settings,
         clock=world.now,
         store=Store(str(folder / "store")),
@@ -230,11 +230,11 @@ def world_of(
         emit=emit,
         http=guarded_client(settings.private_hosts, timeout=httpx.Timeout(5.0)),
         instance="test-instance",
-        pacer=Pacer(limits_of(settings), world.now),
+        limiter=RateLimiter(configured_limits(settings), world.now),
         random=random.Random(7),
         parsers=shared_parsers(),
     )
     try:
         yield world
     finally:
-        close_services(world.services)
+        close_context(world.services)

@@ -10,9 +10,9 @@ from dataclasses import replace
 from typing import Final
 
 from gateway.dependencies import Dependencies
-from gateway.http.auth import Guarded
-from gateway.http.uploads import UploadDesk
-from gateway.llamacloud.create import Creation
+from gateway.http.auth import Resource
+from gateway.http.uploads import UploadReceiver
+from gateway.llamacloud.create import JobCreator
 from gateway.llamacloud.reader.jobs import ReaderJobItem, ReaderUpload
 from gateway.llamacloud.reader.results import ReaderImage, ReaderRawResult, ReaderResult
 
@@ -20,22 +20,24 @@ MAX_FORM_PARTS: Final = 160
 """Older readers send every option, whether it is set or not."""
 
 
-def reader_routes(dependencies: Dependencies, creation: Creation) -> dict[str, Guarded]:
+def reader_routes(dependencies: Dependencies, creator: JobCreator) -> dict[str, Resource]:
     """The reader's routes by URI template. The reader mixes two prefixes, so each route is served under both."""
     max_bytes = dependencies.settings.max_file_bytes
-    uploads = UploadDesk(dependencies.store, dependencies.pool, max_bytes, fields=None, max_parts=MAX_FORM_PARTS)
+    uploads = UploadReceiver(dependencies.store, dependencies.pool, max_bytes, fields=None, max_parts=MAX_FORM_PARTS)
     # The operation ids under /api/parsing and under /api/v1/parsing.
     resources = (
-        ("upload", lambda: ReaderUpload(dependencies, creation, uploads), "readerUpload", "readerUploadAgain"),
+        ("upload", lambda: ReaderUpload(dependencies, creator, uploads), "readerUpload", "readerUploadAgain"),
         ("job/{job_id}", lambda: ReaderJobItem(dependencies), "readerJob", "readerJobAgain"),
         ("job/{job_id}/result/{kind}", lambda: ReaderResult(dependencies), "readerResult", "readerResultAgain"),
         ("job/{job_id}/result/raw/{kind}", lambda: ReaderRawResult(dependencies), "readerTextAgain", "readerText"),
         ("job/{job_id}/result/image/{name}", lambda: ReaderImage(dependencies), "readerImage", "readerImageAgain"),
     )
-    routes: dict[str, Guarded] = {}
+    routes: dict[str, Resource] = {}
     for path, make, *names in resources:
         for prefix, name in zip(("/api/parsing", "/api/v1/parsing"), names, strict=True):
-            resource: Guarded = make()
-            resource.operations = {method: replace(one, name=name) for method, one in resource.operations.items()}
+            resource: Resource = make()
+            resource.operations = {
+                method: replace(operation, name=name) for method, operation in resource.operations.items()
+            }
             routes[f"{prefix}/{path}"] = resource
     return routes

@@ -19,17 +19,17 @@ from gateway.http.bodies import check_text, media_type, read_body
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id
 from gateway.http.threads import run_in
-from gateway.http.uploads import Upload, UploadDesk
-from gateway.llamacloud.create import Creation
-from gateway.llamacloud.parse import MAX_JSON, visible
+from gateway.http.uploads import Upload, UploadReceiver
+from gateway.llamacloud.create import JobCreator
+from gateway.llamacloud.parse import MAX_JSON, get_tenant_job
 from gateway.llamacloud.reader.options import OPTIONS
 from gateway.llamacloud.reader.translation import translate
-from gateway.llamacloud.views import job_view, parsed_id
-from gateway.openapi.description import FORM, Operation, answer
+from gateway.llamacloud.views import job_view, parse_id
+from gateway.openapi.description import FORM, Operation, json_response
 from gateway.v1.documents.submission import FILE, text_size
 from models.admin.tokens import Scope
 from models.jobs.reader_jobs import mark_finished
-from models.jobs.redo import with_result
+from models.jobs.redo import job_with_result
 from models.storage.reader_results import reader_completeness
 from models.tables import Job
 
@@ -71,11 +71,13 @@ class ReaderUpload:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("readerUpload", {200: answer(ReaderJob)}, fails=(402, 415, 422), body={FORM: ReaderForm})
+        "POST": Operation(
+            "readerUpload", {200: json_response(ReaderJob)}, errors=(402, 415, 422), body={FORM: ReaderForm}
+        )
     }
 
-    def __init__(self, dependencies: Dependencies, creation: Creation, uploads: UploadDesk) -> None:
-        self._pool, self._read, self._creation, self._uploads = dependencies.pool, dependencies.read, creation, uploads
+    def __init__(self, dependencies: Dependencies, creator: JobCreator, uploads: UploadReceiver) -> None:
+        self._pool, self._read, self._creator, self._uploads = dependencies.pool, dependencies.read, creator, uploads
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Create a parse job with the LlamaIndex reader's options (billable).
@@ -88,7 +90,7 @@ class ReaderUpload:
         """
         if media_type(req) == URL_ENCODED:
             body = await read_body(req, MAX_JSON)
-            job = await self._submit(req, await self._read(req, len(body), lambda: _url_encoded(body)), None)
+            job = await self._submit(req, await self._read(req, len(body), lambda: _parse_url_encoded(body)), None)
         else:
             async with self._uploads.receive_form(req) as (fields, upload):
                 job = await self._submit(req, fields, upload)
@@ -105,14 +107,16 @@ class ReaderUpload:
             )
         if upload is not None and has_url:
             raise OrderRefused("The form has both a file and input_url. Send one of them.")
-        return await self._creation.by_reader(req, upload, translation.request, translation.format)
+        return await self._creator.from_reader(req, upload, translation.request, translation.format)
 
 
 class ReaderJobItem:
     """``GET job/{job_id}``."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
-    operations: Mapping[str, Operation] = {"GET": Operation("readerJob", {200: answer(ReaderJob)}, fails=(404,))}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("readerJob", {200: json_response(ReaderJob)}, errors=(404,))
+    }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool = dependencies.pool
@@ -123,11 +127,11 @@ class ReaderJobItem:
         Raises:
             NotFound: 404.
         """
-        resp.media = await run_in(self._pool, _poll, parsed_id(job_id), bearer_of(req).tenant)
+        resp.media = await run_in(self._pool, _poll, parse_id(job_id), bearer_of(req).tenant)
 
 
 def _poll(job_id: UUID | None, tenant: str) -> ReaderJob:
-    job = visible(job_id, tenant)
+    job = get_tenant_job(job_id, tenant)
     if job.state == JobState.COMPLETED:
         mark_finished(job)
     return _view(job)
@@ -143,11 +147,11 @@ def _view(job: Job) -> ReaderJob:
         "status": STATUSES[view["status"]],
         "error_code": None if error is None else code,
         "error_message": error,
-        **reader_completeness(with_result(job) if job.state == JobState.COMPLETED else job),
+        **reader_completeness(job_with_result(job) if job.state == JobState.COMPLETED else job),
     }
 
 
-def _url_encoded(body: bytes) -> dict[str, list[str]]:
+def _parse_url_encoded(body: bytes) -> dict[str, list[str]]:
     try:
         fields = parse_qs(body.decode(), keep_blank_values=True, errors="strict", max_num_fields=2 * len(OPTIONS))
         for texts in fields.values():

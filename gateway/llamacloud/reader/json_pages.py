@@ -7,7 +7,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from gateway.v1.results.rebuilt_parts import REBUILT
+from gateway.v1.results.rebuilt_parts import PART_BUILDERS
 from models.storage.reader_results import ReaderResult, by_page
 
 Json = dict[str, Any]
@@ -29,7 +29,7 @@ LINE_BOXES: Final = "grounded_items"
 def json_pages(result: ReaderResult) -> list[Json]:
     """Every page with its items, images, charts, links, size and metadata."""
     # Without the provider's items (a local result, an old one, or the fast tier), tables come from the Markdown.
-    items = result.part_by_page("items") or by_page(REBUILT["items"](result.stored))
+    items = result.part_by_page("items") or by_page(PART_BUILDERS["items"](result.stored))
     metadata, forms, images = result.part_by_page("metadata"), result.part_by_page("forms"), result.images_by_page()
     grounded = _grounded_items(result)
     pages = []
@@ -45,7 +45,7 @@ def json_pages(result: ReaderResult) -> list[Json]:
                 # v2's stand-in for an unknown size is 0.
                 "width": details.get("page_width") or None,
                 "height": details.get("page_height") or None,
-                "items": [_item(item, lines) for item in page_items],
+                "items": [_convert_item(item, lines) for item in page_items],
                 "images": images[number],
                 "charts": [image for image in images[number] if "chart" in image["name"]],
                 "links": [{"url": link.get("url"), "text": link.get("text")} for link in _links(page_items)],
@@ -54,8 +54,8 @@ def json_pages(result: ReaderResult) -> list[Json]:
     return pages
 
 
-def _item(item: Json, lines: Mapping[str, deque[list[Json]]]) -> Json:
-    converted = {**item, "bBox": _enclosing(item.get("bbox") or ())}
+def _convert_item(item: Json, lines: Mapping[str, deque[list[Json]]]) -> Json:
+    converted = {**item, "bBox": _enclosing_box(item.get("bbox") or ())}
     if "level" in item:
         converted["lvl"] = item["level"]
     if item.get("type") != "table":
@@ -65,7 +65,7 @@ def _item(item: Json, lines: Mapping[str, deque[list[Json]]]) -> Json:
     return converted
 
 
-def _enclosing(boxes: Sequence[Json]) -> Json | None:
+def _enclosing_box(boxes: Sequence[Json]) -> Json | None:
     """v1 has one box for an item, where v2 has one for each of its parts."""
     if len(boxes) <= 1:
         return boxes[0] if boxes else None
@@ -96,10 +96,10 @@ def _grounded_items(result: ReaderResult) -> Mapping[int, list[Json]]:
 
 def _lines_by_markdown(items: Iterable[Json]) -> Mapping[str, deque[list[Json]]]:
     """Each item's line boxes. The file may omit items, so they are matched by content and not by position."""
-    found: dict[str, deque[list[Json]]] = defaultdict(deque)
+    by_markdown: dict[str, deque[list[Json]]] = defaultdict(deque)
     for item in items:
-        found[item.get("md", "")].append(list(_lines(item)))
-    return found
+        by_markdown[item.get("md", "")].append(list(_lines(item)))
+    return by_markdown
 
 
 def _lines(item: Json) -> Iterator[Json]:

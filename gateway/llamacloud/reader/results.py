@@ -16,14 +16,14 @@ from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.llamacloud.job_metadata import job_metadata
-from gateway.llamacloud.parse import visible
+from gateway.llamacloud.parse import get_tenant_job
 from gateway.llamacloud.reader.json_pages import json_pages
-from gateway.llamacloud.views import STATUS, parsed_id
-from gateway.openapi.description import JSON, Answer, Operation
+from gateway.llamacloud.views import STATUS, parse_id
+from gateway.openapi.description import JSON, Operation, ResponseSpec
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
 from gateway.v1.results.resource import MEDIA_TYPES
 from models.admin.tokens import Scope
-from models.jobs.redo import with_result
+from models.jobs.redo import job_with_result
 from models.storage.reader_results import Content, open_reader_result
 from models.tables import Job
 
@@ -41,7 +41,9 @@ class ReaderResult:
     """``GET job/{job_id}/result/{kind}``."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
-    operations: Mapping[str, Operation] = {"GET": Operation("readerResult", {200: Answer(_RESULT)}, fails=(400, 404))}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("readerResult", {200: ResponseSpec(_RESULT)}, errors=(400, 404))
+    }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._dependencies, self._pool, self._store = dependencies, dependencies.pool, dependencies.store
@@ -57,10 +59,10 @@ class ReaderResult:
         """
         if kind not in KINDS:
             raise Problem(404, "not_found", f"Unknown result type {kind[:80]!r}. Use one of {', '.join(KINDS)}.")
-        job = await run_in(self._pool, _completed, parsed_id(job_id), bearer_of(req).tenant)
+        job = await run_in(self._pool, _get_completed_job, parse_id(job_id), bearer_of(req).tenant)
         if kind in FILES:
-            last = await run_in(self._pool, with_result, job)
-            await send_artifact(resp, self._dependencies, last, lambda artifact: artifact.kind == FILES[kind])
+            result_job = await run_in(self._pool, job_with_result, job)
+            await send_artifact(resp, self._dependencies, result_job, lambda artifact: artifact.kind == FILES[kind])
         else:
             resp.data, resp.content_type = await run_in(self._pool, self._render, job, kind)
 
@@ -76,7 +78,7 @@ class ReaderRawResult(ReaderResult):
 
     operations: Mapping[str, Operation] = {
         "GET": Operation(
-            "readerText", {200: Answer(_RESULT | {MEDIA_TYPES[kind]: str for kind in TEXTS})}, fails=(400, 404)
+            "readerText", {200: ResponseSpec(_RESULT | {MEDIA_TYPES[kind]: str for kind in TEXTS})}, errors=(400, 404)
         )
     }
 
@@ -102,7 +104,9 @@ class ReaderImage:
     """``GET job/{job_id}/result/image/{name}``."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
-    operations: Mapping[str, Operation] = {"GET": Operation("readerImage", {200: Answer(_DOWNLOAD)}, fails=(400, 404))}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("readerImage", {200: ResponseSpec(_DOWNLOAD)}, errors=(400, 404))
+    }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._dependencies, self._pool = dependencies, dependencies.pool
@@ -114,13 +118,15 @@ class ReaderImage:
             NotFound: 404, no such job or image.
             Problem: 400, the job is not completed.
         """
-        job = await run_in(self._pool, _completed, parsed_id(job_id), bearer_of(req).tenant)
-        last = await run_in(self._pool, with_result, job)
-        await send_artifact(resp, self._dependencies, last, lambda image: (image.kind, image.name) == (IMAGE, name))
+        job = await run_in(self._pool, _get_completed_job, parse_id(job_id), bearer_of(req).tenant)
+        result_job = await run_in(self._pool, job_with_result, job)
+        await send_artifact(
+            resp, self._dependencies, result_job, lambda image: (image.kind, image.name) == (IMAGE, name)
+        )
 
 
-def _completed(job_id: UUID | None, tenant: str) -> Job:
-    job = visible(job_id, tenant)
+def _get_completed_job(job_id: UUID | None, tenant: str) -> Job:
+    job = get_tenant_job(job_id, tenant)
     if job.state != JobState.COMPLETED:
         raise Problem(400, "no_result", f"The job has no result because its status is {STATUS[JobState(job.state)]}.")
     return job

@@ -13,7 +13,7 @@ from domain.job.options import check_options
 from domain.job.page_ranges import take_target_pages
 from domain.job.reader_format import ReaderFormat
 from domain.money.pricing import DEFAULT_TIER
-from gateway.llamacloud.parameters import OWN_FIELDS
+from gateway.llamacloud.parameters import NON_OPTION_FIELDS
 from gateway.llamacloud.reader.options import (
     AUTO_MODE,
     IMAGES,
@@ -62,7 +62,7 @@ def translate(fields: Mapping[str, Sequence[str]]) -> Translation:
     request: Json = {"tier": _tier(values) or DEFAULT_TIER, "version": "latest"}
     _check(request, "tier")
     for name, path, value in _settings(values, request["tier"]):
-        _put(request, path, value)
+        _set_path(request, path, value)
         _check(request, name)
     formatting = {name: value for name, value in values.items() if isinstance(OPTIONS[name], Formatting)}
     return Translation(request, ReaderFormat(**formatting))
@@ -181,7 +181,7 @@ def _rule_configuration(options: Json) -> Json:
         configuration["custom_prompt"] = "\n\n".join(prompts.values())
     for name, value in values.items():
         if name in RULE_OPTIONS:
-            _put(configuration, RULE_OPTIONS[name], given[name] if name == "language" else value)
+            _set_path(configuration, RULE_OPTIONS[name], given[name] if name == "language" else value)
         elif (
             value and name not in {*prompts, *_contributions(values, TIER)} and not isinstance(OPTIONS[name], Accepted)
         ):
@@ -191,7 +191,7 @@ def _rule_configuration(options: Json) -> Json:
     return configuration
 
 
-def _put(root: Json, path: str, value: Any) -> None:
+def _set_path(root: Json, path: str, value: Any) -> None:
     *parents, last = path.split(".")
     for parent in parents:
         root = root.setdefault(parent, {})
@@ -201,6 +201,6 @@ def _put(root: Json, path: str, value: Any) -> None:
 def _check(request: Json, name: str) -> None:
     """Apply v2's rules after each step, so that a refusal can name the v1 option that caused it."""
     try:
-        check_options(request["tier"], {key: value for key, value in request.items() if key not in OWN_FIELDS})
+        check_options(request["tier"], {key: value for key, value in request.items() if key not in NON_OPTION_FIELDS})
     except OrderRefused as error:
         raise OrderRefused(f"Invalid option {name}: {error}", reason=error.reason) from None

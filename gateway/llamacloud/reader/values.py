@@ -98,14 +98,14 @@ def rules(text: str) -> list[dict[str, Any]]:
     """A JSON list of auto-mode rules."""
     hint = 'Use a JSON list of rules, such as [{"table_in_page": true, "parsing_conf": {"premium_mode": true}}].'
     try:
-        found = parse_json(text)
+        parsed = parse_json(text)
     except ValueError:
         raise ValueError(hint) from None
-    if not isinstance(found, list) or not all(
-        isinstance(rule, dict) and isinstance(rule.get("parsing_conf"), dict) for rule in found
+    if not isinstance(parsed, list) or not all(
+        isinstance(rule, dict) and isinstance(rule.get("parsing_conf"), dict) for rule in parsed
     ):
         raise ValueError(hint)
-    return found
+    return parsed
 
 
 def one_of(choices: Mapping[str, str]) -> Callable[[str], str]:

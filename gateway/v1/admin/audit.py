@@ -9,36 +9,38 @@ import falcon.asgi
 from typing_extensions import TypedDict
 
 from gateway.dependencies import Dependencies
-from gateway.http.parameters import Choice, Whole
+from gateway.http.parameters import EnumParameter, IntParameter
 from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, answer
-from models.admin.audit_log import What, list_changes
+from gateway.openapi.description import Operation, json_response
+from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import Scope
 from models.service_tables import Change
 
-WHAT: Final = Choice("what", What, "Return only changes of this kind.")
-LIMIT: Final = Whole("limit", 100, 1, 1000, "Maximum number of changes to return.")
-MOST_ID: Final = 9_223_372_036_854_775_807
-BEFORE: Final = Whole("before", MOST_ID, 1, 999_999_999_999_999_999, "Return only changes older than this `change_id`.")
+WHAT: Final = EnumParameter("what", ChangeKind, "Return only changes of this kind.")
+LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of changes to return.")
+MAX_ID: Final = 9_223_372_036_854_775_807
+BEFORE: Final = IntParameter(
+    "before", MAX_ID, 1, 999_999_999_999_999_999, "Return only changes older than this `change_id`."
+)
 
 
-class ChangeSaid(TypedDict):
+class AuditEntryResponse(TypedDict):
     """An audit log entry. `before` and `after` are the old and new values, or null if there is none."""
 
     change_id: int
     at: Time
     who: str
-    what: What
+    what: ChangeKind
     subject: str
     before: Any
     after: Any
 
 
-class ChangesSaid(TypedDict):
+class AuditLogResponse(TypedDict):
     """A page of the audit log, newest first. `next_before` is null on the last page."""
 
-    items: list[ChangeSaid]
+    items: list[AuditEntryResponse]
     next_before: int | None
 
 
@@ -49,9 +51,9 @@ class Audit:
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listChanges",
-            {200: answer(ChangesSaid)},
-            fails=(400,),
-            parameters=[WHAT.described, BEFORE.described, LIMIT.described],
+            {200: json_response(AuditLogResponse)},
+            errors=(400,),
+            parameters=[WHAT.openapi, BEFORE.openapi, LIMIT.openapi],
         )
     }
 
@@ -66,22 +68,22 @@ class Audit:
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        limit, before, what = LIMIT.of(req), BEFORE.of(req), WHAT.of(req)
-        found = await run_in(self._pool, lambda: list_changes(limit + 1, what=what, before=before))
-        shown = found[:limit]
-        page: ChangesSaid = {
-            "items": [_view(change) for change in shown],
-            "next_before": shown[-1].change_id if len(found) > limit else None,
+        limit, before, what = LIMIT.parse(req), BEFORE.parse(req), WHAT.parse(req)
+        changes = await run_in(self._pool, lambda: list_changes(limit + 1, what=what, before=before))
+        shown = changes[:limit]
+        page: AuditLogResponse = {
+            "items": [_serialize_change(change) for change in shown],
+            "next_before": shown[-1].change_id if len(changes) > limit else None,
         }
         resp.media = page
 
 
-def _view(change: Change) -> ChangeSaid:
+def _serialize_change(change: Change) -> AuditEntryResponse:
     return {
         "change_id": change.change_id,
         "at": time_text(change.at),
         "who": change.who,
-        "what": What(change.what),
+        "what": ChangeKind(change.what),
         "subject": change.subject,
         "before": change.before,
         "after": change.after,

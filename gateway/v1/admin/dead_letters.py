@@ -14,25 +14,25 @@ from typing_extensions import TypedDict
 
 from domain.errors import NotFound
 from domain.job.states import FINAL, JobState
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.money.amounts import ZERO, Millicredits
-from domain.wire.dead_letters import DEAD_ORDER, DeadLetter
+from domain.wire.dead_letters import DEAD_SUBMISSION, DeadLetter
 from domain.wire.messages import QUEUES, Message
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.parameters import Whole
+from gateway.http.parameters import IntParameter
 from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, answer
-from models.admin.audit_log import What, record_change
-from models.admin.dead_letters import looking
+from gateway.openapi.description import Operation, json_response
+from models.admin.audit_log import ChangeKind, record_change
+from models.admin.dead_letters import open_dead_letters
 from models.admin.tokens import Bearer, Scope
-from models.jobs.records import find_job, latest_job_of
+from models.jobs.records import find_job, latest_job
 
-LIMIT: Final = Whole("limit", 100, 1, 1000, "Maximum number of dead letters to return per queue.")
-NEVER_PAY: Final = frozenset({"result-ingest", "notify"})
-PAID: Final = FINAL | {JobState.PARSING, JobState.INGESTING}
-_EVER: Final = datetime.min.replace(tzinfo=UTC)
+LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of dead letters to return per queue.")
+FREE_QUEUES: Final = frozenset({"result-ingest", "notify"})
+PAID_STATES: Final = FINAL | {JobState.PARSING, JobState.INGESTING}
+_EARLIEST: Final = datetime.min.replace(tzinfo=UTC)
 
 
 class ReplayCost(TypedDict):
@@ -43,7 +43,7 @@ class ReplayCost(TypedDict):
     words: str
 
 
-class DeadLetterSaid(TypedDict):
+class DeadLetterResponse(TypedDict):
     """A rejected or failed message. `actor` and the ids are null if the message is unreadable."""
 
     id: str
@@ -56,22 +56,22 @@ class DeadLetterSaid(TypedDict):
     cost: ReplayCost
 
 
-class DeadLetterInFull(DeadLetterSaid):
+class DeadLetterDetailResponse(DeadLetterResponse):
     """A dead letter with its body as text. URLs lose their passwords and queries, and a long body is truncated."""
 
     body: str
     body_bytes: int
 
 
-class DeadLettersSaid(TypedDict):
+class DeadLettersResponse(TypedDict):
     """Dead letters, newest first. `counts` has the total per queue, and is empty without RabbitMQ."""
 
     counts: dict[str, int]
-    items: list[DeadLetterSaid]
+    items: list[DeadLetterResponse]
 
 
 @dataclass(frozen=True)
-class Seen:
+class LetterSummary:
     """What is kept of a dead letter after it was given back; a body may have a megabyte."""
 
     letter_id: str
@@ -82,13 +82,13 @@ class Seen:
     stand_in_id: UUID
 
     @classmethod
-    def of(cls, letter: DeadLetter) -> Seen:
+    def from_letter(cls, letter: DeadLetter) -> LetterSummary:
         """What is kept of one."""
-        return cls(letter.letter_id, letter.queue, letter.reason, letter.at, letter.message(), letter.stand_in_id)
+        return cls(letter.letter_id, letter.queue, letter.reason, letter.at, letter.message(), letter.placeholder_id)
 
 
 @dataclass(frozen=True)
-class Replay:
+class ReplayEstimate:
     """What a message is about, and what it can cost if it is sent again.
 
     Args:
@@ -96,55 +96,57 @@ class Replay:
         words: why.
     """
 
-    most: Millicredits | None
-    words: str
+    max_cost: Millicredits | None
+    explanation: str
     document_id: UUID | None = None
     job_id: UUID | None = None
 
 
-class DeadLetterDesk:
+class DeadLetterService:
     """Where dead letters are looked at and dealt with; all of it blocks."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._settings, self._clock = dependencies.settings, dependencies.clock
 
-    def list(self, most: int) -> DeadLettersSaid:
+    def list(self, limit: int) -> DeadLettersResponse:
         """Those of every queue, at most so many of each: the first that lie there, for each look takes them out."""
         if self._settings.amqp_url is None:
             return {"counts": {}, "items": []}
-        counts, found = dict[str, int](), list[Seen]()
-        with looking(self._url) as letters:
+        counts, summaries = dict[str, int](), list[LetterSummary]()
+        with open_dead_letters(self._url) as letters:
             for queue in QUEUES:
                 counts[queue] = letters.count(queue)
-                found += [Seen.of(held.letter) for held in islice(letters.take(queue), most)]
-        found.sort(key=lambda seen: seen.at or _EVER, reverse=True)
-        return {"counts": counts, "items": [self._view(seen) for seen in found]}
+                summaries += [
+                    LetterSummary.from_letter(delivery.letter) for delivery in islice(letters.take(queue), limit)
+                ]
+        summaries.sort(key=lambda summary: summary.at or _EARLIEST, reverse=True)
+        return {"counts": counts, "items": [self._serialize(summary) for summary in summaries]}
 
-    def show(self, letter_id: str) -> DeadLetterInFull:
+    def show(self, letter_id: str) -> DeadLetterDetailResponse:
         """One, with its body."""
-        with looking(self._url) as letters:
+        with open_dead_letters(self._url) as letters:
             letter = letters.find(letter_id).letter
-        said = self._view(Seen.of(letter))
-        return {**said, "body": letter.shown_body(), "body_bytes": len(letter.body)}
+        response = self._serialize(LetterSummary.from_letter(letter))
+        return {**response, "body": letter.redacted_body(), "body_bytes": len(letter.body)}
 
-    def replay(self, letter_id: str, bearer: Bearer) -> DeadLetterSaid:
+    def replay(self, letter_id: str, bearer: Bearer) -> DeadLetterResponse:
         """Send one again; who dies on the way has sent it twice, which does no harm, and lost nothing."""
-        with looking(self._url) as letters:
-            held = letters.find(letter_id)
-            said = self._view(Seen.of(held.letter))
-            letters.send_again(held.letter)
-            self._record(What.DEAD_LETTER_REPLAYED, said, bearer)
-            letters.remove(held)
-        return said
+        with open_dead_letters(self._url) as letters:
+            delivery = letters.find(letter_id)
+            response = self._serialize(LetterSummary.from_letter(delivery.letter))
+            letters.replay(delivery.letter)
+            self._record_change(ChangeKind.DEAD_LETTER_REPLAYED, response, bearer)
+            letters.remove(delivery)
+        return response
 
-    def drop(self, letter_id: str, bearer: Bearer) -> DeadLetterSaid:
+    def drop(self, letter_id: str, bearer: Bearer) -> DeadLetterResponse:
         """Remove one for good."""
-        with looking(self._url) as letters:
-            held = letters.find(letter_id)
-            said = self._view(Seen.of(held.letter))
-            self._record(What.DEAD_LETTER_DROPPED, said, bearer)
-            letters.remove(held)
-        return said
+        with open_dead_letters(self._url) as letters:
+            delivery = letters.find(letter_id)
+            response = self._serialize(LetterSummary.from_letter(delivery.letter))
+            self._record_change(ChangeKind.DEAD_LETTER_DROPPED, response, bearer)
+            letters.remove(delivery)
+        return response
 
     @property
     def _url(self) -> str:
@@ -152,71 +154,77 @@ class DeadLetterDesk:
             raise NotFound("Dead letters exist only with RabbitMQ. Look for failed jobs instead.")
         return self._settings.amqp_url_with_vhost()
 
-    def _record(self, what: What, said: DeadLetterSaid, bearer: Bearer) -> None:
-        before = {name: said[name] for name in ("actor", "reason", "document_id", "job_id")}
-        record_change(what, said["id"], who=bearer.name, now=self._clock(), before=before)
+    def _record_change(self, what: ChangeKind, response: DeadLetterResponse, bearer: Bearer) -> None:
+        before = {name: response[name] for name in ("actor", "reason", "document_id", "job_id")}
+        record_change(what, response["id"], who=bearer.name, now=self._clock(), before=before)
 
-    def _view(self, seen: Seen) -> DeadLetterSaid:
-        replay, price = replay_of(seen), self._settings.prices_at(self._clock()).usd_per_credit
+    def _serialize(self, summary: LetterSummary) -> DeadLetterResponse:
+        replay, price = estimate_replay(summary), self._settings.prices_at(self._clock()).usd_per_credit
         return {
-            "id": seen.letter_id,
-            "queue": seen.queue,
-            "actor": None if seen.message is None else seen.message.actor_name,
-            "reason": seen.reason,
-            "at": time_text(seen.at),
+            "id": summary.letter_id,
+            "queue": summary.queue,
+            "actor": None if summary.message is None else summary.message.actor_name,
+            "reason": summary.reason,
+            "at": time_text(summary.at),
             "document_id": None if replay.document_id is None else str(replay.document_id),
             "job_id": None if replay.job_id is None else str(replay.job_id),
             "cost": {
-                "credits": None if replay.most is None else credits_number(replay.most),
-                "usd": None if replay.most is None else usd_number(replay.most, price),
-                "words": replay.words,
+                "credits": None if replay.max_cost is None else credits_number(replay.max_cost),
+                "usd": None if replay.max_cost is None else usd_number(replay.max_cost, price),
+                "words": replay.explanation,
             },
         }
 
 
-def replay_of(seen: Seen) -> Replay:
+def estimate_replay(summary: LetterSummary) -> ReplayEstimate:
     """What a dead letter is about, and what it can cost if it is sent again now."""
-    message = seen.message
+    message = summary.message
     if message is None:
-        failed = latest_job_of(seen.stand_in_id)
-        return Replay(ZERO, "the message would be rejected again", job_id=None if failed is None else failed.job_id)
+        failed = latest_job(summary.stand_in_id)
+        return ReplayEstimate(
+            ZERO, "the message would be rejected again", job_id=None if failed is None else failed.job_id
+        )
     if message.actor_name == "submit_document":
-        return _replay_of_order(Order.model_validate(message.kwargs))
+        return _estimate_submission_replay(Submission.model_validate(message.kwargs))
     if "job_id" in message.kwargs:
-        return _replay_of_job(seen.queue, UUID(message.kwargs["job_id"]))
+        return _estimate_job_replay(summary.queue, UUID(message.kwargs["job_id"]))
     document_id = message.kwargs.get("document_id")
-    return Replay(ZERO, "this type of message is never billable", None if document_id is None else UUID(document_id))
+    return ReplayEstimate(
+        ZERO, "this type of message is never billable", None if document_id is None else UUID(document_id)
+    )
 
 
-def _replay_of_order(order: Order) -> Replay:
-    job = latest_job_of(order.document_id)
+def _estimate_submission_replay(submission: Submission) -> ReplayEstimate:
+    job = latest_job(submission.document_id)
     if job is None:
-        return Replay(None, "the document is priced when the request is accepted", order.document_id)
-    if job.document.deleted_at is not None or job.document.order_sha256 != order.fingerprint():
-        return Replay(
+        return ReplayEstimate(None, "the document is priced when the request is accepted", submission.document_id)
+    if job.document.deleted_at is not None or job.document.order_sha256 != submission.fingerprint():
+        return ReplayEstimate(
             ZERO,
             "the request would be rejected again because its document_id was deleted or used for another request",
             job.document_id,
         )
-    if job.reason == DEAD_ORDER:
-        return Replay(None, "the document is priced when the request is accepted", job.document_id, job.job_id)
-    return Replay(ZERO, "the request was already accepted", job.document_id, job.job_id)
+    if job.reason == DEAD_SUBMISSION:
+        return ReplayEstimate(None, "the document is priced when the request is accepted", job.document_id, job.job_id)
+    return ReplayEstimate(ZERO, "the request was already accepted", job.document_id, job.job_id)
 
 
-def _replay_of_job(queue: str, job_id: UUID) -> Replay:
+def _estimate_job_replay(queue: str, job_id: UUID) -> ReplayEstimate:
     job = find_job(job_id)
     if job is None:
-        return Replay(ZERO, "the job does not exist", job_id=job_id)
+        return ReplayEstimate(ZERO, "the job does not exist", job_id=job_id)
     if job.state in FINAL:
-        return Replay(ZERO, "the job has already finished", job.document_id, job_id)
-    if queue in NEVER_PAY or job.state in PAID:
-        return Replay(ZERO, "this step is not billable", job.document_id, job_id)
-    words = (
+        return ReplayEstimate(ZERO, "the job has already finished", job.document_id, job_id)
+    if queue in FREE_QUEUES or job.state in PAID_STATES:
+        return ReplayEstimate(ZERO, "this step is not billable", job.document_id, job_id)
+    explanation = (
         "the job is priced once its pages are counted"
         if job.estimate is None
         else "this is the price of the job's next attempt"
     )
-    return Replay(None if job.estimate is None else Millicredits(job.estimate), words, job.document_id, job_id)
+    return ReplayEstimate(
+        None if job.estimate is None else Millicredits(job.estimate), explanation, job.document_id, job_id
+    )
 
 
 class DeadLetterList:
@@ -224,11 +232,13 @@ class DeadLetterList:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("listDeadLetters", {200: answer(DeadLettersSaid)}, fails=(400,), parameters=[LIMIT.described])
+        "GET": Operation(
+            "listDeadLetters", {200: json_response(DeadLettersResponse)}, errors=(400,), parameters=[LIMIT.openapi]
+        )
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._desk = dependencies.pool, DeadLetterDesk(dependencies)
+        self._pool, self._service = dependencies.pool, DeadLetterService(dependencies)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List dead letters.
@@ -240,7 +250,7 @@ class DeadLetterList:
             Problem: 400, the number is malformed.
             StoreUnavailable: 503, RabbitMQ can't be used now.
         """
-        resp.media = await run_in(self._pool, self._desk.list, LIMIT.of(req))
+        resp.media = await run_in(self._pool, self._service.list, LIMIT.parse(req))
 
 
 class DeadLetterItem:
@@ -248,12 +258,12 @@ class DeadLetterItem:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "DELETE": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("getDeadLetter", {200: answer(DeadLetterInFull)}, fails=(404,)),
-        "DELETE": Operation("dropDeadLetter", {200: answer(DeadLetterSaid)}, fails=(404,)),
+        "GET": Operation("getDeadLetter", {200: json_response(DeadLetterDetailResponse)}, errors=(404,)),
+        "DELETE": Operation("dropDeadLetter", {200: json_response(DeadLetterResponse)}, errors=(404,)),
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._desk = dependencies.pool, DeadLetterDesk(dependencies)
+        self._pool, self._service = dependencies.pool, DeadLetterService(dependencies)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, letter_id: str) -> None:
         """Get a dead letter.
@@ -263,7 +273,7 @@ class DeadLetterItem:
         Raises:
             NotFound: there is none with this id.
         """
-        resp.media = await run_in(self._pool, self._desk.show, letter_id)
+        resp.media = await run_in(self._pool, self._service.show, letter_id)
 
     async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, letter_id: str) -> None:
         """Delete a dead letter.
@@ -273,7 +283,7 @@ class DeadLetterItem:
         Raises:
             NotFound: there is none with this id.
         """
-        resp.media = await run_in(self._pool, self._desk.drop, letter_id, bearer_of(req))
+        resp.media = await run_in(self._pool, self._service.drop, letter_id, bearer_of(req))
 
 
 class DeadLetterReplay:
@@ -281,11 +291,11 @@ class DeadLetterReplay:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("replayDeadLetter", {202: answer(DeadLetterSaid)}, fails=(404,))
+        "POST": Operation("replayDeadLetter", {202: json_response(DeadLetterResponse)}, errors=(404,))
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._desk = dependencies.pool, DeadLetterDesk(dependencies)
+        self._pool, self._service = dependencies.pool, DeadLetterService(dependencies)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, letter_id: str) -> None:
         """Replay a dead letter.
@@ -295,5 +305,5 @@ class DeadLetterReplay:
         Raises:
             NotFound: there is none with this id.
         """
-        resp.media = await run_in(self._pool, self._desk.replay, letter_id, bearer_of(req))
+        resp.media = await run_in(self._pool, self._service.replay, letter_id, bearer_of(req))
         resp.status = falcon.HTTP_202

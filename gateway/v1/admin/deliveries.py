@@ -9,28 +9,28 @@ from uuid import UUID
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.config.servers import without_query
+from domain.config.servers import redact_query
 from domain.errors import OrderConflict
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.parameters import Choice, Uuid, Whole
+from gateway.http.parameters import EnumParameter, IntParameter, UuidParameter
 from gateway.http.serializers import Id, Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, answer
-from gateway.v1.documents.resource import FIRST_LOOK
+from gateway.openapi.description import Operation, json_response
+from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from models.admin.tokens import Bearer, Scope
-from models.outbox.deliveries import DeliveryState, WantedDeliveries, get_delivery, list_deliveries, send_again
+from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, resend
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
 from models.service_tables import Endpoint
 from models.tables import Delivery
 
-LIMIT: Final = Whole("limit", 100, 1, 1000, "Maximum number of deliveries to return.")
-STATE: Final = Choice("state", DeliveryState, "Return only deliveries in this state.")
-JOB: Final = Uuid("job_id", "Return only deliveries for this job.")
+LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of deliveries to return.")
+STATE: Final = EnumParameter("state", DeliveryState, "Return only deliveries in this state.")
+JOB: Final = UuidParameter("job_id", "Return only deliveries for this job.")
 
 
-class DeliverySaid(TypedDict):
+class DeliveryResponse(TypedDict):
     """The delivery of an event to a callback URL or webhook."""
 
     delivery_id: Id
@@ -47,13 +47,13 @@ class DeliverySaid(TypedDict):
     last_error: str | None
 
 
-class DeliveriesSaid(TypedDict):
+class DeliveriesResponse(TypedDict):
     """Event deliveries, newest first."""
 
-    items: list[DeliverySaid]
+    items: list[DeliveryResponse]
 
 
-class EndpointSaid(TypedDict):
+class EndpointResponse(TypedDict):
     """A failing receiver. No events are sent to it after `disabled_at`."""
 
     endpoint_id: Id
@@ -65,10 +65,10 @@ class EndpointSaid(TypedDict):
     disabled_at: Time | None
 
 
-class EndpointsSaid(TypedDict):
+class EndpointsResponse(TypedDict):
     """Failing receivers, disabled ones first."""
 
-    items: list[EndpointSaid]
+    items: list[EndpointResponse]
 
 
 class Deliveries:
@@ -78,12 +78,12 @@ class Deliveries:
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listDeliveries",
-            {200: answer(DeliveriesSaid)},
-            fails=(400,),
+            {200: json_response(DeliveriesResponse)},
+            errors=(400,),
             parameters=[
-                STATE.described,
-                JOB.described,
-                LIMIT.described,
+                STATE.openapi,
+                JOB.openapi,
+                LIMIT.openapi,
             ],
         )
     }
@@ -99,8 +99,11 @@ class Deliveries:
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        limit, wanted = LIMIT.of(req), WantedDeliveries(bearer_of(req).sees, STATE.of(req), JOB.of(req))
-        resp.media = await run_in(self._pool, _page, wanted, limit)
+        limit, filters = (
+            LIMIT.parse(req),
+            DeliveryFilter(bearer_of(req).visible_tenant, STATE.parse(req), JOB.parse(req)),
+        )
+        resp.media = await run_in(self._pool, _list_page, filters, limit)
 
 
 class Redelivery:
@@ -108,12 +111,12 @@ class Redelivery:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("redeliver", {202: answer(DeliverySaid)}, fails=(404, 409))
+        "POST": Operation("redeliver", {202: json_response(DeliveryResponse)}, errors=(404, 409))
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._nudge = dependencies.nudge
+        self._enqueue = dependencies.nudge
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, delivery_id: UUID) -> None:
         """Redeliver an event.
@@ -124,21 +127,21 @@ class Redelivery:
             NotFound: there is none that the token may see.
             OrderConflict: 409, its body is not kept any more, it is on its way, or was sent again just now.
         """
-        resp.media = await run_in(self._pool, self._again, delivery_id, bearer_of(req))
+        resp.media = await run_in(self._pool, self._redeliver, delivery_id, bearer_of(req))
         resp.status = falcon.HTTP_202
-        await self._nudge("notify", delivery_id=delivery_id)
+        await self._enqueue("notify", delivery_id=delivery_id)
 
-    def _again(self, delivery_id: UUID, bearer: Bearer) -> DeliverySaid:
-        tenant, now = bearer.sees, self._clock()
+    def _redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
+        tenant, now = bearer.visible_tenant, self._clock()
         if not get_delivery(delivery_id, tenant).body:
             raise OrderConflict("The event cannot be redelivered because its document was deleted.", reason="body_gone")
-        if not send_again(delivery_id, who=bearer.name, now=now, due_at=now + FIRST_LOOK):
+        if not resend(delivery_id, who=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY):
             raise OrderConflict(
                 "The event is being delivered, or was redelivered less than a minute ago. Try again in a minute.",
                 reason="sent_just_now",
             )
-        again = get_delivery(delivery_id, tenant)
-        return _view(again, urls_of([again.target])[again.target])
+        delivery = get_delivery(delivery_id, tenant)
+        return _serialize_delivery(delivery, urls_of([delivery.target])[delivery.target])
 
 
 class Endpoints:
@@ -146,7 +149,9 @@ class Endpoints:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("listEndpoints", {200: answer(EndpointsSaid)}, fails=(400,), parameters=[LIMIT.described])
+        "GET": Operation(
+            "listEndpoints", {200: json_response(EndpointsResponse)}, errors=(400,), parameters=[LIMIT.openapi]
+        )
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -160,10 +165,10 @@ class Endpoints:
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        tenant, limit = bearer_of(req).sees, LIMIT.of(req)
-        found = await run_in(self._pool, list_endpoints, tenant, limit)
-        said: EndpointsSaid = {"items": [_endpoint_view(one) for one in found]}
-        resp.media = said
+        tenant, limit = bearer_of(req).visible_tenant, LIMIT.parse(req)
+        endpoints = await run_in(self._pool, list_endpoints, tenant, limit)
+        response: EndpointsResponse = {"items": [_serialize_endpoint(endpoint) for endpoint in endpoints]}
+        resp.media = response
 
 
 class EndpointEnable:
@@ -171,7 +176,7 @@ class EndpointEnable:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("enableEndpoint", {200: answer(EndpointSaid)}, fails=(404,))
+        "POST": Operation("enableEndpoint", {200: json_response(EndpointResponse)}, errors=(404,))
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -187,42 +192,42 @@ class EndpointEnable:
         """
         resp.media = await run_in(self._pool, self._enable, endpoint_id, bearer_of(req))
 
-    def _enable(self, endpoint_id: UUID, bearer: Bearer) -> EndpointSaid:
-        return _endpoint_view(enable(endpoint_id, bearer.sees, who=bearer.name, now=self._clock()))
+    def _enable(self, endpoint_id: UUID, bearer: Bearer) -> EndpointResponse:
+        return _serialize_endpoint(enable(endpoint_id, bearer.visible_tenant, who=bearer.name, now=self._clock()))
 
 
-def _page(wanted: WantedDeliveries, limit: int) -> DeliveriesSaid:
-    found = list_deliveries(wanted, limit)
-    urls = urls_of([one.target for one in found])
-    return {"items": [_view(one, urls[one.target]) for one in found]}
+def _list_page(filters: DeliveryFilter, limit: int) -> DeliveriesResponse:
+    deliveries = list_deliveries(filters, limit)
+    urls = urls_of([delivery.target for delivery in deliveries])
+    return {"items": [_serialize_delivery(delivery, urls[delivery.target]) for delivery in deliveries]}
 
 
-def _view(one: Delivery, url: str) -> DeliverySaid:
-    closed = DeliveryState.GIVEN_UP if one.delivered_at is None else DeliveryState.DELIVERED
-    state = closed if one.due_at is None else DeliveryState.OPEN
+def _serialize_delivery(delivery: Delivery, url: str) -> DeliveryResponse:
+    final_state = DeliveryState.GIVEN_UP if delivery.delivered_at is None else DeliveryState.DELIVERED
+    state = final_state if delivery.due_at is None else DeliveryState.OPEN
     return {
-        "delivery_id": str(one.delivery_id),
-        "event": one.event_type,
-        "job_id": None if one.job_id is None else str(one.job_id),
-        "batch_id": None if one.batch_id is None else str(one.batch_id),
-        "url": without_query(url),
+        "delivery_id": str(delivery.delivery_id),
+        "event": delivery.event_type,
+        "job_id": None if delivery.job_id is None else str(delivery.job_id),
+        "batch_id": None if delivery.batch_id is None else str(delivery.batch_id),
+        "url": redact_query(url),
         "state": state,
-        "tries": one.tries,
-        "created_at": time_text(one.created_at),
-        "due_at": time_text(one.due_at),
-        "delivered_at": time_text(one.delivered_at),
-        "given_up_at": time_text(one.given_up_at),
-        "last_error": one.last_error,
+        "tries": delivery.tries,
+        "created_at": time_text(delivery.created_at),
+        "due_at": time_text(delivery.due_at),
+        "delivered_at": time_text(delivery.delivered_at),
+        "given_up_at": time_text(delivery.given_up_at),
+        "last_error": delivery.last_error,
     }
 
 
-def _endpoint_view(one: Endpoint) -> EndpointSaid:
+def _serialize_endpoint(endpoint: Endpoint) -> EndpointResponse:
     return {
-        "endpoint_id": str(one.endpoint_id),
-        "tenant": one.tenant,
-        "url": without_query(one.url),
-        "failing_since": time_text(one.failing_since),
-        "failures": one.failures,
-        "last_error": one.last_error,
-        "disabled_at": time_text(one.disabled_at),
+        "endpoint_id": str(endpoint.endpoint_id),
+        "tenant": endpoint.tenant,
+        "url": redact_query(endpoint.url),
+        "failing_since": time_text(endpoint.failing_since),
+        "failures": endpoint.failures,
+        "last_error": endpoint.last_error,
+        "disabled_at": time_text(endpoint.disabled_at),
     }

@@ -9,23 +9,23 @@ import falcon.asgi
 from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
-from domain.ratelimit.policy import limits_of
+from domain.ratelimit.policy import configured_limits
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
-from gateway.http.parameters import Whole
+from gateway.http.parameters import IntParameter
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, answer
+from gateway.openapi.description import JSON, Operation, json_response
 from models.admin.tokens import Bearer, Scope
 from models.db.database import server_now
-from models.ratelimit.limiter import Pacer
-from models.ratelimit.overrides import MOST_IN_FLIGHT, NAMES, NONE, change
-from models.ratelimit.status import RouteView, Waiting, view_limits, view_waiting
+from models.ratelimit.limiter import RateLimiter
+from models.ratelimit.overrides import MAX_IN_FLIGHT, NAMES, NONE, prepare_overrides
+from models.ratelimit.status import LimitStatus, WaitingJob, list_limits, list_waiting_jobs
 
 MAX_BODY: Final = 16 * 1024
-WAITING: Final = Whole("waiting", 100, 0, 1000, "Maximum number of waiting jobs to return.")
+WAITING: Final = IntParameter("waiting", 100, 0, 1000, "Maximum number of waiting jobs to return.")
 USAGE: Final = (
     'Send JSON such as {"parse": "50/10"}. Valid names: '
     + ", ".join(NAMES)
@@ -35,9 +35,9 @@ USAGE: Final = (
 _RATE: Final = "[1-9][0-9]{0,8}/[1-9][0-9]{0,8}"
 
 Default = Literal["default"]
-Nothing = Literal["none"] | None
+NoLimit = Literal["none"] | None
 Rates = Annotated[str, Field(pattern=f"^{_RATE}(,{_RATE})*$", examples=["50/10", "50/10,200/60"])]
-InFlight = Annotated[int, Field(ge=1, le=MOST_IN_FLIGHT)] | Annotated[str, Field(pattern="^[1-9][0-9]{0,5}$")]
+InFlight = Annotated[int, Field(ge=1, le=MAX_IN_FLIGHT)] | Annotated[str, Field(pattern="^[1-9][0-9]{0,5}$")]
 
 
 class LimitsChange(TypedDict, total=False):
@@ -48,18 +48,18 @@ class LimitsChange(TypedDict, total=False):
     parse: Rates | Default
     upload: Rates | Default
     read: Rates | Default
-    hourly: Rates | Default | Nothing
-    in_flight: InFlight | Default | Nothing
+    hourly: Rates | Default | NoLimit
+    in_flight: InFlight | Default | NoLimit
 
 
-class UsedSaid(TypedDict):
+class WindowUsageResponse(TypedDict):
     """The number of calls made in the current window."""
 
     window: str
     calls: int
 
 
-class LearnedSaid(TypedDict):
+class LearnedLimitResponse(TypedDict):
     """A lower limit learned from a 429 response."""
 
     ceiling: int
@@ -67,7 +67,7 @@ class LearnedSaid(TypedDict):
     cut_at: Time
 
 
-class LimitSaid(TypedDict):
+class LimitResponse(TypedDict):
     """A rate limit's current state, with an explanation of what is limiting calls."""
 
     name: str
@@ -75,15 +75,15 @@ class LimitSaid(TypedDict):
     configured: str
     set_by: str | None
     set_at: Time | None
-    used: list[UsedSaid]
+    used: list[WindowUsageResponse]
     under_way: int
     waiting: int
     next_slot_at: Time | None
-    learned: LearnedSaid | None
+    learned: LearnedLimitResponse | None
     explanation: str
 
 
-class WaitingSaid(TypedDict):
+class WaitingJobResponse(TypedDict):
     """A job waiting for a rate limit: which limit, until when, and why."""
 
     job_id: Id
@@ -92,7 +92,7 @@ class WaitingSaid(TypedDict):
     why: str
 
 
-class LimitsSaid(TypedDict):
+class LimitsResponse(TypedDict):
     """The effective rate limits and the jobs waiting for them."""
 
     parse: str | None
@@ -100,8 +100,8 @@ class LimitsSaid(TypedDict):
     read: str | None
     hourly: str | None
     in_flight: int | None
-    limits: list[LimitSaid]
-    waiting: list[WaitingSaid]
+    limits: list[LimitResponse]
+    waiting: list[WaitingJobResponse]
 
 
 class LimitsResource:
@@ -109,13 +109,17 @@ class LimitsResource:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("getLimits", {200: answer(LimitsSaid)}, fails=(400,), parameters=[WAITING.described]),
-        "PUT": Operation("setLimits", {200: answer(LimitsSaid)}, fails=(415, 422), body={JSON: LimitsChange}),
+        "GET": Operation(
+            "getLimits", {200: json_response(LimitsResponse)}, errors=(400,), parameters=[WAITING.openapi]
+        ),
+        "PUT": Operation(
+            "setLimits", {200: json_response(LimitsResponse)}, errors=(415, 422), body={JSON: LimitsChange}
+        ),
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool = dependencies.pool
-        self._pacer = Pacer(limits_of(dependencies.settings), server_now)
+        self._limiter = RateLimiter(configured_limits(dependencies.settings), server_now)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get rate limits.
@@ -126,8 +130,8 @@ class LimitsResource:
         Raises:
             Problem: 400, the number is malformed.
         """
-        most = WAITING.of(req)
-        resp.media = await run_in(self._pool, self._show, bearer_of(req), most)
+        max_waiting = WAITING.parse(req)
+        resp.media = await run_in(self._pool, self._list_limits, bearer_of(req), max_waiting)
 
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Set rate limits.
@@ -143,41 +147,41 @@ class LimitsResource:
             raise Problem(422, "malformed_limits", USAGE)
         resp.media = await run_in(self._pool, self.apply, body, bearer_of(req))
 
-    def apply(self, body: Mapping[str, object], bearer: Bearer) -> LimitsSaid:
+    def apply(self, body: Mapping[str, object], bearer: Bearer) -> LimitsResponse:
         """Set limits, and answer all; it blocks.
 
         Raises:
             OrderRefused: as for `on_put`.
         """
-        self._pacer.reset(change(body, bearer.name))
-        return self._show(bearer, WAITING.usual)
+        self._limiter.reconfigure(prepare_overrides(body, bearer.name))
+        return self._list_limits(bearer, WAITING.default)
 
-    def _show(self, bearer: Bearer, most: int) -> LimitsSaid:
-        views = view_limits(self._pacer.limits, server_now())
-        waiting = view_waiting(most, tenant=bearer.sees)
-        values = {view.name: _value(view) for view in views}
+    def _list_limits(self, bearer: Bearer, max_waiting: int) -> LimitsResponse:
+        views = list_limits(self._limiter.limits, server_now())
+        waiting = list_waiting_jobs(max_waiting, tenant=bearer.visible_tenant)
+        values = {view.name: _effective_value(view) for view in views}
         return {
             "parse": values["parse"],
             "upload": values["upload"],
             "read": values["read"],
             "hourly": values["hourly"],
             "in_flight": values["in_flight"],
-            "limits": [_limit(view) for view in views],
-            "waiting": [_waiting(job) for job in waiting],
+            "limits": [_serialize_limit(view) for view in views],
+            "waiting": [_serialize_waiting_job(job) for job in waiting],
         }
 
 
-def _value(view: RouteView) -> Any:
+def _effective_value(view: LimitStatus) -> Any:
     if view.in_force == NONE:
         return None
     return int(view.in_force) if view.name == "in_flight" else view.in_force
 
 
-def _waiting(job: Waiting) -> WaitingSaid:
+def _serialize_waiting_job(job: WaitingJob) -> WaitingJobResponse:
     return {"job_id": str(job.job_id), "limit": job.limit, "at": time_text(job.at), "why": job.why}
 
 
-def _limit(view: RouteView) -> LimitSaid:
+def _serialize_limit(view: LimitStatus) -> LimitResponse:
     learned = view.learned
     return {
         "name": view.name,

@@ -18,52 +18,54 @@ from domain.money.settlement import DriftKind
 from domain.ratelimit.breaker import BreakerState
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
-from gateway.openapi.description import Answer, Operation
+from gateway.openapi.description import Operation, ResponseSpec
 from models.admin.gauges import Gauges, read_gauges
 from models.admin.tokens import Scope
 
-UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
+ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
 
 class Metrics:
     """``GET /metrics``. Needs no token, and contains no tenant, user or document names."""
 
     scopes: Mapping[str, Scope] | None = None
-    operations: Mapping[str, Operation] = {"GET": Operation("getMetrics", {200: Answer({CONTENT_TYPE_LATEST: str})})}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("getMetrics", {200: ResponseSpec({CONTENT_TYPE_LATEST: str})})
+    }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock = dependencies.pool, dependencies.clock
         self._zone, self._times = dependencies.settings.budget_timezone, dependencies.times
-        self._reading: asyncio.Future[bytes] | None = None
+        self._pending_scrape: asyncio.Future[bytes] | None = None
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get Prometheus metrics.
 
         While the database is unavailable, only the metrics of this process are returned.
         """
-        if self._reading is None or self._reading.done():
+        if self._pending_scrape is None or self._pending_scrape.done():
             # Anybody may ask: who does meanwhile gets the same numbers, not a thread each.
-            self._reading = asyncio.ensure_future(run_in(self._pool, self._read))
-        resp.data = await asyncio.shield(self._reading)
+            self._pending_scrape = asyncio.ensure_future(run_in(self._pool, self._read))
+        resp.data = await asyncio.shield(self._pending_scrape)
         resp.content_type = CONTENT_TYPE_LATEST
 
     def _read(self) -> bytes:
         registry = CollectorRegistry()
         has_database = Gauge("parsegate_database_up", "1 if the database is reachable, else 0.", registry=registry)
         try:
-            registry.register(moment_of(read_gauges(self._clock(), self._zone)))
+            registry.register(gauge_collector(read_gauges(self._clock(), self._zone)))
             has_database.set(1)
         except StoreUnavailable:
             has_database.set(0)
         return generate_latest(registry) + generate_latest(self._times.registry)
 
 
-def moment_of(gauges: Gauges) -> Collector:
+def gauge_collector(gauges: Gauges) -> Collector:
     """What `gauges` say, for a registry."""
-    return _Moment(gauges)
+    return _GaugeCollector(gauges)
 
 
-class _Moment(Collector):
+class _GaugeCollector(Collector):
     def __init__(self, gauges: Gauges) -> None:
         self._gauges = gauges
 
@@ -80,9 +82,9 @@ class _Moment(Collector):
         for kind in DriftKind:
             drifts.add_metric([kind.value], gauges.drifts.get(kind.value, 0))
         yield drifts
-        for name, words in (("limit", "allowed"), ("spent", "spent"), ("reserved", "reserved")):
+        for name, label in (("limit", "allowed"), ("spent", "spent"), ("reserved", "reserved")):
             family = GaugeMetricFamily(
-                f"parsegate_budget_{name}_credits", f"Credits {words} in the current budget window.", labels=["budget"]
+                f"parsegate_budget_{name}_credits", f"Credits {label} in the current budget window.", labels=["budget"]
             )
             for balance in gauges.budgets:
                 amount: int | None = getattr(balance, name)
@@ -94,11 +96,11 @@ class _Moment(Collector):
             labels=["endpoint"],
         )
         for route, state in gauges.endpoints.items():
-            endpoints.add_metric([route], UP[state])
+            endpoints.add_metric([route], ENDPOINT_UP[state])
         yield endpoints
-        yield from self._flow()
+        yield from self._collect_activity()
 
-    def _flow(self) -> Iterator[Metric]:
+    def _collect_activity(self) -> Iterator[Metric]:
         """Whether things move, and how calls end."""
         yield GaugeMetricFamily(
             "parsegate_overdue_seconds",

@@ -11,10 +11,10 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, ValidationError
 from typing_extensions import TypedDict
 
-from domain.config.sources import without_password
+from domain.config.sources import redact_url
 from domain.errors import StoreUnavailable, WrongSchema
 from domain.ratelimit.breaker import BreakerState
-from domain.ratelimit.policy import Route, limits_of
+from domain.ratelimit.policy import Route, configured_limits
 from domain.settings import Mode, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -22,16 +22,16 @@ from gateway.http.bodies import read_json
 from gateway.http.problems import Problem
 from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, answer
-from models.admin.runtime_settings import instance_id, mode_in_force, read_account, refill_account, set_mode
+from gateway.openapi.description import JSON, Operation, json_response
+from models.admin.runtime_settings import clear_exhausted, effective_mode, instance_id, read_exhausted, set_mode
 from models.admin.tokens import Scope
 from models.db.database import server_now
-from models.db.startup import missing_for
+from models.db.startup import find_missing_setting
 from models.jobs.queue import wake_deferred, wake_next
 from models.migrations import check_schema
 from models.outbox.service_events import ServiceEvents
-from models.ratelimit.breakers import EndpointView, view_breakers
-from models.ratelimit.limiter import Pacer
+from models.ratelimit.breakers import EndpointStatus, list_breakers
+from models.ratelimit.limiter import RateLimiter
 
 DATABASE_TIMEOUT_S: Final = 5.0
 MAX_BODY: Final = 64 * 1024
@@ -58,7 +58,7 @@ class ModeChange(BaseModel):
     mode: Mode
 
 
-class EndpointSaid(TypedDict):
+class ProviderEndpointResponse(TypedDict):
     """A provider endpoint and the state of its circuit breaker."""
 
     endpoint: Route
@@ -68,13 +68,13 @@ class EndpointSaid(TypedDict):
     next_try_at: Time | None
 
 
-class ModeSaid(TypedDict):
+class ModeResponse(TypedDict):
     """The current mode and the provider's status."""
 
     mode: Mode
     source: str
     provider: str | None
-    endpoints: list[EndpointSaid]
+    endpoints: list[ProviderEndpointResponse]
     out_of_credits_until: Time | None
 
 
@@ -82,15 +82,15 @@ class Healthz:
     """``GET /healthz``: the process answers. It asks nobody else."""
 
     scopes: Mapping[str, Scope] | None = None
-    operations: Mapping[str, Operation] = {"GET": Operation("getHealth", {200: answer(Health)})}
+    operations: Mapping[str, Operation] = {"GET": Operation("getHealth", {200: json_response(Health)})}
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Check liveness.
 
         Always returns 200 while the process is running.
         """
-        said: Health = {"status": "ok"}
-        resp.media = said
+        response: Health = {"status": "ok"}
+        resp.media = response
 
 
 class Readyz:
@@ -98,7 +98,7 @@ class Readyz:
 
     scopes: Mapping[str, Scope] | None = None
     operations: Mapping[str, Operation] = {
-        "GET": Operation("getReadiness", {200: answer(Readiness), 503: answer(Readiness)})
+        "GET": Operation("getReadiness", {200: json_response(Readiness), 503: json_response(Readiness)})
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -109,14 +109,14 @@ class Readyz:
 
         Returns 200 if the gateway can accept work, or 503 with the reasons.
         """
-        missing = await find_missing(self._dependencies)
-        said: Readiness = {"status": "unavailable" if missing else "ready", "missing": missing}
-        resp.media = said
+        missing = await check_readiness(self._dependencies)
+        response: Readiness = {"status": "unavailable" if missing else "ready", "missing": missing}
+        resp.media = response
         if missing:
             resp.status = falcon.HTTP_503
 
 
-async def find_missing(dependencies: Dependencies) -> list[str]:
+async def check_readiness(dependencies: Dependencies) -> list[str]:
     """What keeps us from accepting work, a sentence each; empty if nothing does."""
     missing = []
     try:
@@ -136,8 +136,8 @@ class ModeResource:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("getMode", {200: answer(ModeSaid)}),
-        "PUT": Operation("setMode", {200: answer(ModeSaid)}, fails=(415, 422), body={JSON: ModeChange}),
+        "GET": Operation("getMode", {200: json_response(ModeResponse)}),
+        "PUT": Operation("setMode", {200: json_response(ModeResponse)}, errors=(415, 422), body={JSON: ModeChange}),
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -163,31 +163,31 @@ class ModeResource:
         check_mode(mode, self._settings)
         resp.media = await run_in(self._pool, self.switch, mode, bearer_of(req).name)
 
-    def switch(self, mode: Mode, who: str) -> ModeSaid:
+    def switch(self, mode: Mode, who: str) -> ModeResponse:
         """A person has looked at it: what kept us from sending is forgotten, and tried anew."""
         now = self._clock()
         set_mode(mode, self._configured, who=who, now=now)
         if mode is not Mode.MOCK:
-            self._pacer(now).close_breakers()
-            if refill_account():
+            self._limiter(now).close_breakers()
+            if clear_exhausted():
                 wake_deferred(now)
         wake_next(now)  # here documents cost nothing
         return self.show()
 
-    def _pacer(self, now: datetime) -> Pacer:
+    def _limiter(self, now: datetime) -> RateLimiter:
         events = ServiceEvents(instance_id(now), exchange=self._settings.amqp_url is not None)
-        return Pacer(limits_of(self._settings), server_now, on_change=events.breaker_changed)
+        return RateLimiter(configured_limits(self._settings), server_now, on_change=events.breaker_changed)
 
-    def show(self) -> ModeSaid:
+    def show(self) -> ModeResponse:
         """Who parses, and how the provider is; it blocks."""
-        mode, account = mode_in_force(self._configured, self._settings.mode_source), read_account()
-        out_until = account.until if account is not None and account.until > self._clock() else None
+        mode, account = effective_mode(self._configured, self._settings.mode_source), read_exhausted()
+        exhausted_until = account.until if account is not None and account.until > self._clock() else None
         return {
             "mode": mode.mode,
             "source": mode.source,
-            "provider": without_password(self._settings.base_url) if self._settings.api_key is not None else None,
-            "endpoints": [_endpoint(view) for view in view_breakers(self._clock())],
-            "out_of_credits_until": time_text(out_until),
+            "provider": redact_url(self._settings.base_url) if self._settings.api_key is not None else None,
+            "endpoints": [_serialize_endpoint(view) for view in list_breakers(self._clock())],
+            "out_of_credits_until": time_text(exhausted_until),
         }
 
 
@@ -197,7 +197,7 @@ def check_mode(mode: Mode, settings: Settings) -> None:
     Raises:
         Problem: 422.
     """
-    name = missing_for(mode, settings)
+    name = find_missing_setting(mode, settings)
     if name is not None:
         raise Problem(422, "setting_missing", f"Mode {mode.value!r} requires {name}. Set it and restart Parsegate.")
 
@@ -211,7 +211,7 @@ async def _read_mode_body(req: falcon.asgi.Request) -> Mode:
         raise Problem(422, "unknown_mode", f'Invalid mode. Send {{"mode": ...}} with one of {modes}.') from None
 
 
-def _endpoint(view: EndpointView) -> EndpointSaid:
+def _serialize_endpoint(view: EndpointStatus) -> ProviderEndpointResponse:
     breaker = view.breaker
     return {
         "endpoint": view.route,

@@ -13,17 +13,17 @@ from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
 from gateway.http.serializers import Id
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, answer
-from gateway.v1.documents.resource import FIRST_LOOK, LOCATION, JobSaid, Ordered, job_view
+from gateway.openapi.description import Operation, json_response
+from gateway.v1.documents.resource import FIRST_CHECK_DELAY, LOCATION, JobResponse, SubmissionResponse, job_view
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
 from models.jobs.cancel import cancel_job
-from models.jobs.redo import open_retry
+from models.jobs.redo import create_retry
 from models.storage.completeness import completeness_of
 from models.tables import Job
 
 
-class Retried(Ordered):
+class RetryResponse(SubmissionResponse):
     """A new job that replaces an earlier one."""
 
     redoes: Id
@@ -34,7 +34,7 @@ class JobCancel:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("cancelJob", {200: answer(JobSaid)}, fails=(404, 409, 410))
+        "POST": Operation("cancelJob", {200: json_response(JobResponse)}, errors=(404, 409, 410))
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -64,12 +64,12 @@ class JobRetry:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("retryJob", {202: answer(Retried, Location=LOCATION)}, fails=(404, 409, 410))
+        "POST": Operation("retryJob", {202: json_response(RetryResponse, Location=LOCATION)}, errors=(404, 409, 410))
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._nudge = dependencies.nudge_job
+        self._enqueue = dependencies.nudge_job
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Retry a job (billable).
@@ -84,21 +84,21 @@ class JobRetry:
         job = await self.retry(job_id, bearer_of(req))
         resp.status = falcon.HTTP_202
         resp.location = f"/v1/documents/{job.job_id}"
-        said: Retried = {
+        response: RetryResponse = {
             "job_id": str(job.job_id),
             "document_id": str(job.document_id),
             "state": JobState(job.state),
             "redoes": str(job_id),
         }
-        resp.media = said
+        resp.media = response
 
     async def retry(self, job_id: UUID, bearer: Bearer) -> Job:
         """The new job, on its way."""
-        job = await run_in(self._pool, self._open, job_id, bearer)
+        job = await run_in(self._pool, self._create_retry, job_id, bearer)
         actor = "fetch_source" if job.document.raw_sha256 is None else "check_budget"
-        await self._nudge(actor, job)
+        await self._enqueue(actor, job)
         return job
 
-    def _open(self, job_id: UUID, bearer: Bearer) -> Job:
+    def _create_retry(self, job_id: UUID, bearer: Bearer) -> Job:
         job, now = changeable_job(job_id, bearer), self._clock()
-        return open_retry(job, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_LOOK)
+        return create_retry(job, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)

@@ -15,43 +15,52 @@ from typing_extensions import TypedDict
 
 from domain.errors import NotFound, OrderConflict, OrderRefused
 from domain.job.states import JobState
-from domain.job.submission import NOBODY, Order
+from domain.job.submission import NO_USER, Submission
 from domain.money.budget_fit import Fit
-from domain.money.budgets import applicable
+from domain.money.budgets import applicable_budgets
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.idempotency import KEY, InFlight, derived_id, holding
+from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
 from gateway.http.middleware import correlation_id, raw_headers
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, answer
-from gateway.v1.documents.resource import Ordered
-from gateway.v1.documents.submission import FIELDS, HttpUrl, JsonOrder, OrderDesk, json_fields
-from gateway.v1.money.quote import Start, fits_of, starts_at
+from gateway.openapi.description import JSON, Operation, json_response
+from gateway.v1.documents.resource import SubmissionResponse
+from gateway.v1.documents.submission import FIELDS, HttpUrl, JsonOrder, SubmissionValidator, json_fields
+from gateway.v1.money.quote import Start, check_fits, starts_at
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
-from models.jobs.batches import BatchOrder, Totals, cancel_batch, find_batch, has_others, jobs_of, open_batch, totals_of
+from models.jobs.batches import (
+    BatchSubmission,
+    BatchTotals,
+    batch_totals,
+    cancel_batch,
+    create_batch,
+    find_batch,
+    has_other_users,
+    list_batch_jobs,
+)
 from models.tables import Batch, Job
 
 MAX_JSON: Final = 2 * 1024 * 1024
-MOST: Final = 1000
+MAX_DOCUMENTS: Final = 1000
 """Documents of one batch."""
-MOST_SHARED: Final = 8_000_000
+MAX_SHARED_BYTES: Final = 8_000_000
 """Bytes of what is said once, times the documents that it is kept for."""
 USAGE: Final = 'Send a JSON body, such as {"documents": ["https://..."], "tier": "cost_effective"}.'
-SHARED: Final = FIELDS - {"document_id", "filename", "callback_url"}
+SHARED_FIELDS: Final = FIELDS - {"document_id", "filename", "callback_url"}
 """What may be said once for all of its documents."""
-_OWN: Final = frozenset({"documents", "batch_id", "callback_url"})
+_BATCH_FIELDS: Final = frozenset({"documents", "batch_id", "callback_url"})
 
-_Documents = Annotated[list[JsonOrder | HttpUrl], Field(min_length=1, max_length=MOST)]
+_Documents = Annotated[list[JsonOrder | HttpUrl], Field(min_length=1, max_length=MAX_DOCUMENTS)]
 JsonBatch: Final[type[BaseModel]] = create_model(
     "JsonBatch",
     __doc__="Documents to parse, each a URL or a request object. The other fields are defaults for every document.",
     __config__=ConfigDict(extra="forbid"),
     documents=(_Documents, ...),
     batch_id=(UUID | None, None),
-    **{name: kind for name, kind in json_fields().items() if name in SHARED | {"callback_url"}},
+    **{name: kind for name, kind in json_fields().items() if name in SHARED_FIELDS | {"callback_url"}},
 )
 
 
@@ -75,7 +84,7 @@ class BatchQuote(TypedDict):
     reason: str | None
 
 
-class BatchSaid(TypedDict):
+class BatchResponse(TypedDict):
     """A batch. `credits` is the amount settled so far, and `settled` is true once that amount is final."""
 
     batch_id: Id
@@ -94,10 +103,10 @@ class BatchSaid(TypedDict):
     jobs: str
 
 
-class BatchOrdered(BatchSaid):
+class BatchSubmissionResponse(BatchResponse):
     """A batch and its jobs, in the same sequence as the submitted documents."""
 
-    items: list[Ordered]
+    items: list[SubmissionResponse]
 
 
 class Batches:
@@ -107,17 +116,17 @@ class Batches:
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "orderBatch",
-            {202: answer(BatchOrdered, Location="The URL of the batch.")},
-            fails=(409, 415, 422),
-            parameters=[KEY],
+            {202: json_response(BatchSubmissionResponse, Location="The URL of the batch.")},
+            errors=(409, 415, 422),
+            parameters=[IDEMPOTENCY_KEY],
             body={JSON: JsonBatch},
         )
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._desk, self._view = OrderDesk(dependencies.settings), _View(dependencies)
-        self._in_flight, self._read_json = InFlight(dependencies), dependencies.read_json
+        self._validator, self._view = SubmissionValidator(dependencies.settings), _BatchSerializer(dependencies)
+        self._in_flight, self._read_json = InFlightKeys(dependencies), dependencies.read_json
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Submit a batch of documents (billable).
@@ -130,12 +139,12 @@ class Batches:
             OrderConflict: 409, the id or a document was ordered before; 422 where a key was sent.
             StoreUnavailable: 503.
         """
-        said = await self._read_json(req, MAX_JSON, USAGE)
-        if not isinstance(said, dict):
+        body = await self._read_json(req, MAX_JSON, USAGE)
+        if not isinstance(body, dict):
             raise OrderRefused("The request body must be a JSON object.")
         try:
-            async with self._in_flight.hold(req):
-                resp.media = await run_in(self._pool, self._order, req, said)
+            async with self._in_flight.lock(req):
+                resp.media = await run_in(self._pool, self._submit, req, body)
         except OrderConflict as error:
             if not raw_headers(req, b"idempotency-key"):
                 raise
@@ -147,17 +156,17 @@ class Batches:
         resp.status = falcon.HTTP_202
         resp.location = f"/v1/batches/{resp.media['batch_id']}"
 
-    def _order(self, req: falcon.asgi.Request, said: Mapping[str, Any]) -> BatchOrdered:
-        order = _batch_of(req, said, self._desk)
+    def _submit(self, req: falcon.asgi.Request, body: Mapping[str, Any]) -> BatchSubmissionResponse:
+        submission = _parse_batch(req, body, self._validator)
         now = self._clock()
-        with holding(derived_id(req), f"batch {order.batch_id}", now):
-            batch = open_batch(order, who=bearer_of(req).name, now=now)
-        jobs = {job.document_id: job for job in jobs_of(batch.batch_id)}
-        items = [_item(jobs[one.document_id]) for one in order.orders]
-        return {**self._view.of(batch), "items": items}
+        with idempotent_transaction(derived_id(req), f"batch {submission.batch_id}", now):
+            batch = create_batch(submission, who=bearer_of(req).name, now=now)
+        jobs = {job.document_id: job for job in list_batch_jobs(batch.batch_id)}
+        items = [_item(jobs[document.document_id]) for document in submission.submissions]
+        return {**self._view.serialize(batch), "items": items}
 
 
-def _item(job: Job) -> Ordered:
+def _item(job: Job) -> SubmissionResponse:
     return {"job_id": str(job.job_id), "document_id": str(job.document_id), "state": JobState(job.state)}
 
 
@@ -165,10 +174,12 @@ class BatchItem:
     """``GET /v1/batches/{batch_id}``."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
-    operations: Mapping[str, Operation] = {"GET": Operation("getBatch", {200: answer(BatchSaid)}, fails=(404,))}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("getBatch", {200: json_response(BatchResponse)}, errors=(404,))
+    }
 
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._view = dependencies.pool, _View(dependencies)
+        self._pool, self._view = dependencies.pool, _BatchSerializer(dependencies)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, batch_id: UUID) -> None:
         """Get a batch.
@@ -178,17 +189,19 @@ class BatchItem:
         Raises:
             NotFound: there is none that the token may see.
         """
-        resp.media = await run_in(self._pool, lambda: self._view.of(visible_batch(batch_id, bearer_of(req))))
+        resp.media = await run_in(self._pool, lambda: self._view.serialize(visible_batch(batch_id, bearer_of(req))))
 
 
 class BatchCancel:
     """``POST /v1/batches/{batch_id}/cancel``."""
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
-    operations: Mapping[str, Operation] = {"POST": Operation("cancelBatch", {200: answer(BatchSaid)}, fails=(404,))}
+    operations: Mapping[str, Operation] = {
+        "POST": Operation("cancelBatch", {200: json_response(BatchResponse)}, errors=(404,))
+    }
 
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock, self._view = dependencies.pool, dependencies.clock, _View(dependencies)
+        self._pool, self._clock, self._view = dependencies.pool, dependencies.clock, _BatchSerializer(dependencies)
         self._has_exchange = dependencies.settings.amqp_url is not None
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, batch_id: UUID) -> None:
@@ -201,15 +214,15 @@ class BatchCancel:
         """
         resp.media = await run_in(self._pool, self._cancel, batch_id, bearer_of(req))
 
-    def _cancel(self, batch_id: UUID, bearer: Bearer) -> BatchSaid:
+    def _cancel(self, batch_id: UUID, bearer: Bearer) -> BatchResponse:
         visible_batch(batch_id, bearer)
-        if bearer.user_id is not None and has_others(batch_id, bearer.user_id):
+        if bearer.user_id is not None and has_other_users(batch_id, bearer.user_id):
             raise Problem(
                 403, "foreign_user", "This token is bound to a user, and the batch contains another user's documents."
             )
         now = self._clock()
         cancel_batch(batch_id, who=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange)
-        return self._view.of(visible_batch(batch_id, bearer))
+        return self._view.serialize(visible_batch(batch_id, bearer))
 
 
 def visible_batch(batch_id: UUID, bearer: Bearer) -> Batch:
@@ -219,76 +232,85 @@ def visible_batch(batch_id: UUID, bearer: Bearer) -> Batch:
         NotFound: the same words whether there is none or it is another tenant's.
     """
     batch = find_batch(batch_id)
-    if batch is None or bearer.sees not in (None, batch.tenant):
+    if batch is None or bearer.visible_tenant not in (None, batch.tenant):
         raise NotFound(f"Batch {batch_id} not found.")
     return batch
 
 
-def _batch_of(req: falcon.asgi.Request, said: Mapping[str, Any], desk: OrderDesk) -> BatchOrder:
+def _parse_batch(req: falcon.asgi.Request, body: Mapping[str, Any], validator: SubmissionValidator) -> BatchSubmission:
     """The batch that a body asks for.
 
     Raises:
         OrderRefused: unknown, malformed or refused fields; it says of which document.
         Problem: 403.
     """
-    given = {name: value for name, value in said.items() if value is not None}
-    unknown = sorted(set(given) - SHARED - _OWN)
+    given = {name: value for name, value in body.items() if value is not None}
+    unknown = sorted(set(given) - SHARED_FIELDS - _BATCH_FIELDS)
     if unknown:
-        raise OrderRefused(f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(SHARED | _OWN))}.")
-    documents = given.get("documents")
-    if not isinstance(documents, list) or not 0 < len(documents) <= MOST:
-        raise OrderRefused(f"documents must be a list of 1 to {MOST} URLs or request objects.")
-    batch_id = _batch_id(given) or derived_id(req) or uuid4()
-    shared = {"correlation_id": correlation_id(req)} | {name: given[name] for name in SHARED & set(given)}
-    if len(json.dumps(shared)) * len(documents) > MOST_SHARED:
         raise OrderRefused(
-            f"The shared fields exceed {MOST_SHARED // 1_000_000} MB when copied to every document. "
+            f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(SHARED_FIELDS | _BATCH_FIELDS))}."
+        )
+    documents = given.get("documents")
+    if not isinstance(documents, list) or not 0 < len(documents) <= MAX_DOCUMENTS:
+        raise OrderRefused(f"documents must be a list of 1 to {MAX_DOCUMENTS} URLs or request objects.")
+    batch_id = _batch_id(given) or derived_id(req) or uuid4()
+    shared = {"correlation_id": correlation_id(req)} | {name: given[name] for name in SHARED_FIELDS & set(given)}
+    if len(json.dumps(shared)) * len(documents) > MAX_SHARED_BYTES:
+        raise OrderRefused(
+            f"The shared fields exceed {MAX_SHARED_BYTES // 1_000_000} MB when copied to every document. "
             "Send smaller batches or shorter options.",
             reason="batch_too_large",
         )
-    orders = [_order_of(req, desk, batch_id, number, one, shared) for number, one in enumerate(documents)]
+    submissions = [
+        _parse_document(req, validator, batch_id, number, document, shared) for number, document in enumerate(documents)
+    ]
     # One more, of the batch itself: its callback is checked as every order's is.
     url = {} if given.get("callback_url") is None else {"callback_url": given["callback_url"]}
-    whole = desk.order(req, shared | url | {"document_id": str(batch_id)})
+    whole = validator.validate(req, shared | url | {"document_id": str(batch_id)})
     text = json.dumps([str(bearer_of(req).token_id), given], sort_keys=True)
     assert whole.correlation_id is not None
-    return BatchOrder(
-        batch_id, whole.tenant, orders, sha256(text.encode()).hexdigest(), whole.correlation_id, whole.callback_url
+    return BatchSubmission(
+        batch_id, whole.tenant, submissions, sha256(text.encode()).hexdigest(), whole.correlation_id, whole.callback_url
     )
 
 
 def _batch_id(given: Mapping[str, Any]) -> UUID | None:
-    said = given.get("batch_id")
-    if said is None:
+    value = given.get("batch_id")
+    if value is None:
         return None
     try:
-        return UUID(said)
+        return UUID(value)
     except (ValueError, AttributeError, TypeError):
         raise OrderRefused("batch_id must be a UUID.") from None
 
 
-def _order_of(
-    req: falcon.asgi.Request, desk: OrderDesk, batch_id: UUID, number: int, one: object, shared: Mapping[str, Any]
-) -> Order:
-    said = {"source_url": one} if isinstance(one, str) else one
-    if not isinstance(said, dict) or said.get("source_url") is None:
+def _parse_document(
+    req: falcon.asgi.Request,
+    validator: SubmissionValidator,
+    batch_id: UUID,
+    number: int,
+    document: object,
+    shared: Mapping[str, Any],
+) -> Submission:
+    fields = {"source_url": document} if isinstance(document, str) else document
+    if not isinstance(fields, dict) or fields.get("source_url") is None:
         raise OrderRefused(f"documents[{number}] must be a URL or an object with source_url.")
-    named = {name: value for name, value in said.items() if value is not None}
+    named = {name: value for name, value in fields.items() if value is not None}
     try:
-        return desk.order(req, {"document_id": str(uuid5(batch_id, str(number))), **shared, **named})
+        return validator.validate(req, {"document_id": str(uuid5(batch_id, str(number))), **shared, **named})
     except OrderRefused as error:
         raise OrderRefused(f"documents[{number}]: {error}", reason=error.reason) from None
 
 
-class _View:
+class _BatchSerializer:
     """Batches as JSON."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._settings, self._clock = dependencies.settings, dependencies.clock
 
-    def of(self, batch: Batch) -> BatchSaid:
+    def serialize(self, batch: Batch) -> BatchResponse:
         """A batch as it stands."""
-        totals, now = totals_of(batch.batch_id), self._clock()
+        totals, now = batch_totals(batch.batch_id), self._clock()
         return {
             "batch_id": str(batch.batch_id),
             "state": "completed" if totals.ended >= batch.total else "running",
@@ -306,9 +328,9 @@ class _View:
             "jobs": f"/v1/documents?batch_id={batch.batch_id}",
         }
 
-    def _quote(self, batch: Batch, totals: Totals, now: datetime) -> BatchQuote:
-        keys = applicable(batch.tenant, NOBODY, batch.ordered_by)
-        fits: Sequence[Fit] = fits_of(self._settings, keys, totals.open_estimates, now)
+    def _quote(self, batch: Batch, totals: BatchTotals, now: datetime) -> BatchQuote:
+        keys = applicable_budgets(batch.tenant, NO_USER, batch.ordered_by)
+        fits: Sequence[Fit] = check_fits(self._settings, keys, totals.open_estimates, now)
         return {
             "documents": totals.priced,
             "pages": totals.pages,

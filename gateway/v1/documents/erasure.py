@@ -11,17 +11,17 @@ from typing_extensions import TypedDict
 from domain.errors import NotFound
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.authorization import check_user, job_or_remains
+from gateway.http.authorization import check_user, visible_or_deleted_job
 from gateway.http.serializers import Id, Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, answer
+from gateway.openapi.description import Operation, json_response
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
-from models.storage.erasures import get_erasure, open_erasure, remove_stored, things_of
+from models.storage.erasures import get_erasure, list_removals, open_erasure, remove_stored
 from models.tables import Erasure, Job
 
 
-class RemovedSaid(TypedDict):
+class RemovedItemResponse(TypedDict):
     """A deleted item. `where` is a path in the store, a URL at the provider, or `database`."""
 
     what: str
@@ -30,7 +30,7 @@ class RemovedSaid(TypedDict):
     at: Time | None
 
 
-class ErasureSaid(TypedDict):
+class ErasureResponse(TypedDict):
     """A deletion record. Until the deletion is complete, `finished_at` is null and `waits_for` says why."""
 
     job_id: Id
@@ -41,7 +41,7 @@ class ErasureSaid(TypedDict):
     finished_at: Time | None
     due_at: Time | None
     waits_for: str | None
-    removed: list[RemovedSaid]
+    removed: list[RemovedItemResponse]
 
 
 class Eraser:
@@ -49,10 +49,10 @@ class Eraser:
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._nudge = dependencies.nudge
+        self._enqueue = dependencies.nudge
         self._has_exchange = dependencies.settings.amqp_url is not None
 
-    async def delete(self, req: falcon.asgi.Request, job_id: UUID) -> ErasureSaid:
+    async def delete(self, req: falcon.asgi.Request, job_id: UUID) -> ErasureResponse:
         """Delete a job's document; answers the record of the erasure. Asked again, the same.
 
         Raises:
@@ -61,11 +61,11 @@ class Eraser:
         """
         job, erasure = await run_in(self._pool, self._delete, job_id, bearer_of(req))
         if erasure.due_at is not None:
-            await self._nudge("erase_document", document_id=job.document_id)
+            await self._enqueue("erase_document", document_id=job.document_id)
         return await run_in(self._pool, erasure_view, job, erasure)
 
     def _delete(self, job_id: UUID, bearer: Bearer) -> tuple[Job, Erasure]:
-        job, now = job_or_remains(job_id, bearer), self._clock()
+        job, now = visible_or_deleted_job(job_id, bearer), self._clock()
         check_user(job.document.user_id, bearer)
         open_erasure(
             job.document_id,
@@ -84,7 +84,9 @@ class JobErasure:
     """``GET /v1/documents/{job_id}/erasure``."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
-    operations: Mapping[str, Operation] = {"GET": Operation("getErasure", {200: answer(ErasureSaid)}, fails=(404,))}
+    operations: Mapping[str, Operation] = {
+        "GET": Operation("getErasure", {200: json_response(ErasureResponse)}, errors=(404,))
+    }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool = dependencies.pool
@@ -100,8 +102,8 @@ class JobErasure:
         resp.media = await run_in(self._pool, _view, job_id, bearer_of(req))
 
 
-def _view(job_id: UUID, bearer: Bearer) -> ErasureSaid:
-    job = job_or_remains(job_id, bearer)
+def _view(job_id: UUID, bearer: Bearer) -> ErasureResponse:
+    job = visible_or_deleted_job(job_id, bearer)
     return erasure_view(job, _erasure_of(job))
 
 
@@ -112,7 +114,7 @@ def _erasure_of(job: Job) -> Erasure:
     return erasure
 
 
-def erasure_view(job: Job, erasure: Erasure) -> ErasureSaid:
+def erasure_view(job: Job, erasure: Erasure) -> ErasureResponse:
     """An erasure as JSON."""
     return {
         "job_id": str(job.job_id),
@@ -124,7 +126,7 @@ def erasure_view(job: Job, erasure: Erasure) -> ErasureSaid:
         "due_at": time_text(erasure.due_at),
         "waits_for": erasure.last_error,
         "removed": [
-            {"what": thing.what, "where": thing.place, "outcome": thing.outcome, "at": time_text(thing.at)}
-            for thing in things_of(job.document_id)
+            {"what": item.what, "where": item.place, "outcome": item.outcome, "at": time_text(item.at)}
+            for item in list_removals(job.document_id)
         ],
     }

@@ -13,68 +13,70 @@ from domain.clock import parse_utc
 from domain.job.states import JobState
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text
-from gateway.http.parameters import Uuid, Whole, once
+from gateway.http.parameters import IntParameter, UuidParameter, single_param
 from gateway.http.problems import Problem
 from gateway.openapi.description import Parameter
 from models.admin.tokens import Scope
-from models.jobs.listing import Place, Wanted
+from models.jobs.listing import JobCursor, JobFilter
 from models.tables import Job
 
-MOST_TEXT: Final = 200
-MOST_SEARCHES: Final = 2
+MAX_TEXT_LENGTH: Final = 200
+MAX_CONCURRENT_SEARCHES: Final = 2
 """How many look for a text at once: it is compared with every name, and the others must not wait."""
-LIMIT: Final = Whole("limit", 50, 1, 1000, "Maximum number of jobs per page.")
-Text = Annotated[str, Field(min_length=1, max_length=MOST_TEXT)]
+LIMIT: Final = IntParameter("limit", 50, 1, 1000, "Maximum number of jobs per page.")
+Text = Annotated[str, Field(min_length=1, max_length=MAX_TEXT_LENGTH)]
 _STATE: Final = f"({'|'.join(JobState)})"
 States = Annotated[str, Field(pattern=f"^{_STATE}(,{_STATE})*$")]
-DOCUMENT: Final = Uuid("document_id", "Return only jobs for this document.")
-USER: Final = Uuid("user_id", "Return only this user's jobs.")
-BATCH: Final = Uuid("batch_id", "Return only jobs in this batch.")
-DESCRIBED: Final = (
+DOCUMENT: Final = UuidParameter("document_id", "Return only jobs for this document.")
+USER: Final = UuidParameter("user_id", "Return only this user's jobs.")
+BATCH: Final = UuidParameter("batch_id", "Return only jobs in this batch.")
+LIST_PARAMETERS: Final = (
     Parameter("state", States, "Return only jobs in these states, comma-separated."),
-    *(each.described for each in (DOCUMENT, USER, BATCH)),
+    *(parameter.openapi for parameter in (DOCUMENT, USER, BATCH)),
     Parameter("tenant", Text, "Return only this tenant's jobs. Other tenants require the admin scope."),
     Parameter("q", Text, "Search by part of the file name, or by job, document or correlation id."),
-    LIMIT.described,
+    LIMIT.openapi,
     Parameter("cursor", Text, "The `next_cursor` of the previous page."),
 )
-PARAMETERS: Final = frozenset(each.name for each in DESCRIBED)
+PARAMETER_NAMES: Final = frozenset(parameter.name for parameter in LIST_PARAMETERS)
 
 
-def wanted_by(req: falcon.asgi.Request) -> Wanted:
+def parse_filters(req: falcon.asgi.Request) -> JobFilter:
     """The jobs that a request asks for; a token that is not an admin's sees its tenant's.
 
     Raises:
         Problem: 400 an unknown or malformed parameter, 403 another tenant.
     """
-    unknown = sorted(set(req.params) - PARAMETERS)
+    unknown = sorted(set(req.params) - PARAMETER_NAMES)
     if unknown:
-        raise Problem(400, "unknown_parameter", f"Unknown parameter {unknown[0][:80]!r}. Valid parameters: {_known()}.")
+        raise Problem(
+            400, "unknown_parameter", f"Unknown parameter {unknown[0][:80]!r}. Valid parameters: {_valid_names()}."
+        )
     bearer, tenant = bearer_of(req), _text(req, "tenant")
-    if not bearer.may(Scope.ADMIN):
+    if not bearer.has_scope(Scope.ADMIN):
         if tenant not in (None, bearer.tenant):
             raise Problem(403, "foreign_tenant", "This token cannot list another tenant's jobs.")
         tenant = bearer.tenant
-    return Wanted(
+    return JobFilter(
         tenant=tenant,
         states=_states(req),
-        document_id=DOCUMENT.of(req),
-        user_id=USER.of(req),
-        batch_id=BATCH.of(req),
+        document_id=DOCUMENT.parse(req),
+        user_id=USER.parse(req),
+        batch_id=BATCH.parse(req),
         text=_text(req, "q"),
     )
 
 
-def limit_of(req: falcon.asgi.Request) -> int:
+def parse_limit(req: falcon.asgi.Request) -> int:
     """How many jobs a page has.
 
     Raises:
         Problem: 400.
     """
-    return LIMIT.of(req)
+    return LIMIT.parse(req)
 
 
-def place_of(req: falcon.asgi.Request) -> Place | None:
+def parse_cursor(req: falcon.asgi.Request) -> JobCursor | None:
     """The place after which the page begins; None for the first one.
 
     Raises:
@@ -83,32 +85,32 @@ def place_of(req: falcon.asgi.Request) -> Place | None:
     cursor = _text(req, "cursor")
     if cursor is None:
         return None
-    place = place_at(cursor)
-    if place is None:
+    position = decode_cursor(cursor)
+    if position is None:
         raise Problem(400, "bad_cursor", "Invalid cursor. Pass next_cursor from the previous page unchanged.")
-    return place
+    return position
 
 
-def place_at(cursor: str) -> Place | None:
+def decode_cursor(cursor: str) -> JobCursor | None:
     """The place that a cursor stands for; None if it is none of ours."""
     try:
         created_at, _, job_id = urlsafe_b64decode(cursor.encode() + b"==").decode().partition(" ")
-        return Place(parse_utc(created_at), UUID(job_id))
+        return JobCursor(parse_utc(created_at), UUID(job_id))
     except (ValueError, OverflowError):
         return None
 
 
-def cursor_of(job: Job) -> str:
+def encode_cursor(job: Job) -> str:
     """The cursor of what follows a job: opaque, and the same for ever."""
     return urlsafe_b64encode(f"{job.created_at.isoformat()} {job.job_id}".encode()).decode().rstrip("=")
 
 
 def _states(req: falcon.asgi.Request) -> list[JobState] | None:
-    said = _text(req, "state")
-    if said is None:
+    text = _text(req, "state")
+    if text is None:
         return None
     try:
-        return [JobState(name) for name in said.split(",")]
+        return [JobState(name) for name in text.split(",")]
     except ValueError:
         states = ", ".join(JobState)
         raise Problem(
@@ -117,17 +119,17 @@ def _states(req: falcon.asgi.Request) -> list[JobState] | None:
 
 
 def _text(req: falcon.asgi.Request, name: str) -> str | None:
-    said = once(req, name)
-    if said is None:
+    text = single_param(req, name)
+    if text is None:
         return None
     try:
-        check_text(said)
+        check_text(text)
     except ValueError as error:
         raise Problem(400, "bad_parameter", f"Invalid {name}: {error}") from None
-    if not 0 < len(said) <= MOST_TEXT:
-        raise Problem(400, "bad_parameter", f"{name} must have 1 to {MOST_TEXT} characters.")
-    return said
+    if not 0 < len(text) <= MAX_TEXT_LENGTH:
+        raise Problem(400, "bad_parameter", f"{name} must have 1 to {MAX_TEXT_LENGTH} characters.")
+    return text
 
 
-def _known() -> str:
-    return ", ".join(sorted(PARAMETERS))
+def _valid_names() -> str:
+    return ", ".join(sorted(PARAMETER_NAMES))

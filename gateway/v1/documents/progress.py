@@ -21,31 +21,31 @@ from domain.job.states import FINAL
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
-from gateway.http.concurrency_limit import Places
+from gateway.http.concurrency_limit import ConcurrencyLimit
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
-from gateway.openapi.description import EMPTY, Answer, Operation, Parameter
-from gateway.v1.documents.resource import job_view, step_view
+from gateway.openapi.description import NO_CONTENT, Operation, Parameter, ResponseSpec
+from gateway.v1.documents.resource import history_view, job_view
 from models.admin.tokens import Bearer, Scope, find_bearer_by_id
 from models.jobs.records import get_job, history
 from models.storage.completeness import completeness_of
 from models.tables import History, Job
 
-LOOK_S: Final = 0.5
+POLL_INTERVAL_S: Final = 0.5
 """Seconds between two looks."""
-QUIET_S: Final = 2.0
+KEEP_ALIVE_S: Final = 2.0
 """After so long without news a comment goes out, which shows whether somebody listens still."""
-CHECK_S: Final = 2.0
+TOKEN_CHECK_S: Final = 2.0
 """Seconds between two looks at the token: it may have been revoked, or expired, meanwhile."""
-MOST_S: Final = 600.0
+MAX_DURATION_S: Final = 600.0
 """Then the stream ends, and the sender comes again."""
-MOST_OPEN: Final = 200
-MOST_A_TOKEN: Final = 50
+MAX_STREAMS: Final = 200
+MAX_STREAMS_PER_TOKEN: Final = 50
 """So that no tenant's streams keep another one's out."""
 
 
-class EventSaid(TypedDict):
+class JobEventResponse(TypedDict):
     """A server-sent event. `step` carries a state change as JSON. `end` is the last event and carries the job.
 
     The final `step` has no id of its own, so a client that disconnects between it and `end` receives both again.
@@ -63,8 +63,8 @@ class JobEvents:
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "followJob",
-            {200: Answer({"text/event-stream": EventSaid}), 204: EMPTY},
-            fails=(400, 404, 410),
+            {200: ResponseSpec({"text/event-stream": JobEventResponse}), 204: NO_CONTENT},
+            errors=(400, 404, 410),
             parameters=[
                 Parameter(
                     "Last-Event-ID",
@@ -79,8 +79,8 @@ class JobEvents:
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._settings = dependencies.pool, dependencies.settings
         self._monotonic, self._clock = dependencies.monotonic, dependencies.clock
-        words = "Too many event streams are open. Poll the job instead, or try again later."
-        self._places = Places(MOST_OPEN, MOST_A_TOKEN, "too_many_streams", words)
+        detail = "Too many event streams are open. Poll the job instead, or try again later."
+        self._limit = ConcurrencyLimit(MAX_STREAMS, MAX_STREAMS_PER_TOKEN, "too_many_streams", detail)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Stream a job's state changes.
@@ -97,42 +97,42 @@ class JobEvents:
             resp.status = falcon.HTTP_204
             return
         bearer = bearer_of(req)
-        self._places.check(bearer)
+        self._limit.check(bearer)
         resp.set_headers({"Cache-Control": "no-store", "X-Accel-Buffering": "no"})
-        resp.sse = self._follow(job_id, after, bearer)
+        resp.sse = self._stream(job_id, after, bearer)
 
-    async def _follow(self, job_id: UUID, after: int, bearer: Bearer) -> AsyncIterator[SSEvent | None]:
-        with self._places.held(bearer):
-            begun = spoken = checked = self._monotonic()
-            while (now := self._monotonic()) - begun < MOST_S:
+    async def _stream(self, job_id: UUID, after: int, bearer: Bearer) -> AsyncIterator[SSEvent | None]:
+        with self._limit.acquire(bearer):
+            started = last_sent = checked = self._monotonic()
+            while (now := self._monotonic()) - started < MAX_DURATION_S:
                 try:
-                    if now - checked >= CHECK_S:
+                    if now - checked >= TOKEN_CHECK_S:
                         checked = now
-                        if not await run_in(self._pool, self._is_in_force, bearer.token_id):
+                        if not await run_in(self._pool, self._is_token_valid, bearer.token_id):
                             return
-                    job, steps = await run_in(self._pool, _news, job_id, after)
+                    job, steps = await run_in(self._pool, _poll, job_id, after)
                 except StoreUnavailable:
                     steps, job = [], None
                 has_ended = job is not None and job.state in FINAL
                 for step in steps:
-                    after, spoken = step.history_id, now
+                    after, last_sent = step.history_id, now
                     # Whoever is cut off before the end comes back for it: its id is that of the last step.
                     event_id = None if has_ended and step is steps[-1] else str(after)
-                    yield SSEvent(event="step", event_id=event_id, json=step_view(step))
+                    yield SSEvent(event="step", event_id=event_id, json=history_view(step))
                 if job is not None and has_ended:
                     view = job_view(job, self._settings, await run_in(self._pool, completeness_of, job))
                     yield SSEvent(event="end", event_id=str(after), json=view)
                     return
-                if now - spoken >= QUIET_S:
-                    spoken = now
+                if now - last_sent >= KEEP_ALIVE_S:
+                    last_sent = now
                     yield SSEvent(comment="keep-alive")
-                await asyncio.sleep(LOOK_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
 
-    def _is_in_force(self, token_id: UUID) -> bool:
+    def _is_token_valid(self, token_id: UUID) -> bool:
         return find_bearer_by_id(token_id, self._clock()) is not None
 
 
-def _news(job_id: UUID, after: int) -> tuple[Job, Sequence[History]]:
+def _poll(job_id: UUID, after: int) -> tuple[Job, Sequence[History]]:
     # The history is read last, so that it is never behind the state; and the state again if it was behind.
     job, steps = get_job(job_id), history(job_id, after)
     has_ended = any(step.attempt_id is None and step.after in FINAL for step in steps)
@@ -140,9 +140,9 @@ def _news(job_id: UUID, after: int) -> tuple[Job, Sequence[History]]:
 
 
 def _last_event(req: falcon.asgi.Request) -> int:
-    said = header_text(req, "Last-Event-ID")
-    if said is None:
+    text = header_text(req, "Last-Event-ID")
+    if text is None:
         return 0
-    if not said.isascii() or not said.isdigit() or len(said) > 18:
+    if not text.isascii() or not text.isdigit() or len(text) > 18:
         raise Problem(400, "bad_last_event_id", "Last-Event-ID must be the id of an event from this stream.")
-    return int(said)
+    return int(text)

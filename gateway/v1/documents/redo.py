@@ -14,8 +14,8 @@ from typing_extensions import TypedDict
 from domain.errors import OrderRefused
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
-from domain.money.budgets import BudgetKey, applicable
-from domain.money.page_limits import PagePlan, plan_again
+from domain.money.budgets import BudgetKey, applicable_budgets
+from domain.money.page_limits import PagePlan, replan_pages
 from domain.money.prices import Prices
 from domain.settings import Mode
 from gateway.dependencies import Dependencies
@@ -23,22 +23,22 @@ from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.serializers import credits_number, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, answer
+from gateway.openapi.description import JSON, Operation, json_response
 from gateway.v1.admin.operations import check_mode
-from gateway.v1.documents.actions import Retried
-from gateway.v1.documents.resource import FIRST_LOOK
+from gateway.v1.documents.actions import RetryResponse
+from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from models.admin.tokens import Bearer, Scope
-from models.jobs.redo import find_mocked, open_redo
-from models.money.budgets import balances_of
+from models.jobs.redo import create_redo, find_fallback_jobs
+from models.money.budgets import find_balances
 from models.tables import Job
 
 MAX_JSON: Final = 64 * 1024
-MOST: Final = 1000
+MAX_JOBS: Final = 1000
 """Jobs in one call; call it again for the rest."""
 USAGE: Final = 'Send JSON such as {"provenance": "mock"}. Add "dry_run": true to get only the price.'
 
 
-class RedoOrder(BaseModel):
+class RedoRequest(BaseModel):
     """A request to re-parse fallback results with LlamaParse or, with `dry_run`, only to price that."""
 
     model_config = ConfigDict(extra="forbid")
@@ -47,7 +47,7 @@ class RedoOrder(BaseModel):
     dry_run: StrictBool = False
 
 
-class RedoSaid(TypedDict):
+class RedoResponse(TypedDict):
     """The maximum cost and the jobs created. `more` is true if further documents remain."""
 
     documents: int
@@ -57,7 +57,7 @@ class RedoSaid(TypedDict):
     credits: float
     usd: float
     fits: bool
-    jobs: NotRequired[list[Retried]]
+    jobs: NotRequired[list[RetryResponse]]
 
 
 class Redo:
@@ -66,13 +66,16 @@ class Redo:
     scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
-            "redoMocked", {200: answer(RedoSaid), 202: answer(RedoSaid)}, fails=(415, 422), body={JSON: RedoOrder}
+            "redoMocked",
+            {200: json_response(RedoResponse), 202: json_response(RedoResponse)},
+            errors=(415, 422),
+            body={JSON: RedoRequest},
         )
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
-        self._nudge = dependencies.nudge
+        self._enqueue = dependencies.nudge
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Re-parse fallback results with LlamaParse (billable).
@@ -83,24 +86,24 @@ class Redo:
             Problem: 400, 415, 422.
             OrderRefused: 422.
         """
-        dry_run = await _read(req)
+        dry_run = await _read_dry_run(req)
         check_mode(Mode.REAL, self._settings)
-        said, made = await run_in(self._pool, self._redo, bearer_of(req), dry_run)
-        for job_id in made:
-            await self._nudge("check_budget", job_id=job_id)
-        resp.media = said
-        if made:
+        response, created = await run_in(self._pool, self._redo, bearer_of(req), dry_run)
+        for job_id in created:
+            await self._enqueue("check_budget", job_id=job_id)
+        resp.media = response
+        if created:
             resp.status = falcon.HTTP_202
 
-    def _redo(self, bearer: Bearer, dry_run: bool) -> tuple[RedoSaid, Sequence[UUID]]:
+    def _redo(self, bearer: Bearer, dry_run: bool) -> tuple[RedoResponse, Sequence[UUID]]:
         now = self._clock()
-        found = find_mocked(MOST)
-        said = self._quote(found)
+        found = find_fallback_jobs(MAX_JOBS)
+        response = self._quote(found)
         if dry_run:
-            return said, []
-        opened = [(job, open_redo(job, who=bearer.name, now=now, due_at=now + FIRST_LOOK)) for job in found]
+            return response, []
+        opened = [(job, create_redo(job, who=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)) for job in found]
         jobs = [(job, job_id) for job, job_id in opened if job_id is not None]
-        said["jobs"] = [
+        response["jobs"] = [
             {
                 "job_id": str(job_id),
                 "redoes": str(job.job_id),
@@ -109,40 +112,40 @@ class Redo:
             }
             for job, job_id in jobs
         ]
-        return said, [job_id for _, job_id in jobs]
+        return response, [job_id for _, job_id in jobs]
 
-    def _quote(self, found: Sequence[Job]) -> RedoSaid:
+    def _quote(self, found: Sequence[Job]) -> RedoResponse:
         now, zone = self._clock(), self._settings.budget_timezone
         prices = self._settings.prices_at(now)
         priced = [(job, plan) for job in found if (plan := _plan(job, prices)) is not None]
         plans, needed = [plan for _, plan in priced], Counter[BudgetKey]()
         for job, plan in priced:
-            least = plan.amount(plan.least)
-            needed.update(dict.fromkeys(applicable(job.tenant, job.document.user_id, job.token), least))
+            minimum = plan.amount(plan.minimum)
+            needed.update(dict.fromkeys(applicable_budgets(job.tenant, job.document.user_id, job.token), minimum))
         total = Millicredits(sum(plan.amount(plan.wanted) for plan in plans))
-        budgets = balances_of(list(needed), now, zone)
+        budgets = find_balances(list(needed), now, zone)
         return {
             "documents": len(found),
-            "more": len(found) == MOST,
+            "more": len(found) == MAX_JOBS,
             "pages": sum(plan.wanted for plan in plans),
             "pages_guessed": any(job.pages_guessed for job in found),
             "credits": credits_number(total),
             "usd": usd_number(total, prices.usd_per_credit),
-            "fits": all(budget.free is None or needed[budget.key] <= budget.free for budget in budgets),
+            "fits": all(budget.remaining is None or needed[budget.key] <= budget.remaining for budget in budgets),
         }
 
 
 def _plan(job: Job, prices: Prices) -> PagePlan | None:
     """What a job costs at most now; None if it can't be priced any more: then it fails, and costs nothing."""
     try:
-        return plan_again(job.pages or 1, job.page_count, job.tier, job.options, prices)
+        return replan_pages(job.pages or 1, job.page_count, job.tier, job.options, prices)
     except OrderRefused:
         return None
 
 
-async def _read(req: falcon.asgi.Request) -> bool:
+async def _read_dry_run(req: falcon.asgi.Request) -> bool:
     body = await read_json(req, MAX_JSON, USAGE)
     try:
-        return RedoOrder.model_validate(body).dry_run
+        return RedoRequest.model_validate(body).dry_run
     except ValidationError:
         raise OrderRefused(USAGE) from None

@@ -15,40 +15,54 @@ from typing_extensions import TypedDict
 from domain.errors import OrderConflict
 from domain.job.completeness import Completeness
 from domain.job.states import STATUS_003, JobState, Provenance
-from domain.job.submission import Order, raw_path
-from domain.ratelimit.policy import limits_of
+from domain.job.submission import Submission, raw_path
+from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
 from gateway.http.bodies import media_type, read_body
-from gateway.http.idempotency import KEY, InFlight, derived_id, holding
+from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
 from gateway.http.middleware import raw_headers
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
-from gateway.http.uploads import Upload, UploadDesk
-from gateway.openapi.description import FORM, JSON, Operation, answer
-from gateway.v1.documents.erasure import Eraser, ErasureSaid
-from gateway.v1.documents.filters import DESCRIBED, MOST_SEARCHES, cursor_of, limit_of, place_of, wanted_by
-from gateway.v1.documents.submission import FormOrder, JsonOrder, OrderDesk, form_values, order_fields, text_size
+from gateway.http.uploads import Upload, UploadReceiver
+from gateway.openapi.description import FORM, JSON, Operation, json_response
+from gateway.v1.documents.erasure import Eraser, ErasureResponse
+from gateway.v1.documents.filters import (
+    LIST_PARAMETERS,
+    MAX_CONCURRENT_SEARCHES,
+    encode_cursor,
+    parse_cursor,
+    parse_filters,
+    parse_limit,
+)
+from gateway.v1.documents.submission import (
+    FormOrder,
+    JsonOrder,
+    SubmissionValidator,
+    form_values,
+    json_submission_fields,
+    text_size,
+)
 from models.admin.tokens import Bearer, Scope
 from models.db.database import transaction
 from models.jobs.listing import list_jobs
-from models.jobs.queue_position import queue_place_of
-from models.jobs.records import Accepted, accept_order, first_job_of, history
+from models.jobs.queue_position import estimate_start
+from models.jobs.records import Accepted, accept_submission, first_job_id, history
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.storage.store import Store
 from models.tables import History, Job
 
-FIRST_LOOK: Final = timedelta(seconds=60)
+FIRST_CHECK_DELAY: Final = timedelta(seconds=60)
 """When the clock looks at a new job if the nudge got lost."""
 MAX_JSON: Final = 1024 * 1024
 
 LOCATION: Final = "The URL of the job."
 
 
-class Ordered(TypedDict):
+class SubmissionResponse(TypedDict):
     """The new job, or the existing job if the same request was submitted before."""
 
     job_id: Id
@@ -56,7 +70,7 @@ class Ordered(TypedDict):
     state: JobState
 
 
-class JobSaid(TypedDict):
+class JobResponse(TypedDict):
     """A job. Amounts in credits and dollars are numbers. `provenance` says where the result came from.
 
     `truncated` is true if pages may be missing at the end of the result. `failed_pages` lists the pages that failed to
@@ -98,7 +112,7 @@ class JobSaid(TypedDict):
     batch_id: Id | None
 
 
-class StepSaid(TypedDict):
+class HistoryEntryResponse(TypedDict):
     """A state change of a job or of one of its attempts."""
 
     at: Time
@@ -109,18 +123,18 @@ class StepSaid(TypedDict):
     why: str
 
 
-class JobInFull(JobSaid):
+class JobDetailResponse(JobResponse):
     """A job with its history. A job that has not started also has its queue position and expected start time."""
 
     queue_position: int | None
     expected_start_at: Time | None
-    history: list[StepSaid]
+    history: list[HistoryEntryResponse]
 
 
-class JobsSaid(TypedDict):
+class JobListResponse(TypedDict):
     """A page of jobs. `next_cursor` is null on the last page."""
 
-    items: list[JobSaid]
+    items: list[JobResponse]
     next_cursor: str | None
 
 
@@ -129,22 +143,22 @@ class Documents:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT, "GET": Scope.READ}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("listJobs", {200: answer(JobsSaid)}, fails=(400,), parameters=DESCRIBED),
+        "GET": Operation("listJobs", {200: json_response(JobListResponse)}, errors=(400,), parameters=LIST_PARAMETERS),
         "POST": Operation(
             "orderDocument",
-            {202: answer(Ordered, Location=LOCATION)},
-            fails=(409, 415, 422),
-            parameters=[KEY],
+            {202: json_response(SubmissionResponse, Location=LOCATION)},
+            errors=(409, 415, 422),
+            parameters=[IDEMPOTENCY_KEY],
             body={FORM: FormOrder, JSON: JsonOrder},
         ),
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._nudge, self._read = dependencies.nudge_job, dependencies.read
-        self._settings, self._orders = dependencies.settings, OrderDesk(dependencies.settings)
-        self._uploads = UploadDesk(self._store, self._pool, dependencies.settings.max_file_bytes)
-        self._in_flight, self._searches = InFlight(dependencies), asyncio.Semaphore(MOST_SEARCHES)
+        self._enqueue, self._read = dependencies.nudge_job, dependencies.read
+        self._settings, self._validator = dependencies.settings, SubmissionValidator(dependencies.settings)
+        self._uploads = UploadReceiver(self._store, self._pool, dependencies.settings.max_file_bytes)
+        self._in_flight, self._searches = InFlightKeys(dependencies), asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List jobs.
@@ -154,17 +168,17 @@ class Documents:
         Raises:
             Problem: 400, 403.
         """
-        wanted, limit, place = wanted_by(req), limit_of(req), place_of(req)
-        async with nullcontext() if wanted.text is None else self._searches:
+        filters, limit, position = parse_filters(req), parse_limit(req), parse_cursor(req)
+        async with nullcontext() if filters.text is None else self._searches:
             # One more than is shown: whether there is a next page.
-            found = await run_in(self._pool, lambda: list_jobs(wanted, limit + 1, place))
-        shown = found[:limit]
-        completeness = await run_in(self._pool, completeness_by_job, shown)
-        said: JobsSaid = {
-            "items": [job_view(job, self._settings, completeness[job.job_id]) for job in shown],
-            "next_cursor": cursor_of(shown[-1]) if len(found) > limit else None,
+            found = await run_in(self._pool, lambda: list_jobs(filters, limit + 1, position))
+        page = found[:limit]
+        completeness = await run_in(self._pool, completeness_by_job, page)
+        response: JobListResponse = {
+            "items": [job_view(job, self._settings, completeness[job.job_id]) for job in page],
+            "next_cursor": encode_cursor(page[-1]) if len(found) > limit else None,
         }
-        resp.media = said
+        resp.media = response
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Submit a document (billable).
@@ -178,7 +192,7 @@ class Documents:
             StoreUnavailable: 503.
         """
         try:
-            async with self._in_flight.hold(req):
+            async with self._in_flight.lock(req):
                 accepted = await self._accept(req)
         except OrderConflict as error:
             if not raw_headers(req, b"idempotency-key"):
@@ -191,44 +205,46 @@ class Documents:
         document_id, job_id, state = accepted.job.document_id, accepted.job.job_id, JobState(accepted.job.state)
         if not accepted.created and raw_headers(req, b"idempotency-key"):
             # A key has the answer that it had the first time, whatever has become of the document since.
-            job_id, state = await run_in(self._pool, first_job_of, document_id), JobState.RECEIVED
+            job_id, state = await run_in(self._pool, first_job_id, document_id), JobState.RECEIVED
         resp.status = falcon.HTTP_202
         resp.location = f"/v1/documents/{job_id}"
-        said: Ordered = {"job_id": str(job_id), "document_id": str(document_id), "state": state}
-        resp.media = said
+        response: SubmissionResponse = {"job_id": str(job_id), "document_id": str(document_id), "state": state}
+        resp.media = response
 
     async def _accept(self, req: falcon.asgi.Request) -> Accepted:
         who = bearer_of(req).name
         match media_type(req):
             case "multipart/form-data":
                 async with self._uploads.receive(req) as upload:
-                    order = await self._read(
-                        req, text_size(upload.fields), lambda: self._orders.order(req, uploaded_fields(upload))
+                    submission = await self._read(
+                        req, text_size(upload.fields), lambda: self._validator.validate(req, uploaded_fields(upload))
                     )
-                    accepted = await run_in(self._pool, self._place, order, derived_id(req), upload, who)
+                    accepted = await run_in(self._pool, self._accept_upload, submission, derived_id(req), upload, who)
                 actor = "check_budget"
             case "application/json":
                 body = await read_body(req, MAX_JSON)
-                order = await self._read(req, len(body), lambda: self._orders.order(req, order_fields(body)))
-                accepted = await run_in(self._pool, self._note, order, derived_id(req), who)
+                submission = await self._read(
+                    req, len(body), lambda: self._validator.validate(req, json_submission_fields(body))
+                )
+                accepted = await run_in(self._pool, self._accept_url, submission, derived_id(req), who)
                 actor = "fetch_source"
             case _:
                 raise Problem(
                     415, "unsupported_media_type", "Send multipart/form-data with a file, or JSON with source_url."
                 )
         if accepted.created:
-            await self._nudge(actor, accepted.job)
+            await self._enqueue(actor, accepted.job)
         return accepted
 
-    def _place(self, order: Order, key_id: UUID | None, upload: Upload, who: str) -> Accepted:
+    def _accept_upload(self, submission: Submission, key_id: UUID | None, upload: Upload, who: str) -> Accepted:
         now = self._clock()
-        with holding(key_id, f"document {order.document_id}", now):
-            return place(order, upload, self._store, who=who, now=now)
+        with idempotent_transaction(key_id, f"document {submission.document_id}", now):
+            return accept_upload(submission, upload, self._store, who=who, now=now)
 
-    def _note(self, order: Order, key_id: UUID | None, who: str) -> Accepted:
+    def _accept_url(self, submission: Submission, key_id: UUID | None, who: str) -> Accepted:
         now = self._clock()
-        with holding(key_id, f"document {order.document_id}", now):
-            return accept_order(order, who=who, now=now, due_at=now + FIRST_LOOK, token=who)
+        with idempotent_transaction(key_id, f"document {submission.document_id}", now):
+            return accept_submission(submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, token=who)
 
 
 class DocumentJob:
@@ -236,14 +252,14 @@ class DocumentJob:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "DELETE": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("getJob", {200: answer(JobInFull)}, fails=(404, 410)),
-        "DELETE": Operation("deleteDocument", {200: answer(ErasureSaid)}, fails=(404,)),
+        "GET": Operation("getJob", {200: json_response(JobDetailResponse)}, errors=(404, 410)),
+        "DELETE": Operation("deleteDocument", {200: json_response(ErasureResponse)}, errors=(404,)),
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._eraser = Eraser(dependencies)
         self._pool, self._settings, self._clock = dependencies.pool, dependencies.settings, dependencies.clock
-        self._limits = limits_of(dependencies.settings)
+        self._limits = configured_limits(dependencies.settings)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Get a job.
@@ -267,20 +283,20 @@ class DocumentJob:
         """
         resp.media = await self._eraser.delete(req, job_id)
 
-    def _view(self, job_id: UUID, bearer: Bearer) -> JobInFull:
+    def _view(self, job_id: UUID, bearer: Bearer) -> JobDetailResponse:
         # The history is read last, so that it is never behind the state.
         job = visible_job(job_id, bearer)
-        place = queue_place_of(job, self._limits, self._clock())
+        position = estimate_start(job, self._limits, self._clock())
         return {
             **job_view(job, self._settings, completeness_of(job)),
-            "queue_position": place.before,
-            "expected_start_at": time_text(place.starts_at),
-            "history": [step_view(step) for step in history(job_id)],
+            "queue_position": position.jobs_ahead,
+            "expected_start_at": time_text(position.starts_at),
+            "history": [history_view(step) for step in history(job_id)],
         }
 
 
-def place(
-    order: Order,
+def accept_upload(
+    submission: Submission,
     upload: Upload,
     store: Store,
     *,
@@ -302,21 +318,21 @@ def place(
         StoreUnavailable: the database or the store is away.
     """
     with transaction():
-        accepted = accept_order(
-            order,
+        accepted = accept_submission(
+            submission,
             who=who,
             now=now,
-            due_at=now + FIRST_LOOK,
+            due_at=now + FIRST_CHECK_DELAY,
             content=upload.content,
             user_metadata=user_metadata,
             token=who,
         )
         if accepted.created:
-            store.move(upload.path, raw_path(order.user_id, order.document_id, order.display_name))
+            store.move(upload.path, raw_path(submission.user_id, submission.document_id, submission.display_name))
     return accepted
 
 
-def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobSaid:
+def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobResponse:
     """A job as JSON. Credits and dollars (at the price of its last day) are numbers, times RFC 3339 in UTC."""
     prices = settings.prices_at(job.finished_at or job.updated_at)
     return {
@@ -354,7 +370,7 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobSai
     }
 
 
-def step_view(step: History) -> StepSaid:
+def history_view(step: History) -> HistoryEntryResponse:
     """Who changed a job, or an attempt of it, when, from what to what, and why."""
     return {
         "at": time_text(step.at),

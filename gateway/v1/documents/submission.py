@@ -12,12 +12,12 @@ from pydantic import BaseModel, ConfigDict, FailFast, Field, ValidationError, cr
 from pydantic.fields import FieldInfo
 
 from domain.errors import OrderRefused
-from domain.job.submission import MOST_CALLBACK, Order, UrlText
+from domain.job.submission import MAX_CALLBACK_BYTES, Submission, UrlText
 from domain.money.pricing import check_options
 from domain.settings import Settings
-from domain.wire.messages import describe
+from domain.wire.messages import describe_validation_error
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import check_text, json_of, parse_json
+from gateway.http.bodies import check_text, parse_json, parse_json_body
 from gateway.http.idempotency import derived_id
 from gateway.http.middleware import correlation_id
 from gateway.http.problems import Problem
@@ -25,16 +25,16 @@ from gateway.v1.admin.operations import check_mode
 from llamaparse.egress.address_guard import AddressGuard
 from models.admin.tokens import Scope
 
-FIELDS: Final = frozenset(Order.model_fields) - {"source"}
+FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
 """What an order may say, by form or JSON; the document itself is the file or `source_url`."""
 
 
 HttpUrl = Annotated[UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://"})]
-CallbackUrl = Annotated[HttpUrl, Field(max_length=MOST_CALLBACK)]
+CallbackUrl = Annotated[HttpUrl, Field(max_length=MAX_CALLBACK_BYTES)]
 FILE = Annotated[str, Field(min_length=1, json_schema_extra={"contentMediaType": "application/octet-stream"})]
 _Options = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/json"})]
 # A form's numbers are read as JSON, and null counts as left out there.
-_Priority = Annotated[int, *Order.model_fields["priority"].metadata] | Literal["null"]
+_Priority = Annotated[int, *Submission.model_fields["priority"].metadata] | Literal["null"]
 _Tags = Annotated[str, Field(description="Comma-separated, or repeated.")]
 
 
@@ -50,21 +50,23 @@ def form_fields() -> dict[str, Any]:
     )
 
 
-def _fields(alternative: Any, described: Mapping[str, Any]) -> dict[str, Any]:
-    fields = {name: Order.model_fields[name] for name in sorted(FIELDS - set(described))}
+def _fields(alternative: Any, overrides: Mapping[str, Any]) -> dict[str, Any]:
+    fields = {name: Submission.model_fields[name] for name in sorted(FIELDS - set(overrides))}
     kinds = {
-        name: Annotated[_given(field.annotation), *_rules(field), Field(json_schema_extra=field.json_schema_extra)]
+        name: Annotated[
+            _without_none(field.annotation), *_constraints(field), Field(json_schema_extra=field.json_schema_extra)
+        ]
         for name, field in fields.items()
     }
-    return {name: (kind | alternative, None) for name, kind in {**kinds, **described}.items()}
+    return {name: (kind | alternative, None) for name, kind in {**kinds, **overrides}.items()}
 
 
-def _rules(field: FieldInfo) -> list[Any]:
+def _constraints(field: FieldInfo) -> list[Any]:
     """What a field's values must be. `FailFast` says when to stop looking, and can't stand in a union."""
     return [rule for rule in field.metadata if not isinstance(rule, FailFast)]
 
 
-def _given(kind: Any) -> Any:
+def _without_none(kind: Any) -> Any:
     """What a field is if it is given."""
     choices = [choice for choice in get_args(kind) if choice is not NoneType]
     return choices[0] if NoneType in get_args(kind) else kind
@@ -86,7 +88,7 @@ FormOrder: Final[type[BaseModel]] = create_model(
 )
 
 
-class OrderDesk:
+class SubmissionValidator:
     """Makes orders out of fields.
 
     Args:
@@ -96,7 +98,7 @@ class OrderDesk:
     def __init__(self, settings: Settings) -> None:
         self._guard, self._settings = AddressGuard(settings.private_hosts), settings
 
-    def order(self, req: falcon.asgi.Request, fields: Mapping[str, Any]) -> Order:
+    def validate(self, req: falcon.asgi.Request, fields: Mapping[str, Any]) -> Submission:
         """The order that a request's fields make.
 
         Args:
@@ -106,29 +108,29 @@ class OrderDesk:
             OrderRefused: unknown, malformed or refused fields.
             Problem: 403 for a tenant that is not the token's, or a mode that it may not choose.
         """
-        said = {name: value for name, value in fields.items() if value is not None}
-        unknown = sorted(set(said) - FIELDS - {"source_url"})
+        values = {name: value for name, value in fields.items() if value is not None}
+        unknown = sorted(set(values) - FIELDS - {"source_url"})
         if unknown:
             raise OrderRefused(f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(FIELDS))}.")
-        said["tenant"] = _tenant(req, said.get("tenant"))
-        said |= _user(req, said.get("user_id"))
-        if "mode" in said and not bearer_of(req).may(Scope.ADMIN):
+        values["tenant"] = _tenant(req, values.get("tenant"))
+        values |= _user(req, values.get("user_id"))
+        if "mode" in values and not bearer_of(req).has_scope(Scope.ADMIN):
             raise Problem(403, "mode_not_allowed", "Setting mode on a request requires the admin scope.")
-        said.setdefault("correlation_id", correlation_id(req))
-        said.setdefault("document_id", derived_id(req) or uuid4())
-        if "source_url" in said:
-            said["source"] = said.pop("source_url")
+        values.setdefault("correlation_id", correlation_id(req))
+        values.setdefault("document_id", derived_id(req) or uuid4())
+        if "source_url" in values:
+            values["source"] = values.pop("source_url")
         try:
-            order = Order.model_validate(said)
+            submission = Submission.model_validate(values)
         except ValidationError as error:
-            raise OrderRefused(describe(error)) from None
-        for url in (order.source, order.callback_url):
+            raise OrderRefused(describe_validation_error(error)) from None
+        for url in (submission.source, submission.callback_url):
             if url is not None:
                 self._guard.check_url(url)
-        check_options(order.tier, order.options)
-        if order.mode is not None:
-            check_mode(order.mode, self._settings)
-        return order
+        check_options(submission.tier, submission.options)
+        if submission.mode is not None:
+            check_mode(submission.mode, self._settings)
+        return submission
 
 
 def text_size(fields: Mapping[str, Sequence[str]]) -> int:
@@ -153,14 +155,14 @@ def form_values(fields: Mapping[str, Sequence[str]]) -> dict[str, Any]:
     return values
 
 
-def order_fields(body: bytes) -> dict[str, Any]:
+def json_submission_fields(body: bytes) -> dict[str, Any]:
     """The fields of an order in JSON, which must name its document by `source_url`.
 
     Raises:
         Problem: 400, it is not JSON.
         OrderRefused: not an object, or no `source_url`.
     """
-    fields = json_of(body)
+    fields = parse_json_body(body)
     if not isinstance(fields, dict):
         raise OrderRefused("The request body must be a JSON object.")
     if fields.get("source_url") is None:
@@ -181,18 +183,18 @@ def _form_value(name: str, texts: Sequence[str]) -> Any:
     return texts[0]
 
 
-def _tenant(req: falcon.asgi.Request, asked: Any) -> Any:
+def _tenant(req: falcon.asgi.Request, requested: Any) -> Any:
     bearer = bearer_of(req)
-    if asked is not None and asked != bearer.tenant and not bearer.may(Scope.ADMIN):
+    if requested is not None and requested != bearer.tenant and not bearer.has_scope(Scope.ADMIN):
         raise Problem(403, "foreign_tenant", "This token cannot submit documents for another tenant.")
-    return bearer.tenant if asked is None else asked
+    return bearer.tenant if requested is None else requested
 
 
-def _user(req: falcon.asgi.Request, asked: Any) -> dict[str, str]:
+def _user(req: falcon.asgi.Request, requested: Any) -> dict[str, str]:
     bound = bearer_of(req).user_id
     if bound is None:
         return {}
-    if asked is not None and str(asked).lower() != str(bound):
+    if requested is not None and str(requested).lower() != str(bound):
         raise Problem(
             403, "foreign_user", "This token is bound to a user and cannot submit documents for another user."
         )

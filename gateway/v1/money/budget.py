@@ -13,7 +13,7 @@ import falcon.asgi
 from typing_extensions import TypedDict
 
 from domain.errors import NotFound
-from domain.money.amounts import ZERO, format_usd, name_credits, to_usd
+from domain.money.amounts import ZERO, format_credits_with_unit, format_usd, to_usd
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, Window, window_at
 from domain.money.budgets import Scope as Whose
 from domain.money.forecast import Forecast
@@ -21,22 +21,22 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import NotFinite, media_type, parse_json, read_body
 from gateway.http.problems import Problem
-from gateway.http.serializers import Time, credits_number, number, time_text, usd_number
+from gateway.http.serializers import Time, credits_number, json_number, time_text, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, answer
-from gateway.v1.money.budget_change import USAGE, BudgetChange, BudgetChangeBody, read_change
-from models.admin.runtime_settings import refill_account
+from gateway.openapi.description import JSON, Operation, json_response
+from gateway.v1.money.budget_change import USAGE, BudgetChange, BudgetChangeBody, parse_budget_change
+from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, Scope
 from models.db.database import transaction
 from models.jobs.queue import Blocked, next_waiting, wake_deferred
-from models.money.budgets import Balance, balance, balances, grant_extra, is_known, set_budget
-from models.money.forecasts import forecasts
+from models.money.budgets import Balance, get_balance, grant_extra, is_known_subject, list_balances, set_budget
+from models.money.forecasts import forecast_budgets
 
 MAX_BODY: Final = 64 * 1024
-_AT_ONCE: Final = timedelta(seconds=1)
+_EXPIRE_IMMEDIATELY: Final = timedelta(seconds=1)
 
 
-class WindowSaid(TypedDict):
+class WindowResponse(TypedDict):
     """A budget's current day or month."""
 
     name: str
@@ -44,7 +44,7 @@ class WindowSaid(TypedDict):
     ends_at: Time
 
 
-class ForecastSaid(TypedDict):
+class ForecastResponse(TypedDict):
     """The projected spending at the end of the window, and how reliable the projection is."""
 
     expected_usd: float
@@ -54,18 +54,18 @@ class ForecastSaid(TypedDict):
     reaches_limit_at: Time | None
 
 
-class BudgetTop(TypedDict):
+class BudgetSummary(TypedDict):
     """What the global daily budget says of itself."""
 
     spent_usd: float
     reserved_usd: float
     free_usd: float | None
-    window: WindowSaid
+    window: WindowResponse
     note: str | None
-    forecast: ForecastSaid | None
+    forecast: ForecastResponse | None
 
 
-class BudgetSaid(BudgetTop):
+class BudgetResponse(BudgetSummary):
     """A budget and its current window. A limit is a number or `unlimited`; if unlimited, `free_*` is null.
 
     `unit` is the unit in which the limit was set.
@@ -85,11 +85,11 @@ class BudgetSaid(BudgetTop):
     changed_at: Time
 
 
-class BudgetsSaid(BudgetTop):
+class BudgetsResponse(BudgetSummary):
     """The global daily budget and every budget visible to the token. The limit is null if no daily budget is set."""
 
     daily_limit_usd: float | Literal["unlimited"] | None
-    budgets: list[BudgetSaid]
+    budgets: list[BudgetResponse]
 
 
 class BudgetResource:
@@ -97,21 +97,23 @@ class BudgetResource:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("getBudget", {200: answer(BudgetsSaid)}),
-        "PUT": Operation("setBudget", {200: answer(BudgetsSaid)}, fails=(404, 415, 422), body={JSON: BudgetChangeBody}),
+        "GET": Operation("getBudget", {200: json_response(BudgetsResponse)}),
+        "PUT": Operation(
+            "setBudget", {200: json_response(BudgetsResponse)}, errors=(404, 415, 422), body={JSON: BudgetChangeBody}
+        ),
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
         self._zone = dependencies.settings.budget_timezone
-        self._nudge = dependencies.nudge
+        self._enqueue = dependencies.nudge
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get budgets.
 
         Returns the global daily budget and every budget visible to the token, each with its current window.
         """
-        resp.media = await run_in(self._pool, self._show, bearer_of(req))
+        resp.media = await run_in(self._pool, self._list_budgets, bearer_of(req))
 
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Set a budget's limit or grant a temporary increase.
@@ -125,43 +127,43 @@ class BudgetResource:
             NotFound: 404, an increase of a budget that is not set.
         """
         body, bearer = await _read_json(req), bearer_of(req)
-        key, waiting = await run_in(self._pool, self._change, body, bearer.name)
-        if waiting is not None:
-            await self._nudge("check_budget", job_id=waiting)
-        resp.media = await run_in(self._pool, self._show, bearer, key)
+        key, next_job_id = await run_in(self._pool, self._change, body, bearer.name)
+        if next_job_id is not None:
+            await self._enqueue("check_budget", job_id=next_job_id)
+        resp.media = await run_in(self._pool, self._list_budgets, bearer, key)
 
-    def _show(self, bearer: Bearer, changed: BudgetKey | None = None) -> BudgetsSaid:
+    def _list_budgets(self, bearer: Bearer, changed: BudgetKey | None = None) -> BudgetsResponse:
         now = self._clock()
-        visible = [found for found in balances(now, self._zone) if may_see(bearer, found)]
-        expected = forecasts(visible, now, self._zone)
-        view = _View(now, self._settings.prices_at(now).usd_per_credit)
-        budgets = [view.budget(found, expected[found.key]) for found in visible]
-        if changed is not None and not is_known(changed):
-            _note_unknown(changed, budgets)
-        daily = next((one for one in budgets if one["budget"] == str(GLOBAL_DAY)), None)
+        visible = [entry for entry in list_balances(now, self._zone) if can_see_budget(bearer, entry)]
+        expected = forecast_budgets(visible, now, self._zone)
+        serializer = _BudgetSerializer(now, self._settings.prices_at(now).usd_per_credit)
+        budgets = [serializer.budget(entry, expected[entry.key]) for entry in visible]
+        if changed is not None and not is_known_subject(changed):
+            _warn_unknown_subject(changed, budgets)
+        daily = next((budget for budget in budgets if budget["budget"] == str(GLOBAL_DAY)), None)
         if daily is None:
-            window = view.window(window_at(GLOBAL_DAY.period, now, self._zone))
-            return {"daily_limit_usd": None, **_unset(window), "budgets": budgets}
-        return {"daily_limit_usd": daily["limit_usd"], **_top(daily), "budgets": budgets}
+            window = serializer.window(window_at(GLOBAL_DAY.period, now, self._zone))
+            return {"daily_limit_usd": None, **_empty_summary(window), "budgets": budgets}
+        return {"daily_limit_usd": daily["limit_usd"], **_summary(daily), "budgets": budgets}
 
     def _change(self, body: object, who: str) -> tuple[BudgetKey, UUID | None]:
         """Change a budget, and answer which; if that makes room, wake who waits, and answer the first of them."""
         now = self._clock()
-        change = read_change(body, self._settings.prices_at(now).usd_per_credit)
+        change = parse_budget_change(body, self._settings.prices_at(now).usd_per_credit)
         with transaction():
-            before = self._find(change, now)
+            before = self._find_balance(change, now)
             self._apply(change, who, now)
-            after = balance(change.key, now, self._zone)
-        if not _has_more_room(before, after):
+            after = get_balance(change.key, now, self._zone)
+        if not _was_raised(before, after):
             return change.key, None
         # In a transaction of its own: whoever locks a job and a window locks the job first.
-        refill_account()
+        clear_exhausted()
         first = next_waiting(Blocked()) if wake_deferred(now) else None
         return change.key, None if first is None else first.job_id
 
-    def _find(self, change: BudgetChange, now: datetime) -> Balance | None:
+    def _find_balance(self, change: BudgetChange, now: datetime) -> Balance | None:
         try:
-            return balance(change.key, now, self._zone)
+            return get_balance(change.key, now, self._zone)
         except NotFound:
             return None
 
@@ -169,20 +171,20 @@ class BudgetResource:
         if not change.is_extra:
             set_budget(change.key, change.amount, who=who, now=now, zone=self._zone, usd=change.usd)
         else:
-            until = change.until or now + _AT_ONCE
+            until = change.until or now + _EXPIRE_IMMEDIATELY
             grant_extra(change.key, change.amount or ZERO, until, who=who, now=now, zone=self._zone)
 
 
-def _note_unknown(key: BudgetKey, budgets: Sequence[BudgetSaid]) -> None:
-    nobody = (
+def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> None:
+    hint = (
         "No token has this name" if key.scope is Whose.TOKEN else f"No token or job belongs to this {key.scope.value}"
     )
-    for one in budgets:
-        if one["budget"] == str(key):
-            one["note"] = " ".join(filter(None, [one["note"], f"{nobody} yet. Check the spelling."]))
+    for budget in budgets:
+        if budget["budget"] == str(key):
+            budget["note"] = " ".join(filter(None, [budget["note"], f"{hint} yet. Check the spelling."]))
 
 
-def _unset(window: WindowSaid) -> BudgetTop:
+def _empty_summary(window: WindowResponse) -> BudgetSummary:
     return {
         "spent_usd": 0,
         "reserved_usd": 0,
@@ -193,7 +195,7 @@ def _unset(window: WindowSaid) -> BudgetTop:
     }
 
 
-def _top(daily: BudgetSaid) -> BudgetTop:
+def _summary(daily: BudgetResponse) -> BudgetSummary:
     return {
         "spent_usd": daily["spent_usd"],
         "reserved_usd": daily["reserved_usd"],
@@ -205,17 +207,17 @@ def _top(daily: BudgetSaid) -> BudgetTop:
 
 
 @dataclass(frozen=True)
-class _View:
+class _BudgetSerializer:
     """Budgets as JSON, at a price of a credit."""
 
     now: datetime
     usd_per_credit: Decimal
 
-    def budget(self, balance: Balance, expected: Forecast) -> BudgetSaid:
+    def budget(self, balance: Balance, forecast: Forecast) -> BudgetResponse:
         """A budget with its window."""
         return {
             "budget": str(balance.key),
-            "name": balance.key.words,
+            "name": balance.key.description,
             "unit": "credits" if balance.in_credits else "usd",
             "limit_usd": self._limit(balance.amount, self._limit_usd(balance)),
             "limit_credits": self._limit(balance.amount, credits_number(balance.amount or 0)),
@@ -225,16 +227,16 @@ class _View:
             "spent_credits": credits_number(balance.spent),
             "reserved_usd": self._usd(balance.reserved),
             "reserved_credits": credits_number(balance.reserved),
-            "free_usd": None if balance.free is None else self._usd(balance.free),
-            "free_credits": None if balance.free is None else credits_number(balance.free),
+            "free_usd": None if balance.remaining is None else self._usd(balance.remaining),
+            "free_credits": None if balance.remaining is None else credits_number(balance.remaining),
             "window": self.window(balance.window),
             "note": self._note(balance),
-            "forecast": self._forecast(expected),
+            "forecast": self._forecast(forecast),
             "changed_by": balance.changed_by,
             "changed_at": time_text(balance.changed_at),
         }
 
-    def window(self, window: Window) -> WindowSaid:
+    def window(self, window: Window) -> WindowResponse:
         """A window."""
         return {
             "name": window.name,
@@ -242,32 +244,32 @@ class _View:
             "ends_at": time_text(window.ends_at),
         }
 
-    def _forecast(self, expected: Forecast) -> ForecastSaid:
+    def _forecast(self, forecast: Forecast) -> ForecastResponse:
         return {
-            "expected_usd": self._usd(expected.expected),
-            "low_usd": self._usd(expected.low),
-            "high_usd": self._usd(expected.high),
-            "past_days": expected.past_days,
-            "reaches_limit_at": time_text(expected.reaches_limit_at),
+            "expected_usd": self._usd(forecast.expected),
+            "low_usd": self._usd(forecast.low),
+            "high_usd": self._usd(forecast.high),
+            "past_days": forecast.past_days,
+            "reaches_limit_at": time_text(forecast.reaches_limit_at),
         }
 
     def _note(self, balance: Balance) -> str | None:
-        taken = balance.spent + balance.reserved
-        if balance.limit is None or taken < balance.limit:
+        committed = balance.spent + balance.reserved
+        if balance.limit is None or committed < balance.limit:
             return None
         limit, used = (
-            name_credits(amount) if balance.in_credits else format_usd(to_usd(amount, self.usd_per_credit))
-            for amount in (balance.limit, taken)
+            format_credits_with_unit(amount) if balance.in_credits else format_usd(to_usd(amount, self.usd_per_credit))
+            for amount in (balance.limit, committed)
         )
-        words = f"{used} is spent or reserved, and the limit is {limit}." if taken else f"The limit is {limit}."
+        status = f"{used} is spent or reserved, and the limit is {limit}." if committed else f"The limit is {limit}."
         if not balance.amount:
             # The next window has no room either.
-            return f"{words} No new jobs start until the limit is raised."
+            return f"{status} No new jobs start until the limit is raised."
         ends = f"{balance.window.ends_at:%Y-%m-%d %H:%M} UTC"
-        return f"{words} No new jobs start before {ends} unless the limit is raised."
+        return f"{status} No new jobs start before {ends} unless the limit is raised."
 
     def _limit_usd(self, balance: Balance) -> float:
-        return self._usd(balance.amount or 0) if balance.usd is None else number(balance.usd)
+        return self._usd(balance.amount or 0) if balance.usd is None else json_number(balance.usd)
 
     def _limit(self, amount: int | None, shown: float) -> Literal["unlimited"] | float:
         return "unlimited" if amount is None else shown
@@ -276,13 +278,13 @@ class _View:
         return usd_number(amount, self.usd_per_credit)
 
 
-def may_see(bearer: Bearer, found: Balance) -> bool:
+def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
     """True for an admin's token, for what is everybody's, and for the token's own, its tenant's and its user's."""
     own = {Whose.GLOBAL: "", Whose.TENANT: bearer.tenant, Whose.USER: str(bearer.user_id), Whose.TOKEN: bearer.name}
-    return bearer.may(Scope.ADMIN) or found.key.subject == own[found.key.scope]
+    return bearer.has_scope(Scope.ADMIN) or entry.key.subject == own[entry.key.scope]
 
 
-def _has_more_room(before: Balance | None, after: Balance) -> bool:
+def _was_raised(before: Balance | None, after: Balance) -> bool:
     """True if somebody who waits may go now. Without a daily budget nobody may; any other new one only narrows."""
     if before is None:
         return after.key == GLOBAL_DAY

@@ -14,24 +14,24 @@ from typing_extensions import TypedDict
 from domain.clock import parse_utc
 from domain.errors import OrderRefused
 from domain.money.amounts import MILLI, Millicredits, from_usd
-from domain.money.budgets import GLOBAL_DAY, MOST_CREDITS, MOST_USD, BudgetKey, parse_budget_key
+from domain.money.budgets import GLOBAL_DAY, MAX_CREDITS, MAX_USD, BudgetKey, parse_budget_key
 from gateway.http.serializers import Time
 
-LIMITS: Final = ("daily_limit_usd", "limit_usd", "limit_credits")
-EXTRAS: Final = ("extra_usd", "extra_credits")
+LIMIT_FIELDS: Final = ("daily_limit_usd", "limit_usd", "limit_credits")
+EXTRA_FIELDS: Final = ("extra_usd", "extra_credits")
 USAGE: Final = (
     'Send JSON such as {"daily_limit_usd": 12.5}, {"budget": "tenant:acme/month", "limit_usd": 100} or '
     '{"extra_usd": 5, "until": "2026-11-25T18:00:00Z"}.'
 )
 
 
-_EXACT: Final = ConfigDict(extra="forbid")
+_FORBID_EXTRA: Final = ConfigDict(extra="forbid")
 _UUID: Final = "[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}"
 
-Usd = Annotated[float, Field(ge=0, le=float(MOST_USD))]
-Credits = Annotated[float, Field(ge=0, le=float(MOST_CREDITS))]
-SomeUsd = Annotated[float, Field(gt=0, le=float(MOST_USD))]
-SomeCredits = Annotated[float, Field(gt=0, le=float(MOST_CREDITS))]
+Usd = Annotated[float, Field(ge=0, le=float(MAX_USD))]
+Credits = Annotated[float, Field(ge=0, le=float(MAX_CREDITS))]
+PositiveUsd = Annotated[float, Field(gt=0, le=float(MAX_USD))]
+PositiveCredits = Annotated[float, Field(gt=0, le=float(MAX_CREDITS))]
 BudgetName = Annotated[
     str,
     Field(
@@ -41,10 +41,10 @@ BudgetName = Annotated[
 ]
 
 
-class _Named(TypedDict):
+class _BudgetSelector(TypedDict):
     """Of which budget; of the global daily one if none is named."""
 
-    __pydantic_config__ = _EXACT  # type: ignore[misc]
+    __pydantic_config__ = _FORBID_EXTRA  # type: ignore[misc]
 
     budget: NotRequired[BudgetName]
 
@@ -52,45 +52,45 @@ class _Named(TypedDict):
 class DailyLimitUsd(TypedDict):
     """Set the limit of the global daily budget, in dollars."""
 
-    __pydantic_config__ = _EXACT  # type: ignore[misc]
+    __pydantic_config__ = _FORBID_EXTRA  # type: ignore[misc]
 
     daily_limit_usd: Usd | Literal["unlimited"]
 
 
-class LimitUsd(_Named):
+class LimitUsd(_BudgetSelector):
     """Set a budget's limit in dollars."""
 
     limit_usd: Usd | Literal["unlimited"]
 
 
-class LimitCredits(_Named):
+class LimitCredits(_BudgetSelector):
     """Set a budget's limit in credits."""
 
     limit_credits: Credits | Literal["unlimited"]
 
 
-class ExtraUsd(_Named):
+class ExtraUsd(_BudgetSelector):
     """Increase a limit by an amount in dollars until the given time."""
 
-    extra_usd: SomeUsd
+    extra_usd: PositiveUsd
     until: Time
 
 
-class ExtraCredits(_Named):
+class ExtraCredits(_BudgetSelector):
     """Increase a limit by an amount in credits until the given time."""
 
-    extra_credits: SomeCredits
+    extra_credits: PositiveCredits
     until: Time
 
 
-class NoExtraUsd(_Named):
+class NoExtraUsd(_BudgetSelector):
     """Remove a temporary increase."""
 
     extra_usd: Literal[0]
     until: NotRequired[Time]
 
 
-class NoExtraCredits(_Named):
+class NoExtraCredits(_BudgetSelector):
     """Remove a temporary increase."""
 
     extra_credits: Literal[0]
@@ -118,7 +118,7 @@ class BudgetChange:
     usd: Decimal | None = None
 
 
-def read_change(body: object, usd_per_credit: Decimal) -> BudgetChange:
+def parse_budget_change(body: object, usd_per_credit: Decimal) -> BudgetChange:
     """The change that a request's JSON asks for.
 
     Raises:
@@ -126,24 +126,24 @@ def read_change(body: object, usd_per_credit: Decimal) -> BudgetChange:
     """
     if not isinstance(body, dict):
         raise OrderRefused(f"The request body must be a JSON object. {USAGE}")
-    unknown = sorted(set(body) - {*LIMITS, *EXTRAS, "budget", "until"})
+    unknown = sorted(set(body) - {*LIMIT_FIELDS, *EXTRA_FIELDS, "budget", "until"})
     if unknown:
         raise OrderRefused(f"Unknown field {unknown[0][:80]!r}. {USAGE}")
-    named = [name for name in (*LIMITS, *EXTRAS) if name in body]
-    if len(named) != 1:
+    amount_fields = [name for name in (*LIMIT_FIELDS, *EXTRA_FIELDS) if name in body]
+    if len(amount_fields) != 1:
         raise OrderRefused(f"Specify exactly one limit or increase. {USAGE}")
-    name, is_extra = named[0], named[0] in EXTRAS
+    name, is_extra = amount_fields[0], amount_fields[0] in EXTRA_FIELDS
     if name == "daily_limit_usd" and "budget" in body:
         raise OrderRefused("daily_limit_usd sets only the global daily budget. For other budgets, use limit_usd.")
-    amount = _amount(name, body[name], usd_per_credit, may_be_unlimited=not is_extra)
-    until = _until(body) if is_extra and (body[name] or "until" in body) else None
+    amount = _parse_amount(name, body[name], usd_per_credit, allow_unlimited=not is_extra)
+    until = _parse_until(body) if is_extra and (body[name] or "until" in body) else None
     if "until" in body and not is_extra:
         raise OrderRefused("until applies only to extra_usd or extra_credits. A limit does not expire.")
     in_dollars = name.endswith("_usd") and amount is not None and not is_extra
-    return BudgetChange(_key(body), amount, is_extra, until, Decimal(str(body[name])) if in_dollars else None)
+    return BudgetChange(_parse_key(body), amount, is_extra, until, Decimal(str(body[name])) if in_dollars else None)
 
 
-def _key(body: Mapping[str, Any]) -> BudgetKey:
+def _parse_key(body: Mapping[str, Any]) -> BudgetKey:
     if "budget" not in body:
         return GLOBAL_DAY
     if not isinstance(body["budget"], str):
@@ -151,20 +151,20 @@ def _key(body: Mapping[str, Any]) -> BudgetKey:
     return parse_budget_key(body["budget"])
 
 
-def _amount(name: str, value: object, usd_per_credit: Decimal, *, may_be_unlimited: bool) -> Millicredits | None:
-    if may_be_unlimited and value == "unlimited":
+def _parse_amount(name: str, value: object, usd_per_credit: Decimal, *, allow_unlimited: bool) -> Millicredits | None:
+    if allow_unlimited and value == "unlimited":
         return None
     in_credits = name.endswith("_credits")
-    most = MOST_CREDITS if in_credits else MOST_USD
+    maximum = MAX_CREDITS if in_credits else MAX_USD
     is_number = isinstance(value, int | float) and not isinstance(value, bool)
     amount = Decimal(str(value)) if is_number else Decimal(-1)
-    if not amount.is_finite() or not 0 <= amount <= most:
-        words = f"{name} must be a number from 0 to {most:,}"
-        raise OrderRefused(f"{words}, or 'unlimited'." if may_be_unlimited else f"{words}.")
+    if not amount.is_finite() or not 0 <= amount <= maximum:
+        message = f"{name} must be a number from 0 to {maximum:,}"
+        raise OrderRefused(f"{message}, or 'unlimited'." if allow_unlimited else f"{message}.")
     return Millicredits(int(amount * MILLI)) if in_credits else from_usd(amount, usd_per_credit)
 
 
-def _until(body: Mapping[str, Any]) -> datetime:
+def _parse_until(body: Mapping[str, Any]) -> datetime:
     try:
         return parse_utc(body["until"])
     except (KeyError, TypeError, ValueError, OverflowError):

@@ -13,15 +13,15 @@ from typing_extensions import TypedDict
 
 from domain.errors import OrderConflict, OrderRefused
 from domain.money.amounts import MILLI, Millicredits
-from domain.money.budgets import MOST_CREDITS
+from domain.money.budgets import MAX_CREDITS
 from domain.money.settlement import DriftKind
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
-from gateway.http.parameters import Truth, Whole
+from gateway.http.parameters import BoolParameter, IntParameter
 from gateway.http.serializers import Id, Time, credits_number, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, answer
+from gateway.openapi.description import JSON, Operation, json_response
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
 from models.jobs import attempts, records
@@ -31,9 +31,9 @@ from models.outbox.service_events import ServiceEvents
 from models.tables import Drift
 
 MAX_BODY: Final = 16 * 1024
-LIMIT: Final = Whole("limit", 100, 1, 1000, "Maximum number of discrepancies to return.")
-ALL: Final = Truth("all", "Include discrepancies that have been explained.")
-MOST_WORDS: Final = 500
+LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of discrepancies to return.")
+ALL: Final = BoolParameter("all", "Include discrepancies that have been explained.")
+MAX_EXPLANATION_LENGTH: Final = 500
 USAGE: Final = (
     'Send JSON such as {"explanation": "why"}. '
     'Add "billed_credits" if the provider did not report the bill and you know the amount.'
@@ -45,13 +45,13 @@ class Explanation(TypedDict):
 
     __pydantic_config__ = ConfigDict(extra="forbid")  # type: ignore[misc]
 
-    explanation: Annotated[str, Field(max_length=MOST_WORDS, pattern=r"\S")]
+    explanation: Annotated[str, Field(max_length=MAX_EXPLANATION_LENGTH, pattern=r"\S")]
     billed_credits: NotRequired[
-        Annotated[float, Field(ge=0, le=float(MOST_CREDITS), json_schema_extra={"multipleOf": 0.001})] | None
+        Annotated[float, Field(ge=0, le=float(MAX_CREDITS), json_schema_extra={"multipleOf": 0.001})] | None
     ]
 
 
-class DriftSaid(TypedDict):
+class DriftResponse(TypedDict):
     """A billing discrepancy. `settled_credits` is the amount currently recorded for the attempt."""
 
     drift_id: int
@@ -70,10 +70,10 @@ class DriftSaid(TypedDict):
     explanation: str | None
 
 
-class DriftsSaid(TypedDict):
+class DriftsResponse(TypedDict):
     """Billing discrepancies."""
 
-    items: list[DriftSaid]
+    items: list[DriftResponse]
 
 
 class Drifts:
@@ -83,9 +83,9 @@ class Drifts:
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listDrifts",
-            {200: answer(DriftsSaid)},
-            fails=(400,),
-            parameters=[ALL.described, LIMIT.described],
+            {200: json_response(DriftsResponse)},
+            errors=(400,),
+            parameters=[ALL.openapi, LIMIT.openapi],
         )
     }
 
@@ -100,11 +100,14 @@ class Drifts:
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        every, most = ALL.of(req), LIMIT.of(req)
+        include_explained, limit = ALL.parse(req), LIMIT.parse(req)
         bearer = bearer_of(req)
-        found = await run_in(self._pool, lambda: drifts.find(most, every=every, tenant=bearer.sees))
-        said: DriftsSaid = {"items": [_view(drift) for drift in found]}
-        resp.media = said
+        found = await run_in(
+            self._pool,
+            lambda: drifts.list_drifts(limit, include_explained=include_explained, tenant=bearer.visible_tenant),
+        )
+        response: DriftsResponse = {"items": [_serialize_drift(drift) for drift in found]}
+        resp.media = response
 
 
 class DriftExplanation:
@@ -113,12 +116,12 @@ class DriftExplanation:
     scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
-            "explainDrift", {200: answer(DriftSaid)}, fails=(404, 409, 415, 422), body={JSON: Explanation}
+            "explainDrift", {200: json_response(DriftResponse)}, errors=(404, 409, 415, 422), body={JSON: Explanation}
         )
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._desk = dependencies.pool, DriftDesk(dependencies)
+        self._pool, self._service = dependencies.pool, DriftService(dependencies)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """Explain a billing discrepancy.
@@ -130,12 +133,12 @@ class DriftExplanation:
             NotFound: there is no such drift.
             OrderRefused: 422; 409 if its cost is known, and can't be corrected.
         """
-        word = _read(await read_json(req, MAX_BODY, USAGE))
-        resp.media = _view(await run_in(self._pool, self._desk.explain, drift_id, word, bearer_of(req)))
+        note = _parse_body(await read_json(req, MAX_BODY, USAGE))
+        resp.media = _serialize_drift(await run_in(self._pool, self._service.explain, drift_id, note, bearer_of(req)))
 
 
 @dataclass(frozen=True)
-class Word:
+class OperatorNote:
     """A person's word on a drift.
 
     Args:
@@ -146,35 +149,35 @@ class Word:
     billed: Millicredits | None
 
 
-class DriftDesk:
+class DriftService:
     """Where a person's word on a drift is taken, whichever way it came."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._clock, self._has_exchange = dependencies.clock, dependencies.settings.amqp_url is not None
 
-    def explain(self, drift_id: int, word: Word, bearer: Bearer) -> Drift:
+    def explain(self, drift_id: int, note: OperatorNote, bearer: Bearer) -> Drift:
         """Put it on record; what was assumed is corrected if it says what was billed.
 
         Raises:
             NotFound: there is no such drift.
             OrderConflict: what this cost is known.
         """
-        drift, now = drifts.get(drift_id), self._clock()
-        with records.owning(drift.attempt.job_id):
-            if word.billed is not None:
+        drift, now = drifts.get_drift(drift_id), self._clock()
+        with records.lock_job(drift.attempt.job_id):
+            if note.billed is not None:
                 attempt = attempts.get_attempt(drift.attempt_id)
-                why, again = f"{bearer.name}: {word.explanation}", drifts.by_a_person(drift)
-                if not attempts.correct(attempt, word.billed, now=now, why=why, again=again):
+                why, again = f"{bearer.name}: {note.explanation}", drifts.is_manually_explained(drift)
+                if not attempts.correct(attempt, note.billed, now=now, why=why, again=again):
                     raise OrderConflict("This cost is confirmed. Only an assumed cost can be corrected.")
                 wake_next(now)  # it may have cost less
-                if word.billed > attempt.estimate:
+                if note.billed > attempt.estimate:
                     events = ServiceEvents(instance_id(now), exchange=self._has_exchange)
-                    events.report_drift(attempt, DriftKind.OVER_RESERVATION, word.billed, now=now)
-            drifts.explain(drift, word.explanation, now=now, by=bearer.name)
-        return drifts.get(drift_id)
+                    events.report_drift(attempt, DriftKind.OVER_RESERVATION, note.billed, now=now)
+            drifts.explain(drift, note.explanation, now=now, by=bearer.name)
+        return drifts.get_drift(drift_id)
 
 
-def word_of(explanation: object, billed: object) -> Word:
+def parse_note(explanation: object, billed: object) -> OperatorNote:
     """What a person said.
 
     Args:
@@ -183,24 +186,24 @@ def word_of(explanation: object, billed: object) -> Word:
     Raises:
         OrderRefused: one of them is missing, too long or no amount.
     """
-    if not isinstance(explanation, str) or not explanation.strip() or len(explanation) > MOST_WORDS:
-        raise OrderRefused(f"explanation must be a string of 1 to {MOST_WORDS} characters.")
+    if not isinstance(explanation, str) or not explanation.strip() or len(explanation) > MAX_EXPLANATION_LENGTH:
+        raise OrderRefused(f"explanation must be a string of 1 to {MAX_EXPLANATION_LENGTH} characters.")
     if billed is None:
-        return Word(explanation.strip(), None)
+        return OperatorNote(explanation.strip(), None)
     is_number = isinstance(billed, int | float | Decimal) and not isinstance(billed, bool)
     amount = Decimal(str(billed)) if is_number else Decimal(-1)
-    if not amount.is_finite() or not 0 <= amount <= MOST_CREDITS or amount * MILLI % 1:
-        raise OrderRefused(f"billed_credits must be a number from 0 to {MOST_CREDITS:,} with at most three decimals.")
-    return Word(explanation.strip(), Millicredits(int(amount * MILLI)))
+    if not amount.is_finite() or not 0 <= amount <= MAX_CREDITS or amount * MILLI % 1:
+        raise OrderRefused(f"billed_credits must be a number from 0 to {MAX_CREDITS:,} with at most three decimals.")
+    return OperatorNote(explanation.strip(), Millicredits(int(amount * MILLI)))
 
 
-def _read(body: Any) -> Word:
+def _parse_body(body: Any) -> OperatorNote:
     if not isinstance(body, dict) or set(body) - {"explanation", "billed_credits"}:
         raise OrderRefused(USAGE)
-    return word_of(body.get("explanation"), body.get("billed_credits"))
+    return parse_note(body.get("explanation"), body.get("billed_credits"))
 
 
-def _view(drift: Drift) -> DriftSaid:
+def _serialize_drift(drift: Drift) -> DriftResponse:
     attempt = drift.attempt
     return {
         "drift_id": drift.drift_id,

@@ -20,37 +20,37 @@ from domain.errors import OrderRefused, StoreUnavailable
 from domain.job.documents import PageCount
 from domain.job.submission import safe_filename
 from gateway.http.auth import bearer_of
-from gateway.http.bulkhead import Turns
-from gateway.http.concurrency_limit import Places
-from gateway.http.middleware import check_token_again, header_text
+from gateway.http.bulkhead import Bulkhead
+from gateway.http.concurrency_limit import ConcurrencyLimit
+from gateway.http.middleware import header_text, recheck_token
 from gateway.http.problems import RETRY_AFTER_S, Problem
-from gateway.http.spool import Copies
+from gateway.http.spool import Spool
 from gateway.http.threads import run_in
-from gateway.http.uploads import MAX_FIELD, part_names, part_text
+from gateway.http.uploads import MAX_FIELD_BYTES, part_names, part_text
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
 from llamaparse.local.pool import MOST_CHILDREN, ParserPool
 from models.storage.store import Store
 
 MAX_FILES: Final = 100
-MOST_AT_ONCE: Final = 64
-MOST_A_TOKEN: Final = 32
+MAX_CONCURRENT: Final = 64
+MAX_PER_TOKEN: Final = 32
 """Forms of one token that may be under way at once: each has a copy of a file on the disk."""
 MAX_DOCUMENTS: Final = 10_000
 MAX_PAGES: Final = 1_000_000
-PLACES: Final = MOST_CHILDREN
+MAX_COUNTS_PER_TENANT: Final = MOST_CHILDREN
 """How many documents of a tenant are counted at once; one more is for the others, whatever those take.
 
 More would only wait for a child (`gateway.dependencies`), each in a thread that others need."""
 WAIT_S: Final = 5.0
 """How long a document waits for a place."""
-COUNT_S: Final = 6.0
+COUNT_TIMEOUT_S: Final = 6.0
 """How long one document may be counted; then its pages are guessed."""
-FORM_S: Final = 9.0
+FORM_TIMEOUT_S: Final = 9.0
 """How long a form's documents may wait and be counted, all together: nobody waits ten seconds for an answer."""
 UNPRICEABLE: Final = frozenset({"not_priced", "file_empty"})
 """Reasons that concern one file of a form: the others are still counted."""
 
-_NO_DOCUMENT: Final = (
+_INVALID_DOCUMENT: Final = (
     "Each item of documents must be an object with pages and, optionally, the other fields of a quoted file."
 )
 
@@ -114,7 +114,7 @@ class Unpriced:
 
 
 @dataclass
-class Counts:
+class CountedForm:
     """A form that was read to its end: its text fields, and its documents in their order.
 
     Args:
@@ -125,10 +125,10 @@ class Counts:
     tenant: str
     fields: dict[str, list[str]] = field(default_factory=dict)
     documents: list[Counted | Unpriced] = field(default_factory=list)
-    left_s: float = FORM_S
+    remaining_s: float = FORM_TIMEOUT_S
 
 
-class CountingDesk:
+class PageCounter:
     """Counts the pages of what is sent, and keeps nothing of it.
 
     A document waits for a place before it takes a thread, so that slow ones leave the other threads to everybody else.
@@ -146,17 +146,17 @@ class CountingDesk:
         parsers: ParserPool,
         *,
         wait_s: float = WAIT_S,
-        form_s: float = FORM_S,
+        form_s: float = FORM_TIMEOUT_S,
     ) -> None:
-        self._pool, self._copies, self._parsers = pool, Copies(pool, max_bytes), parsers
-        self._places, self._wait_s, self._form_s = Turns(PLACES), wait_s, form_s
-        words = "Too many quotes are in progress. Try again later, or send page counts instead of files."
-        self._forms = Places(MOST_AT_ONCE, MOST_A_TOKEN, "too_many_quotes", words)
+        self._pool, self._spool, self._parsers = pool, Spool(pool, max_bytes), parsers
+        self._bulkhead, self._wait_s, self._form_s = Bulkhead(MAX_COUNTS_PER_TENANT), wait_s, form_s
+        detail = "Too many quotes are in progress. Try again later, or send page counts instead of files."
+        self._forms = ConcurrencyLimit(MAX_CONCURRENT, MAX_PER_TOKEN, "too_many_quotes", detail)
         options = MultipartParseOptions()
-        options.max_body_part_count, options.max_body_part_buffer_size = MAX_FILES + len(FIELDS), MAX_FIELD
+        options.max_body_part_count, options.max_body_part_buffer_size = MAX_FILES + len(FIELDS), MAX_FIELD_BYTES
         self._handler = MultipartFormHandler(options)
 
-    async def count(self, req: falcon.asgi.Request) -> Counts:
+    async def count(self, req: falcon.asgi.Request) -> CountedForm:
         """The request's form, counted.
 
         Raises:
@@ -167,10 +167,10 @@ class CountingDesk:
         """
         bearer = bearer_of(req)
         self._forms.check(bearer)
-        with self._forms.held(bearer):
-            return await self._count_form(req, Counts(bearer.tenant, left_s=self._form_s))
+        with self._forms.acquire(bearer):
+            return await self._count_form(req, CountedForm(bearer.tenant, remaining_s=self._form_s))
 
-    async def _count_form(self, req: falcon.asgi.Request, counts: Counts) -> Counts:
+    async def _count_form(self, req: falcon.asgi.Request, counts: CountedForm) -> CountedForm:
         form = await self._handler.deserialize_async(req.stream, header_text(req, "Content-Type"), None)
         assert isinstance(form, MultipartForm)
         async for part in form:
@@ -186,7 +186,7 @@ class CountingDesk:
                 raise OrderRefused(f"Unknown field {name[:80]!r}. Valid fields: file, {', '.join(sorted(FIELDS))}.")
         if not counts.documents:
             raise OrderRefused("The form has no file. Send it in a part named 'file'.", reason="file_missing")
-        await check_token_again(req)
+        await recheck_token(req)
         return counts
 
     async def count_stored(self, store: Store, path: str, filename: str, tenant: str) -> Counted:
@@ -196,20 +196,22 @@ class CountingDesk:
             Problem: 503 if others are being counted.
             NotFound, StoreUnavailable: it can't be read.
         """
-        counts = Counts(tenant, left_s=self._form_s)
-        async with self._place(counts) as limit_s:
+        counts = CountedForm(tenant, remaining_s=self._form_s)
+        async with self._permit(counts) as limit_s:
             return Counted(filename, await run_in(self._pool, self._count_in, store, path, filename, limit_s))
 
     def _count_in(self, store: Store, path: str, filename: str, limit_s: float) -> PageCount:
         with store.open(path) as content:
             return self._parsers.count(content, filename, limit_s=limit_s)
 
-    async def _count_part(self, part: BodyPart, filename: str, token_id: UUID, counts: Counts) -> Counted | Unpriced:
-        if counts.left_s <= 0:
-            words = f"Counting the pages took more than {self._form_s:.0f} s. Send fewer files, or send page counts."
-            raise OrderRefused(words, reason="counting_takes_too_long")
+    async def _count_part(
+        self, part: BodyPart, filename: str, token_id: UUID, counts: CountedForm
+    ) -> Counted | Unpriced:
+        if counts.remaining_s <= 0:
+            detail = f"Counting the pages took more than {self._form_s:.0f} s. Send fewer files, or send page counts."
+            raise OrderRefused(detail, reason="counting_takes_too_long")
         try:
-            async with self._copies.of(part.stream, filename, token_id) as copy, self._place(counts) as limit_s:
+            async with self._spool.write(part.stream, filename, token_id) as copy, self._permit(counts) as limit_s:
                 return Counted(filename, await run_in(self._pool, self._count_copy, copy, filename, limit_s))
         except OrderRefused as error:
             if error.reason not in UNPRICEABLE:
@@ -219,24 +221,24 @@ class CountingDesk:
             raise StoreUnavailable(f"cannot read a file to count its pages: {error.strerror or error}") from error
 
     @asynccontextmanager
-    async def _place(self, counts: Counts) -> AsyncIterator[float]:
+    async def _permit(self, counts: CountedForm) -> AsyncIterator[float]:
         """A place to count a document of this form, for so many seconds; what it takes is taken off the form's time."""
-        begun, left_s = time.monotonic(), counts.left_s
-        words = "Too many documents are being counted. Try again later, or send page counts instead of files."
-        busy = Problem(503, "counting_busy", words, headers={"Retry-After": str(RETRY_AFTER_S)})
-        async with self._places.held(counts.tenant, min(self._wait_s, left_s), busy):
+        started, left_s = time.monotonic(), counts.remaining_s
+        detail = "Too many documents are being counted. Try again later, or send page counts instead of files."
+        busy = Problem(503, "counting_busy", detail, headers={"Retry-After": str(RETRY_AFTER_S)})
+        async with self._bulkhead.permit(counts.tenant, min(self._wait_s, left_s), busy):
             try:
-                counts.left_s = left_s - (time.monotonic() - begun)
-                yield min(counts.left_s, COUNT_S)
+                counts.remaining_s = left_s - (time.monotonic() - started)
+                yield min(counts.remaining_s, COUNT_TIMEOUT_S)
             finally:
-                counts.left_s = left_s - (time.monotonic() - begun)
+                counts.remaining_s = left_s - (time.monotonic() - started)
 
     def _count_copy(self, copy: IO[bytes], filename: str, limit_s: float) -> PageCount:
         copy.flush()
         return self._parsers.count(copy, filename, limit_s=limit_s)  # type: ignore[arg-type]
 
 
-def counted_by_sender(body: Mapping[str, object]) -> Sequence[Counted]:
+def declared_counts(body: Mapping[str, object]) -> Sequence[Counted]:
     """Documents whose pages the sender has counted: ``{"pages": 3}``, or ``{"documents": [{"pages": 3}, ...]}``.
 
     Raises:
@@ -249,27 +251,33 @@ def counted_by_sender(body: Mapping[str, object]) -> Sequence[Counted]:
     documents = [{"pages": body["pages"], "filename": body.get("filename")}] if "pages" in body else body["documents"]
     if not isinstance(documents, list) or not 0 < len(documents) <= MAX_DOCUMENTS:
         raise OrderRefused(f"documents must be a list of 1 to {MAX_DOCUMENTS} objects.")
-    return [_said(document) for document in documents]
+    return [_declared_count(document) for document in documents]
 
 
-def _said(document: object) -> Counted:
+def _declared_count(document: object) -> Counted:
     # Before Pydantic makes a list of all that it does not know.
     if not isinstance(document, dict) or not document.keys() <= CountedDocument.model_fields.keys():
-        raise OrderRefused(_NO_DOCUMENT)
+        raise OrderRefused(_INVALID_DOCUMENT)
     try:
-        said = CountedDocument.model_validate(document)
+        declared = CountedDocument.model_validate(document)
     except ValidationError as error:
-        raise OrderRefused(_fault(error.errors()[0])) from None
-    estimated = min(said.estimated_pages or said.pages, said.pages) if said.pages_guessed else said.pages
-    pages = PageCount(
-        estimated, said.pages_guessed, said.kind[:20], said.pages - estimated, min(said.sheets, estimated)
+        raise OrderRefused(_describe_error(error.errors()[0])) from None
+    estimated = (
+        min(declared.estimated_pages or declared.pages, declared.pages) if declared.pages_guessed else declared.pages
     )
-    return Counted(safe_filename(said.filename or "document"), pages)
+    pages = PageCount(
+        estimated,
+        declared.pages_guessed,
+        declared.kind[:20],
+        declared.pages - estimated,
+        min(declared.sheets, estimated),
+    )
+    return Counted(safe_filename(declared.filename or "document"), pages)
 
 
-def _fault(error: ErrorDetails) -> str:
+def _describe_error(error: ErrorDetails) -> str:
     if error["type"] == "missing":
-        return _NO_DOCUMENT
+        return _INVALID_DOCUMENT
     if (name := error["loc"][0]) in {"pages", "estimated_pages", "sheets"}:
         return f"{name} must be a whole number from {int(name != 'sheets')} to {MAX_PAGES:,}."
     return "pages_guessed must be true or false, and filename and kind must be strings."

@@ -10,34 +10,34 @@ import falcon.asgi
 from typing_extensions import TypedDict
 
 from domain.errors import OrderRefused
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.money.amounts import Millicredits
-from domain.money.budget_fit import Fit, Room, fit_all
-from domain.money.budgets import BudgetKey, applicable
+from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
+from domain.money.budgets import BudgetKey, applicable_budgets
 from domain.money.page_limits import PagePlan, plan_pages
 from domain.money.prices import Prices
-from domain.money.pricing import Terms, terms_of
+from domain.money.pricing import Terms, pricing_terms
 from domain.settings import Mode, OnExhausted, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import json_of, media_type, read_body
+from gateway.http.bodies import media_type, parse_json_body, read_body
 from gateway.http.problems import Problem
 from gateway.http.serializers import Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import FORM, JSON, Operation, answer
-from gateway.v1.documents.submission import OrderDesk, form_values, text_size
+from gateway.openapi.description import FORM, JSON, Operation, json_response
+from gateway.v1.documents.submission import SubmissionValidator, form_values, text_size
 from gateway.v1.money.page_counts import (
     Counted,
     CountedDocuments,
     CountedPages,
-    CountingDesk,
     FormFiles,
+    PageCounter,
     Unpriced,
-    counted_by_sender,
+    declared_counts,
 )
-from models.admin.runtime_settings import Exhausted, mode_in_force, read_account
+from models.admin.runtime_settings import Exhausted, effective_mode, read_exhausted
 from models.admin.tokens import Scope
-from models.money.budgets import balances_of
+from models.money.budgets import find_balances
 from models.money.forecasts import count_waiting
 
 MAX_JSON: Final = 2 * 1024 * 1024
@@ -71,7 +71,7 @@ class FileQuote(TypedDict):
     error: NotRequired[str]
 
 
-class QuoteSaid(TypedDict):
+class QuoteResponse(TypedDict):
     """The maximum cost of each document and in total. The totals and `fits` exclude files that cannot be priced."""
 
     files: list[FileQuote]
@@ -93,16 +93,16 @@ class Quotes:
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "quote",
-            {200: answer(QuoteSaid)},
-            fails=(415, 422),
+            {200: json_response(QuoteResponse)},
+            errors=(415, 422),
             body={FORM: FormFiles, JSON: CountedPages | CountedDocuments},
         )
     }
 
-    def __init__(self, dependencies: Dependencies, counting: CountingDesk) -> None:
+    def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
         self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
         self._configured_mode, self._read = dependencies.configured_mode, dependencies.read
-        self._orders, self._counting = OrderDesk(dependencies.settings), counting
+        self._validator, self._counting = SubmissionValidator(dependencies.settings), counting
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a price quote.
@@ -117,96 +117,102 @@ class Quotes:
             case "multipart/form-data":
                 counts = await self._counting.count(req)
                 documents: Sequence[Counted | Unpriced] = counts.documents
-                order = await self._read(
-                    req, text_size(counts.fields), lambda: self._orders.order(req, form_values(counts.fields))
+                submission = await self._read(
+                    req, text_size(counts.fields), lambda: self._validator.validate(req, form_values(counts.fields))
                 )
             case "application/json":
                 body = await read_body(req, MAX_JSON)
-                order, documents = await self._read(req, len(body), lambda: self._order_in(req, body))
+                submission, documents = await self._read(req, len(body), lambda: self._parse_json_request(req, body))
             case _:
                 raise Problem(
                     415, "unsupported_media_type", 'Send multipart/form-data with files, or JSON with "pages".'
                 )
-        resp.media = await run_in(self._pool, self._quote, order, documents, bearer_of(req).name)
+        resp.media = await run_in(self._pool, self._quote, submission, documents, bearer_of(req).name)
 
-    def _order_in(self, req: falcon.asgi.Request, body: bytes) -> tuple[Order, Sequence[Counted]]:
-        said = json_of(body)
-        if not isinstance(said, dict):
+    def _parse_json_request(self, req: falcon.asgi.Request, body: bytes) -> tuple[Submission, Sequence[Counted]]:
+        fields = parse_json_body(body)
+        if not isinstance(fields, dict):
             raise OrderRefused("The request body must be a JSON object.")
-        if said.get("source_url") is not None:
+        if fields.get("source_url") is not None:
             raise OrderRefused("Quotes do not fetch a source_url. Send the file or its page count.")
-        documents = counted_by_sender(said)
-        return self._orders.order(req, {name: said[name] for name in said if name not in _OWN_FIELDS}), documents
+        documents = declared_counts(fields)
+        return self._validator.validate(
+            req, {name: fields[name] for name in fields if name not in _OWN_FIELDS}
+        ), documents
 
-    def _quote(self, order: Order, documents: Sequence[Counted | Unpriced], token: str) -> QuoteSaid:
+    def _quote(self, submission: Submission, documents: Sequence[Counted | Unpriced], token: str) -> QuoteResponse:
         now = self._clock()
         prices = self._settings.prices_at(now)
-        terms = terms_of(order.tier, order.options, prices)
+        terms = pricing_terms(submission.tier, submission.options, prices)
         plans = [_plan(terms, document) for document in documents]
         if len(plans) == 1 and isinstance(error := plans[0], OrderRefused):
             name = documents[0].filename
             raise (
                 error if error.reason == "file_empty" else OrderRefused(f"File {name!r}: {error}", reason=error.reason)
             )
-        rooms = _rooms(self._settings, applicable(order.tenant, order.user_id, token), now)
+        capacities = _capacities(self._settings, applicable_budgets(submission.tenant, submission.user_id, token), now)
         priced = [plan for plan in plans if isinstance(plan, PagePlan)]
-        fits = _fits_in(self._settings, rooms, [plan.amount(plan.least) for plan in priced], now)
+        fits = _check_capacities(self._settings, capacities, [plan.amount(plan.minimum) for plan in priced], now)
         files, total, next_fits = list[FileQuote](), 0, iter(fits)
         for document, plan in zip(documents, plans, strict=True):
             if isinstance(plan, OrderRefused):
-                files.append(_unpriced_view(document.filename, order.tier, plan))
+                files.append(_unpriced_view(document.filename, submission.tier, plan))
                 continue
             assert isinstance(document, Counted)
             fit = next(next_fits)
-            pages = _page_limit(plan, fit, rooms, now)
-            files.append(_file_view(document, order.tier, plan, pages, fit, prices))
+            pages = _page_limit(plan, fit, capacities, now)
+            files.append(_file_view(document, submission.tier, plan, pages, fit, prices))
             total += plan.amount(pages)
         return {
             "files": files,
-            "tier": order.tier,
+            "tier": submission.tier,
             "pages": sum(file["pages"] for file in files),
             "credits": credits_number(total),
             "usd": usd_number(total, prices.usd_per_credit),
             "fits": bool(fits) and all(fit.fits for fit in fits),
             "starts_at": starts_at(fits) if fits else NEVER,
             "waiting": count_waiting(),
-            "mode": order.mode or mode_in_force(self._configured_mode).mode,
+            "mode": submission.mode or effective_mode(self._configured_mode).mode,
             "on_budget_exhausted": self._settings.on_budget_exhausted,
         }
 
 
-def fits_of(settings: Settings, keys: Sequence[BudgetKey], amounts: Sequence[Millicredits], now: datetime) -> list[Fit]:
+def check_fits(
+    settings: Settings, keys: Sequence[BudgetKey], amounts: Sequence[Millicredits], now: datetime
+) -> list[Fit]:
     """Whether amounts fit those of these budgets that are set, one after the other.
 
     The provider's account is a budget too, once it has no credits left.
     """
-    return _fits_in(settings, _rooms(settings, keys, now), amounts, now)
+    return _check_capacities(settings, _capacities(settings, keys, now), amounts, now)
 
 
-def _rooms(settings: Settings, keys: Sequence[BudgetKey], now: datetime) -> list[Room]:
+def _capacities(settings: Settings, keys: Sequence[BudgetKey], now: datetime) -> list[BudgetCapacity]:
     return [
-        Room(
+        BudgetCapacity(
             key=found.key,
             amount=found.amount,
-            taken=Millicredits(found.reserved + found.spent),
+            used=Millicredits(found.reserved + found.spent),
             extra=found.extra,
             extra_until=found.extra_until,
         )
-        for found in balances_of(keys, now, settings.budget_timezone)
+        for found in find_balances(keys, now, settings.budget_timezone)
         if found.amount is not None
     ]
 
 
-def _fits_in(settings: Settings, rooms: Sequence[Room], amounts: Sequence[Millicredits], now: datetime) -> list[Fit]:
+def _check_capacities(
+    settings: Settings, capacities: Sequence[BudgetCapacity], amounts: Sequence[Millicredits], now: datetime
+) -> list[Fit]:
     zone = settings.budget_timezone
-    fits = fit_all(amounts, rooms, now=now, zone=zone, usd_per_credit=settings.prices_at(now).usd_per_credit)
-    account = read_account()
-    return fits if account is None or account.until <= now else [_after(account, fit) for fit in fits]
+    fits = fit_all(amounts, capacities, now=now, zone=zone, usd_per_credit=settings.prices_at(now).usd_per_credit)
+    account = read_exhausted()
+    return fits if account is None or account.until <= now else [_delay_until_refill(account, fit) for fit in fits]
 
 
-def _after(account: Exhausted, fit: Fit) -> Fit:
+def _delay_until_refill(account: Exhausted, fit: Fit) -> Fit:
     starts = None if fit.starts_at is None else max(fit.starts_at, account.until)
-    return Fit(False, starts, fit.reason or f"The provider account has no credits left ({account.said})")
+    return Fit(False, starts, fit.reason or f"The provider account has no credits left ({account.message})")
 
 
 def starts_at(fits: Sequence[Fit]) -> Start:
@@ -223,10 +229,10 @@ def _plan(terms: Terms, document: Counted | Unpriced) -> PagePlan | OrderRefused
         return error
 
 
-def _page_limit(plan: PagePlan, fit: Fit, rooms: Sequence[Room], now: datetime) -> int:
+def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], now: datetime) -> int:
     """The highest limit that admission could give a document: now if it fits, otherwise in an empty window."""
-    free = [room.limit_at(now) - (room.taken if fit.fits else 0) for room in rooms]
-    return (plan.limit_within(min(free)) or plan.least) if free else plan.wanted
+    remaining = [capacity.limit_at(now) - (capacity.used if fit.fits else 0) for capacity in capacities]
+    return (plan.limit_within(min(remaining)) or plan.minimum) if remaining else plan.wanted
 
 
 def _file_view(document: Counted, tier: str, plan: PagePlan, pages: int, fit: Fit, prices: Prices) -> FileQuote:

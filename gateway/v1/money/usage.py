@@ -20,17 +20,17 @@ from domain.money.amounts import to_credits
 from domain.money.budgets import Period, window_at
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.serializers import Time, credits_number, number, time_text
+from gateway.http.serializers import Time, credits_number, json_number, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Answer, Operation, Parameter
+from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from models.admin.tokens import Bearer, Scope
-from models.money.usage import By, Calendar, Span, Usage, UsageRow, usage
+from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, usage_report
 
-MOST_REPORTS: Final = 2
+MAX_CONCURRENT_REPORTS: Final = 2
 """At once: each may sum up years, in one of the threads that take orders."""
 COLUMNS: Final = ("key", "documents", "pages", "credits", "usd")
 PARAMETERS: Final = ("by", "since", "until", "tenant", "format")
-FORMULA: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")
+FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")
 """What a spreadsheet may take for the beginning of a formula (OWASP, CSV injection)."""
 
 CSV: Final = "text/csv; charset=utf-8"
@@ -52,10 +52,10 @@ class UsageLine(UsageSums):
     key: str
 
 
-class UsageSaid(UsageSums):
+class UsageResponse(UsageSums):
     """Settled usage, in total and per group. Rows beyond the row limit are omitted."""
 
-    by: By
+    by: GroupBy
     since: Time | None
     until: Time | None
     rows: list[UsageLine]
@@ -69,10 +69,10 @@ class UsageResource:
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "getUsage",
-            {200: Answer({JSON: UsageSaid, CSV: str})},
-            fails=(422,),
+            {200: ResponseSpec({JSON: UsageResponse, CSV: str})},
+            errors=(422,),
             parameters=[
-                Parameter("by", By, "How to group the rows. Default: `day`."),
+                Parameter("by", GroupBy, "How to group the rows. Default: `day`."),
                 Parameter("since", Day | Time, "The start of the period: a time, or the beginning of a day."),
                 Parameter("until", Day | Time, "The end of the period: a time, or the end of a day."),
                 Parameter("tenant", str, "Report only this tenant. Other tenants require the admin scope."),
@@ -83,9 +83,9 @@ class UsageResource:
 
     def __init__(self, dependencies: Dependencies) -> None:
         settings = dependencies.settings
-        self._pool, self._at_once = dependencies.pool, asyncio.Semaphore(MOST_REPORTS)
+        self._pool, self._report_limit = dependencies.pool, asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
         self._calendar = Calendar(
-            settings.budget_timezone, lambda day: settings.prices_on(day).usd_per_credit, settings.dollar_days
+            settings.budget_timezone, lambda day: settings.prices_on(day).usd_per_credit, settings.price_change_days
         )
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -96,88 +96,88 @@ class UsageResource:
         Raises:
             OrderRefused: 422, a parameter is unknown or malformed.
         """
-        said = _parameters(req)
-        by, form = _by(said), said.get("format", "json")
-        if form not in {"json", "csv"}:
-            raise OrderRefused(f"Invalid format {form[:40]!r}. Use json or csv.")
-        span = _span(said, bearer_of(req), self._calendar.zone)
-        async with self._at_once:
-            report = await run_in(self._pool, usage, by, span, self._calendar)
-        if form == "csv":
+        params = _read_parameters(req)
+        by, format_name = _parse_grouping(params), params.get("format", "json")
+        if format_name not in {"json", "csv"}:
+            raise OrderRefused(f"Invalid format {format_name[:40]!r}. Use json or csv.")
+        span = _parse_span(params, bearer_of(req), self._calendar.zone)
+        async with self._report_limit:
+            report = await run_in(self._pool, usage_report, by, span, self._calendar)
+        if format_name == "csv":
             resp.content_type = CSV
-            resp.text = as_csv(report, by)
+            resp.text = to_csv(report, by)
         else:
-            resp.media = _view(report, by, span)
+            resp.media = _serialize_report(report, by, span)
 
 
-def as_csv(report: Usage, by: By) -> str:
+def to_csv(report: Usage, by: GroupBy) -> str:
     """The rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula is led by an apostrophe."""
     text = io.StringIO()
     writer = csv.writer(text)
     writer.writerow([by.value, *COLUMNS[1:]])
     for row in report.rows:
-        key = f"'{row.key}" if row.key.lstrip(" ").startswith(FORMULA) else row.key
+        key = f"'{row.key}" if row.key.lstrip(" ").startswith(FORMULA_PREFIXES) else row.key
         writer.writerow([key, row.documents, row.pages, f"{to_credits(row.billed).normalize():f}", f"{row.usd:f}"])
     return text.getvalue()
 
 
-def _view(report: Usage, by: By, span: Span) -> UsageSaid:
+def _serialize_report(report: Usage, by: GroupBy, span: UsageFilter) -> UsageResponse:
     return {
         "by": by,
         "since": time_text(span.since),
         "until": time_text(span.until),
-        **_sums(report.total),
-        "rows": [_row_view(row) for row in report.rows],
-        "rows_left_off": report.left_off,
+        **_serialize_totals(report.total),
+        "rows": [_serialize_row(row) for row in report.rows],
+        "rows_left_off": report.omitted,
     }
 
 
-def _row_view(row: UsageRow) -> UsageLine:
-    return {"key": row.key, **_sums(row)}
+def _serialize_row(row: UsageRow) -> UsageLine:
+    return {"key": row.key, **_serialize_totals(row)}
 
 
-def _sums(row: UsageRow) -> UsageSums:
+def _serialize_totals(row: UsageRow) -> UsageSums:
     return {
         "documents": row.documents,
         "pages": row.pages,
         "credits": credits_number(row.billed),
-        "usd": number(row.usd),
+        "usd": json_number(row.usd),
     }
 
 
-def _parameters(req: falcon.asgi.Request) -> dict[str, str]:
-    said: dict[str, str] = {}
+def _read_parameters(req: falcon.asgi.Request) -> dict[str, str]:
+    params: dict[str, str] = {}
     for name, value in req.params.items():
         if name not in PARAMETERS:
             raise OrderRefused(f"Unknown parameter {name[:40]!r}. Valid parameters: {', '.join(PARAMETERS)}.")
         if not isinstance(value, str):
             raise OrderRefused(f"Parameter {name!r} was given more than once. Send it once.")
-        said[name] = value
-    return said
+        params[name] = value
+    return params
 
 
-def _by(said: Mapping[str, str]) -> By:
-    name = said.get("by", By.DAY.value)
-    if name not in {by.value for by in By}:
-        raise OrderRefused(f"Invalid value {name[:40]!r} for 'by'. Use one of {', '.join(by.value for by in By)}.")
-    return By(name)
+def _parse_grouping(params: Mapping[str, str]) -> GroupBy:
+    name = params.get("by", GroupBy.DAY.value)
+    if name not in {by.value for by in GroupBy}:
+        raise OrderRefused(f"Invalid value {name[:40]!r} for 'by'. Use one of {', '.join(by.value for by in GroupBy)}.")
+    return GroupBy(name)
 
 
-def _span(said: Mapping[str, str], bearer: Bearer, zone: ZoneInfo) -> Span:
-    tenant = said.get("tenant")
-    if not bearer.may(Scope.ADMIN):
+def _parse_span(params: Mapping[str, str], bearer: Bearer, zone: ZoneInfo) -> UsageFilter:
+    tenant = params.get("tenant")
+    if not bearer.has_scope(Scope.ADMIN):
         if tenant not in {None, bearer.tenant}:
             raise OrderRefused("This token can see only its own tenant's usage.")
         tenant = bearer.tenant
-    since, until = _moment(said, "since", zone), _moment(said, "until", zone)
+    since, until = _parse_bound(params, "since", zone), _parse_bound(params, "until", zone)
     if since is not None and until is not None and until <= since:
         raise OrderRefused("'until' must be later than 'since'.")
-    return Span(since, until, tenant)
+    return UsageFilter(since, until, tenant)
 
 
-def _moment(said: Mapping[str, str], name: str, zone: ZoneInfo) -> datetime | None:
+def _parse_bound(params: Mapping[str, str], name: str, zone: ZoneInfo) -> datetime | None:
     """A day, from its beginning on (`since`) or to its end (`until`), or a moment with an offset."""
-    text = said.get(name)
+    text = params.get(name)
     if text is None:
         return None
     try:

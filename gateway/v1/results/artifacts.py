@@ -17,9 +17,9 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.serializers import Id
 from gateway.http.threads import run_in
-from gateway.openapi.description import Answer, Operation, Parameter, answer
+from gateway.openapi.description import Operation, Parameter, ResponseSpec, json_response
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, safe_media_type, send_artifact
-from gateway.v1.results.resource import completed_job
+from gateway.v1.results.resource import get_completed_job
 from models.admin.tokens import Bearer, Scope
 from models.storage.completeness import completeness_of
 from models.storage.result_archive import open_archive
@@ -55,7 +55,7 @@ class Artifacts:
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
     operations: Mapping[str, Operation] = {
-        "GET": Operation("listArtifacts", {200: answer(ArtifactList)}, fails=(404, 409, 410, 422))
+        "GET": Operation("listArtifacts", {200: json_response(ArtifactList)}, errors=(404, 409, 410, 422))
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -75,11 +75,15 @@ class Artifacts:
         resp.content_type = falcon.MEDIA_JSON
 
     def _list(self, job_id: UUID, bearer: Bearer) -> bytes:
-        job = completed_job(job_id, bearer)
+        job = get_completed_job(job_id, bearer)
         with open_archive(self._store, job) as archive:
-            entries = [] if archive is None else [_entry(job_id, each) for each in archive.artifacts.values()]
-        listed: ArtifactList = {"job_id": str(job.job_id), "artifacts": entries, **completeness_of(job)}
-        return json.dumps(listed).encode()
+            entries = (
+                []
+                if archive is None
+                else [_serialize_artifact(job_id, artifact) for artifact in archive.artifacts.values()]
+            )
+        response: ArtifactList = {"job_id": str(job.job_id), "artifacts": entries, **completeness_of(job)}
+        return json.dumps(response).encode()
 
 
 class ArtifactContent:
@@ -90,11 +94,11 @@ class ArtifactContent:
         "GET": Operation(
             "getArtifact",
             {
-                200: Answer(
+                200: ResponseSpec(
                     dict.fromkeys(SAFE_MEDIA_TYPES), {"Content-Disposition": "`attachment`, with the file name."}
                 )
             },
-            fails=(404, 409, 410, 422),
+            errors=(404, 409, 410, 422),
             parameters=[Parameter("name", str, "The artifact's `name`, as listed.", "path")],
         )
     }
@@ -112,11 +116,11 @@ class ArtifactContent:
             NotFound: there is no such job or artifact, or it is lost.
             Problem: 409 not finished, 410 deleted, 422 ended without a result.
         """
-        job = await run_in(self._dependencies.pool, completed_job, job_id, bearer_of(req))
+        job = await run_in(self._dependencies.pool, get_completed_job, job_id, bearer_of(req))
         await send_artifact(resp, self._dependencies, job, lambda artifact: artifact.name == name)
 
 
-def _entry(job_id: UUID, artifact: Artifact) -> ArtifactEntry:
+def _serialize_artifact(job_id: UUID, artifact: Artifact) -> ArtifactEntry:
     return {
         "name": artifact.name,
         "kind": artifact.kind,

@@ -17,7 +17,7 @@ HEADERS: Final[Mapping[str, str]] = {
     "Parsegate-Warnings": "A JSON array of warnings that say what is missing from the result and how to get it.",
 }
 """Each is sent only if it applies."""
-_MORE: Final = "There are more warnings. See `warnings` on the job."
+_MORE_WARNINGS: Final = "There are more warnings. See `warnings` on the job."
 
 
 def completeness_headers(completeness: Completeness) -> dict[str, str]:
@@ -27,8 +27,8 @@ def completeness_headers(completeness: Completeness) -> dict[str, str]:
         headers["Parsegate-Failed-Pages"] = ",".join(ranges[:MAX_RANGES] + ["..."] * (len(ranges) > MAX_RANGES))
     shown: list[str] = []
     for warning in completeness["warnings"]:
-        if len(json.dumps([*shown, warning, _MORE])) > MAX_WARNINGS_BYTES:
-            shown.append(_MORE)
+        if len(json.dumps([*shown, warning, _MORE_WARNINGS])) > MAX_WARNINGS_BYTES:
+            shown.append(_MORE_WARNINGS)
             break
         shown.append(warning)
     if shown:

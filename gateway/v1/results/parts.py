@@ -9,13 +9,13 @@ from functools import cached_property
 from typing import Any, Final
 
 from domain.job.states import Provenance
-from gateway.v1.results.rebuilt_parts import REBUILT
+from gateway.v1.results.rebuilt_parts import PART_BUILDERS
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import read_pages
 from models.storage.store import Store
 from models.tables import Job
 
-NOT_ALWAYS_ON_FAST: Final = {"markdown": "markdown", "markdown_full": "markdown", "items": "items"}
+OPTIONAL_ON_FAST_TIER: Final = {"markdown": "markdown", "markdown_full": "markdown", "items": "items"}
 """Parts that the tier ``fast`` may lack, each with the part that shows whether it has them."""
 
 
@@ -30,12 +30,12 @@ class ResultParts:
         """The result in Parsegate's own form (`domain.job.results`)."""
         return read_pages(self._store, self.job)
 
-    def encoded(self, name: str) -> bytes | None:
+    def read_json(self, name: str) -> bytes | None:
         """A part as JSON text; None if the result has no such part. A stored part is never decoded."""
         stored = None if self.archive is None else self.archive.read_part(name)
-        if stored is not None or name not in REBUILT or lacks_on_fast(self.job, self.archive, name):
+        if stored is not None or name not in PART_BUILDERS or is_missing_on_fast_tier(self.job, self.archive, name):
             return stored
-        return json.dumps(REBUILT[name](self.pages)).encode()
+        return json.dumps(PART_BUILDERS[name](self.pages)).encode()
 
 
 @contextmanager
@@ -45,13 +45,13 @@ def open_parts(store: Store, job: Job) -> Iterator[ResultParts]:
         yield ResultParts(store, job, archive)
 
 
-def lacks_on_fast(job: Job, archive: ResultArchive | None, name: str) -> bool:
+def is_missing_on_fast_tier(job: Job, archive: ResultArchive | None, name: str) -> bool:
     """True if the job's tier is ``fast`` and the provider did not deliver this part.
 
     The local engine makes Markdown on every tier, so that code written for the provider also works in a fallback.
     """
-    if job.tier != "fast" or name not in NOT_ALWAYS_ON_FAST:
+    if job.tier != "fast" or name not in OPTIONAL_ON_FAST_TIER:
         return False
     if archive is None:
         return job.provenance != Provenance.MOCK
-    return NOT_ALWAYS_ON_FAST[name] not in archive.parts
+    return OPTIONAL_ON_FAST_TIER[name] not in archive.parts

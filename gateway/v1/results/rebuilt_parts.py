@@ -14,8 +14,8 @@ from typing import Any, Final
 
 Json = dict[str, Any]
 
-JOINT: Final = "\n\n"
-UNKNOWN: Final = 0.0
+PAGE_SEPARATOR: Final = "\n\n"
+UNKNOWN_SIZE: Final = 0.0
 """A page's size when it is not known; the SDK requires a number."""
 
 
@@ -29,7 +29,7 @@ def _text(result: Json) -> Json:
 
 def _items(result: Json) -> Json:
     pages = [
-        _page(page, {"items": _items_of(page["markdown"]), "page_width": UNKNOWN, "page_height": UNKNOWN})
+        _page(page, {"items": _split_items(page["markdown"]), "page_width": UNKNOWN_SIZE, "page_height": UNKNOWN_SIZE})
         for page in result["pages"]
     ]
     return {"pages": pages}
@@ -51,14 +51,14 @@ def _metadata(result: Json) -> Json:
 
 
 def _markdown_full(result: Json) -> str:
-    return JOINT.join(page["markdown"] for page in result["pages"] if page.get("success", True))
+    return PAGE_SEPARATOR.join(page["markdown"] for page in result["pages"] if page.get("success", True))
 
 
 def _text_full(result: Json) -> str:
-    return JOINT.join(page["text"] for page in result["pages"] if page.get("success", True))
+    return PAGE_SEPARATOR.join(page["text"] for page in result["pages"] if page.get("success", True))
 
 
-REBUILT: Final[Mapping[str, Callable[[Json], Any]]] = {
+PART_BUILDERS: Final[Mapping[str, Callable[[Json], Any]]] = {
     "markdown": _markdown,
     "text": _text,
     "items": _items,
@@ -69,7 +69,7 @@ REBUILT: Final[Mapping[str, Callable[[Json], Any]]] = {
 """By the part's name. Each takes the pages as `models.storage.results.read_pages` returns them."""
 
 
-def _items_of(markdown: str) -> list[Json]:
+def _split_items(markdown: str) -> list[Json]:
     """Headings, tables and paragraphs, as the page's Markdown tells them apart."""
     blocks = (block.strip("\n") for block in re.split(r"\n{2,}", markdown))
     return [_item(block) for block in blocks if block]

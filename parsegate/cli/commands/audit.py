@@ -8,14 +8,18 @@ from typing import Any
 import click
 
 from domain.settings import read_settings
-from models.admin.audit_log import What
+from models.admin.audit_log import ChangeKind
 from parsegate.cli.formatting import dollars
 from parsegate.cli.http_client import connect
 
 
 @click.command("audit", short_help="Show changes to budgets, modes, limits, tokens and keys.")
 @click.option(
-    "--what", type=click.Choice([what.value for what in What]), default=None, metavar="KIND", help="Filter by kind."
+    "--what",
+    type=click.Choice([what.value for what in ChangeKind]),
+    default=None,
+    metavar="KIND",
+    help="Filter by kind.",
 )
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--before", type=click.IntRange(1), default=None, help="Continue from a previous page.")

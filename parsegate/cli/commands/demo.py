@@ -23,7 +23,7 @@ from parsegate.cli.http_client import Api, connect
 from parsegate.cli.tables import job_notes, print_jobs
 from parsegate.cli.watch import has_ended, progress_bar
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
-from parsegate.runtime.simulator import SIMULATOR_BUDGET_USD, simulated
+from parsegate.runtime.simulator import SIMULATOR_BUDGET_USD, running_simulator
 from parsegate.runtime.stack import running_up
 
 LIMIT_S: Final = 60.0
@@ -44,7 +44,7 @@ def demo(verbose: bool) -> None:
     with tempfile.TemporaryDirectory(prefix="parsegate-demo-") as folder:
         # The user's own settings play no part: a demo must never reach the real provider.
         settings = read_settings({"PARSEGATE_DATA_DIR": folder}, dotenv=None)
-        with running_up(settings, "127.0.0.1", 0, simulated) as gateway, connect(settings) as api:
+        with running_up(settings, "127.0.0.1", 0, running_simulator) as gateway, connect(settings) as api:
             click.echo(f"Parsegate and a LlamaParse simulator are running on {gateway.url}")
             jobs = _parse(api)
             spent = spending_since(datetime.now(UTC).replace(hour=0, minute=0, second=0, microsecond=0))

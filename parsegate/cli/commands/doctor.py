@@ -8,8 +8,8 @@ import logging
 import click
 from pydantic import SecretStr
 
-from domain.config.sources import without_password
-from domain.settings import Settings, examine_settings, is_secret, setting_names
+from domain.config.sources import redact_url
+from domain.settings import Settings, is_secret, setting_names, validate_settings
 from domain.telemetry.logs import configure_logs
 from models.db.startup import database_url, store_url
 from parsegate.cli.formatting import sentence
@@ -28,7 +28,7 @@ def doctor(as_json: bool, management: str | None) -> None:
     from parsegate.doctor.checks import examine
 
     configure_logs(logging.CRITICAL)
-    settings, faults = examine_settings()
+    settings, faults = validate_settings()
     if not as_json:
         for name, shown in shown_settings(settings):
             click.echo(f"{name}={shown}")
@@ -54,8 +54,8 @@ def doctor(as_json: bool, management: str | None) -> None:
 def shown_settings(settings: Settings) -> list[tuple[str, str]]:
     """Every setting in force by its environment name, secrets masked; defaults that depend on others filled in."""
     filled = {
-        "database_url": without_password(database_url(settings)),
-        "results_url": without_password(store_url(settings)),
+        "database_url": redact_url(database_url(settings)),
+        "results_url": redact_url(store_url(settings)),
         "data_dir": str(settings.data_dir.absolute()),
     }
     return [
@@ -68,7 +68,7 @@ def _shown(field: str, value: object) -> str:
     if value is None or value == ():
         return ""
     if field == "amqp_url" and isinstance(value, SecretStr):
-        return without_password(value.get_secret_value())
+        return redact_url(value.get_secret_value())
     if is_secret(field):
         return HIDDEN
-    return ",".join(str(part) for part in value) if isinstance(value, tuple) else without_password(str(value))
+    return ",".join(str(part) for part in value) if isinstance(value, tuple) else redact_url(str(value))

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from domain.money.budgets import MOST_CREDITS
+from domain.money.budgets import MAX_CREDITS
 from domain.settings import read_settings
 from parsegate.cli.http_client import connect
 
@@ -67,8 +67,8 @@ def _credits(text: str) -> float:
         amount = Decimal(text)
     except InvalidOperation:
         amount = Decimal("NaN")
-    if not amount.is_finite() or not 0 <= amount <= MOST_CREDITS:
-        raise click.BadParameter(f"{text[:40]!r}. Use 0 to {MOST_CREDITS:,} credits.", param_hint="--billed")
+    if not amount.is_finite() or not 0 <= amount <= MAX_CREDITS:
+        raise click.BadParameter(f"{text[:40]!r}. Use 0 to {MAX_CREDITS:,} credits.", param_hint="--billed")
     return float(amount)
 
 

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from domain.config.sources import SECRET_KEY_FILE, without_password
+from domain.config.sources import SECRET_KEY_FILE, redact_url
 from domain.errors import BadSetting
-from domain.money.amounts import format_usd, name_credits, to_credits, to_usd
-from domain.money.pricing import terms_of
+from domain.money.amounts import format_credits_with_unit, format_usd, to_credits, to_usd
+from domain.money.pricing import pricing_terms
 from domain.settings import DEFAULT_BASE_URL, read_settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.commands.state import opened_state
@@ -52,10 +52,10 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
     if settings.api_key is None:
         raise BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it to the key that you want to test.")
     prices = settings.prices_at(now)
-    terms = terms_of(TIER, {}, prices)
-    cost = f"{name_credits(max_cost(terms))} ({format_usd(to_usd(max_cost(terms), prices.usd_per_credit))})"
+    terms = pricing_terms(TIER, {}, prices)
+    cost = f"{format_credits_with_unit(max_cost(terms))} ({format_usd(to_usd(max_cost(terms), prices.usd_per_credit))})"
     if not yes:
-        question = f"This check costs at most {cost} at {without_password(settings.base_url)}. Continue?"
+        question = f"This check costs at most {cost} at {redact_url(settings.base_url)}. Continue?"
         click.confirm(question, abort=True, err=True)
     about = {
         "parsegate": version("parsegate"),
@@ -84,7 +84,9 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
         costs = {"max_credits": float(to_credits(max_cost(terms))), "reported_credits": float(to_credits(billed))}
         click.echo(json.dumps({"ok": not differing, **about, **costs, "checks": list(map(asdict, findings))}, indent=2))
     else:
-        click.echo(f"\nChecks that differ: {differing} of {len(findings)}. Usage reported: {name_credits(billed)}.")
+        click.echo(
+            f"\nChecks that differ: {differing} of {len(findings)}. Usage reported: {format_credits_with_unit(billed)}."
+        )
         click.echo("This report contains no keys, links or ids. You can paste it into a bug report.")
     if differing:
         raise click.exceptions.Exit(1)

@@ -14,7 +14,7 @@ import click
 
 from domain.clock import format_utc, parse_utc
 from domain.errors import OrderRefused
-from domain.money.amounts import MILLI, name_credits
+from domain.money.amounts import MILLI, format_credits_with_unit
 from domain.money.budgets import parse_budget_key, parse_limit
 from domain.money.pricing import TIERS
 from domain.settings import read_settings
@@ -141,7 +141,7 @@ def _confirmation(change: Mapping[str, Any]) -> str:
     value, name = change[field], change["budget"]
     if value == "unlimited":
         return f"Set {name} to unlimited."
-    amount = dollars(value) if field.endswith("_usd") else name_credits(round(value * MILLI))
+    amount = dollars(value) if field.endswith("_usd") else format_credits_with_unit(round(value * MILLI))
     if field.startswith("limit_"):
         return f"Set {name} to {amount}."
     return f"Increased {name} temporarily by {amount}." if value else f"Ended the temporary increase of {name}."

@@ -19,18 +19,18 @@ from domain.money.amounts import from_usd
 from domain.money.budgets import BudgetKey, Period
 from domain.money.budgets import Scope as Whose
 from domain.settings import Settings, read_settings
-from gateway.http.serializers import number, usd_number
+from gateway.http.serializers import json_number, usd_number
 from models.admin.audit_log import OPERATOR
 from models.admin.tokens import Scope, create_token, list_tokens, revoke_token
 from models.db.database import close_connection, open_database, server_now, transaction
 from models.db.startup import database_url
 from models.migrations import migrate
-from models.money.budgets import balances_of, set_budget
+from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
 from parsegate.cli.commands.parameters import NAME, USD, is_agreed
 from parsegate.cli.commands.state import opened_state
 from parsegate.cli.formatting import dollars
-from parsegate.runtime.data_folder import sole_use
+from parsegate.runtime.data_folder import lock_data_dir
 
 _BUDGETS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
 _UNITS: Final = {"d": timedelta(days=1), "h": timedelta(hours=1), "m": timedelta(minutes=1)}
@@ -131,9 +131,9 @@ def _budgets_of(names: Sequence[str], settings: Settings, now: datetime) -> Mapp
     found: dict[str, dict[str, Any]] = {name: dict.fromkeys(_BUDGETS.values()) for name in names}
     keys = [BudgetKey(Whose.TOKEN, period, name) for name in names for period in Period]
     price = settings.prices_at(now).usd_per_credit
-    for one in balances_of(keys, now, settings.budget_timezone):
+    for one in find_balances(keys, now, settings.budget_timezone):
         limit = "unlimited" if one.amount is None else usd_number(one.amount, price)
-        found[one.key.subject][_BUDGETS[one.key.period]] = limit if one.usd is None else number(one.usd)
+        found[one.key.subject][_BUDGETS[one.key.period]] = limit if one.usd is None else json_number(one.usd)
     return found
 
 
@@ -216,7 +216,7 @@ def restored(yes: bool, undo: bool) -> None:
         raise click.Abort
     with ExitStack() as stack:
         if settings.amqp_url is None:
-            stack.enter_context(sole_use(settings.data_dir))
+            stack.enter_context(lock_data_dir(settings.data_dir))
         stack.enter_context(opened_state(settings))
         copy = mark_restored(server_now())
     if copy.copied_at == copy.at:

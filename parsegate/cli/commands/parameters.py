@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import click
 
-from domain.money.budgets import MOST_USD
+from domain.money.budgets import MAX_USD
 
 
 class DocumentFile(click.Path):
@@ -67,8 +67,8 @@ class Usd(click.ParamType[Decimal]):
             usd = Decimal(str(value).strip().removeprefix("$"))
         except ArithmeticError:
             usd = Decimal(-1)
-        if not usd.is_finite() or not 0 <= usd <= MOST_USD:
-            self.fail(f"{str(value)[:40]!r}. Use a dollar amount from 0 to {MOST_USD:,}, such as 5.00.", param, ctx)
+        if not usd.is_finite() or not 0 <= usd <= MAX_USD:
+            self.fail(f"{str(value)[:40]!r}. Use a dollar amount from 0 to {MAX_USD:,}, such as 5.00.", param, ctx)
         return usd
 
 

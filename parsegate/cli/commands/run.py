@@ -9,7 +9,7 @@ from typing import Final
 
 import click
 
-from domain.config.sources import without_password
+from domain.config.sources import redact_url
 from domain.errors import BadSetting
 from domain.settings import Mode, Settings, read_settings
 from domain.telemetry.logs import configure_logs
@@ -47,13 +47,13 @@ def up(host: str, port: int, proxy_headers: str | None, simulator: bool) -> None
     configure_telemetry("up")
     settings, provider = _settings(proxy_headers), None
     if simulator:
-        from parsegate.runtime.simulator import simulated
+        from parsegate.runtime.simulator import running_simulator
 
-        provider = simulated
+        provider = running_simulator
     with running_up(settings, host, port, provider) as gateway:
         say_mode(settings, simulator=simulator)
         ready(gateway.url)
-        wait_for_signal(gateway.parts)
+        wait_for_signal(gateway.components)
 
 
 def _settings(proxies: str | None) -> Settings:
@@ -70,18 +70,18 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
     Example: parsegate gateway --host 0.0.0.0 --port 8080
     """
     from gateway.server.threaded import bind
-    from models.db.startup import open_shared_state
+    from models.db.startup import open_shared_database
     from parsegate.runtime.gateway import running_gateway
     from parsegate.runtime.supervisor import wait_for_signal
 
     configure_telemetry("gateway")
     listening = bind(host, port)
     settings = _settings(proxy_headers)
-    open_shared_state(checked(settings))
+    open_shared_database(checked(settings))
     with running_gateway(settings, listening) as served:
         say_mode(settings)
         ready(served.url)
-        wait_for_signal(served.parts)
+        wait_for_signal(served.components)
 
 
 @click.command()
@@ -98,11 +98,11 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
     from domain.wire.messages import QUEUES
     from models.admin.runtime_settings import configure_mode
     from models.db.database import close_connection, server_now
-    from models.db.startup import open_shared_state
+    from models.db.startup import open_shared_database
 
     configure_logs()
     settings = read_settings()
-    open_shared_state(checked(settings))
+    open_shared_database(checked(settings))
     configure_mode(settings.effective_mode, now=server_now())
     say_mode(settings)
     close_connection()
@@ -135,7 +135,7 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
     Example: parsegate clock
     """
     import actors
-    from parsegate.runtime.scheduler import running_clock
+    from parsegate.runtime.scheduler import running_scheduler
     from parsegate.runtime.supervisor import wait_for_signal
 
     configure_logs()
@@ -145,7 +145,7 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
 
         start_http_server(metrics_port, metrics_host)
     services = actors.boot.start(actors.broker, settings)
-    with running_clock(services) as parts:
+    with running_scheduler(services) as parts:
         say_mode(settings)
         click.echo("ready")
         wait_for_signal(parts)
@@ -227,11 +227,11 @@ def configure_telemetry(part: str) -> None:
 
 def say_mode(settings: Settings, *, simulator: bool = False) -> None:
     """Say who parses, and who said so, in one line on standard error. The database is open."""
-    from models.admin.runtime_settings import mode_in_force
+    from models.admin.runtime_settings import effective_mode
 
     provider = settings.api_key is not None or simulator
-    now = mode_in_force(settings.mode or (Mode.REAL if provider else Mode.MOCK), settings.mode_source)
-    where = "the simulator" if simulator else without_password(settings.base_url)
+    now = effective_mode(settings.mode or (Mode.REAL if provider else Mode.MOCK), settings.mode_source)
+    where = "the simulator" if simulator else redact_url(settings.base_url)
     words = {
         Mode.REAL: f"documents are parsed by {where}",
         Mode.MOCK: "documents are parsed locally, at no cost",

@@ -16,7 +16,7 @@ from domain.errors import BadSetting, OrderRefused, ParsegateError
 from domain.job.submission import DEFAULT_TENANT
 from domain.settings import Settings, read_settings
 from domain.wire.signatures import callback_secret, event_public_key, job_secret
-from models.admin.audit_log import OPERATOR, What, list_changes, record_change
+from models.admin.audit_log import OPERATOR, ChangeKind, list_changes, record_change
 from models.db.database import server_now
 from models.db.startup import database_url
 from models.jobs.records import find_job
@@ -147,7 +147,7 @@ def _note_rotation(settings: Settings, known: Sequence[str], *, finish: bool, so
             renewed = reseal([bytes.fromhex(key) for key in known]) if finish else 0
             left = count_sent() if finish else 0
             said = {"finished": finish, "keys": 1 if finish else len(known) + 1}
-            record_change(What.KEY_ROTATED, "secret key", who=OPERATOR, now=server_now(), after=said)
+            record_change(ChangeKind.KEY_ROTATED, "secret key", who=OPERATOR, now=server_now(), after=said)
     except TooSoon:
         raise
     except ParsegateError as error:
@@ -163,7 +163,7 @@ def _note_rotation(settings: Settings, known: Sequence[str], *, finish: bool, so
 
 
 def _check_age() -> None:
-    begun = next((change.at for change in list_changes(1, what=What.KEY_ROTATED)), None)
+    begun = next((change.at for change in list_changes(1, what=ChangeKind.KEY_ROTATED)), None)
     if begun is not None and server_now() - begun < GIVE_UP_AFTER:
         raise TooSoon(
             f"The newest key was added at {begun:%Y-%m-%d %H:%M} UTC, less than three days ago. Pending events and "

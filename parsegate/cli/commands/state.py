@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from domain.settings import Settings
 from models.db.database import close_connection
-from models.db.startup import database_url, open_state
+from models.db.startup import database_url, open_checked_database
 from parsegate.runtime.data_folder import check_database_file
 
 
@@ -20,7 +20,7 @@ def opened_state(settings: Settings) -> Iterator[None]:
         StoreUnavailable, WrongSchema: it can't be used.
     """
     check_database_file(database_url(settings))
-    open_state(settings)
+    open_checked_database(settings)
     try:
         yield
     finally:

@@ -15,7 +15,7 @@ from domain.job.states import JobState
 from domain.money.amounts import Millicredits
 from models.db.database import close_connection, open_database, server_now, transaction
 from models.jobs import queue
-from models.jobs.records import Content, accept_order
+from models.jobs.records import StoredFile, accept_submission
 from models.tables import Document, History, Job, TenantTurn
 from tests.support.database import an_order
 from tests.support.system.installation import Start, installation, run_to_end
@@ -29,11 +29,11 @@ POLL_S = 0.05
 """To ask without a pause would take one of two cores from the workers."""
 
 
-def let_them_wait(count: int, raw: Content, raw_path: str) -> None:
+def let_them_wait(count: int, raw: StoredFile, raw_path: str) -> None:
     """Documents of the tenant `busy` that wait to be admitted, as if they had come by the path; all have one file."""
     now = server_now()
     with transaction():
-        job = accept_order(
+        job = accept_submission(
             an_order(tenant="busy", filename="note.txt"), who="test", now=now, due_at=now, content=raw
         ).job
         Document.update(raw_path=raw_path).where(Document.document_id == job.document_id).execute()
@@ -82,7 +82,7 @@ def test_ten_thousand_of_one_tenant_do_not_starve_another(
         try:
             first = order(system.http, "first", "setup")
             stored = Document.get(Document.document_id == Job.get(Job.job_id == first).document_id)
-            let_them_wait(MANY, Content(str(stored.raw_sha256), int(stored.raw_bytes or 0)), stored.raw_path)
+            let_them_wait(MANY, StoredFile(str(stored.raw_sha256), int(stored.raw_bytes or 0)), stored.raw_path)
             worker = ("worker", "--processes", "4", "--threads", "2")
             start_program(*worker, environment=system.settings).wait_for("worker ready")
             until_admitted(150)

@@ -133,7 +133,7 @@ def told(http: httpx.Client) -> list[str]:
     http.post(f"/v1/documents/{job_id}/cancel").raise_for_status()
     ids = [one["delivery_id"] for one in http.get("/v1/deliveries").raise_for_status().json()["items"]]
     for delivery_id in ids:
-        deliveries.delivered(UUID(delivery_id), host_now())
+        deliveries.mark_delivered(UUID(delivery_id), host_now())
     return ids
 
 
@@ -142,7 +142,7 @@ def failing() -> list[str]:
     urls = [f"https://example.org/{number}" for number in range(6)]
     with transaction():
         for url in urls:
-            endpoints.failed("default", url, "answered 500", host_now())
+            endpoints.record_failure("default", url, "answered 500", host_now())
     return [str(endpoints.endpoint_id("default", url)) for url in urls]
 
 
@@ -151,8 +151,8 @@ def drifted() -> list[int]:
     for _ in range(3):
         attempt, now = hold(30), host_now()
         attempts.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
-        assert drifts.report(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
-    return [drift.drift_id for drift in drifts.find(10, every=True)]
+        assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
+    return [drift.drift_id for drift in drifts.list_drifts(10, include_explained=True)]
 
 
 def closed(said: Any) -> Any:

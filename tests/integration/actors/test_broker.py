@@ -19,15 +19,22 @@ import pytest
 from dramatiq.errors import ConnectionClosed
 from pika.exceptions import ChannelClosedByBroker
 
-from actors.broker import AdmittingConsumer, Delivered, EmbeddedBroker, RabbitBroker
-from actors.context import Services
+from actors.broker import DeliveredMessage, EmbeddedBroker, RabbitBroker, ValidatingConsumer
+from actors.context import Context
 from actors.middleware.correlation import Correlation
-from actors.middleware.failures import MOST_DELIVERIES, Outcome
+from actors.middleware.failures import MAX_DELIVERIES, FailureHandler
 from actors.registry import declare_actors
 from domain.errors import StoreRefused, StoreUnavailable
 from domain.wire.dead_letters import REASON_HEADER
-from domain.wire.messages import MAX_BODY, QUEUES, SUBMIT_EXCHANGE, Message, dead_letter_arguments, queue_arguments
-from models.admin.dead_letters import looking
+from domain.wire.messages import (
+    MAX_BODY_BYTES,
+    QUEUES,
+    SUBMIT_EXCHANGE,
+    Message,
+    dead_letter_arguments,
+    queue_arguments,
+)
+from models.admin.dead_letters import open_dead_letters
 from tests.support.system.tcp_proxy import line_to
 from tests.support.waiting import until
 
@@ -56,16 +63,16 @@ def channel(fresh_amqp_url: str) -> Iterator[Any]:
 
 
 def rabbit(
-    url: str, services: Callable[[], Services], probe: Callable[[], None] = lambda: None, **said: Any
+    url: str, services: Callable[[], Context], probe: Callable[[], None] = lambda: None, **said: Any
 ) -> RabbitBroker:
-    broker = RabbitBroker(confirm_delivery=True, middleware=[Correlation(), Outcome(probe)], **said)
+    broker = RabbitBroker(confirm_delivery=True, middleware=[Correlation(), FailureHandler(probe)], **said)
     broker.connect_to(url)
     declare_actors(broker, services)
     broker.declare_topology()
     return broker
 
 
-def never() -> Services:
+def never() -> Context:
     raise AssertionError("not to be asked for")
 
 
@@ -115,7 +122,7 @@ def test_a_message_waits_while_the_store_is_away_and_is_done_afterwards(fresh_am
     away, tries = threading.Event(), []
     away.set()
 
-    def services() -> Services:
+    def services() -> Context:
         tries.append(away.is_set())
         if away.is_set():
             raise StoreUnavailable("no database")
@@ -163,7 +170,7 @@ def test_who_may_order_can_do_nothing_else(fresh_amqp_url: str, channel: Any) ->
     """A nudge about a job comes by the queue of orders too, and its failures count on that job."""
     broker = rabbit(fresh_amqp_url, never)
     nudge = Message("fetch_source", {"job_id": str(uuid4())}, str(uuid4()), 1).encode()
-    forged = pika.BasicProperties(headers={"x-delivery-count": MOST_DELIVERIES})
+    forged = pika.BasicProperties(headers={"x-delivery-count": MAX_DELIVERIES})
     channel.basic_publish(SUBMIT_EXCHANGE, "", nudge, forged)
     with working(broker):
         body, reason = dead_letter(channel, "submit")
@@ -175,7 +182,7 @@ def test_who_may_order_can_do_nothing_else(fresh_amqp_url: str, channel: Any) ->
 def test_what_a_stopping_worker_holds_goes_back_to_its_queue(fresh_amqp_url: str, channel: Any) -> None:
     tried = threading.Event()
 
-    def services() -> Services:
+    def services() -> Context:
         tried.set()
         raise StoreUnavailable("no database")
 
@@ -195,25 +202,25 @@ def test_a_message_that_no_worker_finishes_counts_on_its_job(fresh_amqp_url: str
     """RabbitMQ would drop it later without a word to its job, and the clock would send the next one for ever."""
     reached, counted = threading.Event(), []
 
-    def services() -> Services:
+    def services() -> Context:
         reached.set()
         raise LookupError("reached the actor")
 
-    outcome = Outcome(lambda: None, lambda said, error: counted.append((said, type(error).__name__)))
+    outcome = FailureHandler(lambda: None, lambda said, error: counted.append((said, type(error).__name__)))
     broker = RabbitBroker(confirm_delivery=True, middleware=[outcome])
     broker.connect_to(fresh_amqp_url)
     declare_actors(broker, services)
     broker.declare_topology()
     message = job_message()
     broker.send(message)
-    for _ in range(MOST_DELIVERIES):
+    for _ in range(MAX_DELIVERIES):
         method = until(lambda: channel.basic_get("budget-check")[0], what="it is handed out again")
         channel.basic_nack(method.delivery_tag, requeue=True)
     with working(broker):
         body, reason = dead_letter(channel, "budget-check")
     assert json.loads(body)["message_id"] == message.message_id
     assert reason.startswith("NeverFinished:")
-    assert str(MOST_DELIVERIES) in reason
+    assert str(MAX_DELIVERIES) in reason
     assert counted == [(message.kwargs, "NeverFinished")]
     assert not reached.is_set()
     broker.close()
@@ -223,13 +230,13 @@ def test_a_late_acknowledgement_does_not_hit_another_message(fresh_amqp_url: str
     broker = rabbit(fresh_amqp_url, never)
     broker.send(job_message())
     first = broker.consume("budget-check", prefetch=1, timeout=100)
-    assert isinstance(first, AdmittingConsumer)
+    assert isinstance(first, ValidatingConsumer)
     old = until(lambda: next(first), what="the message")
     first.close()
     second = broker.consume("budget-check", prefetch=1, timeout=100)
     again = until(lambda: next(second), what="the message again")
-    assert isinstance(old, Delivered)
-    assert isinstance(again, Delivered)
+    assert isinstance(old, DeliveredMessage)
+    assert isinstance(again, DeliveredMessage)
     assert old.tag == again.tag
     second.ack(old)
     second.nack(old)
@@ -315,11 +322,11 @@ def test_a_connection_that_the_server_closed_is_made_anew(fresh_amqp_url: str, c
 def test_the_embedded_broker_runs_the_same_actors() -> None:
     asked = threading.Event()
 
-    def services() -> Services:
+    def services() -> Context:
         asked.set()
         raise LookupError("reached")
 
-    broker = EmbeddedBroker(middleware=[Outcome(lambda: None)])
+    broker = EmbeddedBroker(middleware=[FailureHandler(lambda: None)])
     declare_actors(broker, services)
     with working(broker):
         broker.send(job_message())
@@ -330,7 +337,7 @@ def test_the_embedded_broker_runs_the_same_actors() -> None:
 def test_a_queue_that_is_lost_under_a_worker_is_declared_again(fresh_amqp_url: str, channel: Any) -> None:
     came, before = threading.Event(), open_connections()
 
-    def services() -> Services:
+    def services() -> Context:
         came.set()
         raise LookupError("reached the actor")
 
@@ -363,14 +370,14 @@ def test_lost_dead_letters_stop_nobody(fresh_amqp_url: str, channel: Any) -> Non
     with working(broker):
         for _ in range(2):
             channel.queue_delete("submit.XQ")
-            channel.basic_publish(SUBMIT_EXCHANGE, "", b" " * (MAX_BODY + 1))
+            channel.basic_publish(SUBMIT_EXCHANGE, "", b" " * (MAX_BODY_BYTES + 1))
             channel.basic_publish("", "submit", b"{}")
             until(lambda: seen(fresh_amqp_url, "submit.XQ")[0] == 2, what="both are kept, in a new queue")
             found = sorted(dead_letter(channel, "submit") for _ in range(2))
-            assert [len(body) for body, _ in found] == [MAX_BODY, 2]
-            assert str(MAX_BODY + 1) in found[0][1].replace(",", "")
+            assert [len(body) for body, _ in found] == [MAX_BODY_BYTES, 2]
+            assert str(MAX_BODY_BYTES + 1) in found[0][1].replace(",", "")
     channel.queue_delete("parse.XQ")
-    with looking(fresh_amqp_url) as letters:
+    with open_dead_letters(fresh_amqp_url) as letters:
         assert [letters.count(queue) for queue in QUEUES] == [0] * len(QUEUES)
     broker.close()
 

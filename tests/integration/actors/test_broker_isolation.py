@@ -9,7 +9,7 @@ from uuid import uuid4
 import pika
 
 from actors.broker import RabbitBroker
-from actors.middleware.failures import MOST_ORDER_DELIVERIES, Outcome
+from actors.middleware.failures import MAX_SUBMISSION_DELIVERIES, FailureHandler
 from actors.registry import declare_actors
 from actors.scheduler.loop import sweep
 from domain.wire.messages import EVENTS_EXCHANGE, Message
@@ -23,12 +23,12 @@ from tests.support.world import World
 
 def test_an_order_is_buried_by_a_worker_before_rabbitmq_would(fresh_amqp_url: str) -> None:
     """RabbitMQ 3.10's own dead-lettering can be stopped for good by anybody who may order."""
-    broker = RabbitBroker(confirm_delivery=True, middleware=[Outcome(lambda: None)])
+    broker = RabbitBroker(confirm_delivery=True, middleware=[FailureHandler(lambda: None)])
     broker.connect_to(fresh_amqp_url)
     declare_actors(broker, never)
     with graves_of(fresh_amqp_url) as graves:
         broker.send(Message("submit_document", {"document_id": str(uuid4()), "source": "file:///a.txt"}, "m", 1))
-        for _ in range(MOST_ORDER_DELIVERIES):
+        for _ in range(MAX_SUBMISSION_DELIVERIES):
             graves.channel.basic_nack(until(lambda: graves.channel.basic_get("submit")[0]).delivery_tag, requeue=True)
         with working(broker):
             assert dead_letter(graves.channel, "submit")[1].startswith("NeverFinished: ")

@@ -13,7 +13,7 @@ import pytest
 from models.db.database import close_connection, open_database
 from models.jobs import records
 from models.jobs.correlation import labels_of
-from models.outbox.deliveries import About, add_deliveries
+from models.outbox.deliveries import EventSubject, add_deliveries
 from tests.support.database import KINDS, an_order, state_of
 
 NOON: Final = datetime(2026, 11, 24, 12, tzinfo=UTC)
@@ -27,14 +27,14 @@ def _state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
 
 @pytest.mark.usefixtures("_state")
 def test_a_message_is_about_a_job_or_an_event_of_one() -> None:
-    one, other = (records.accept_order(an_order(), who="test", now=NOON, due_at=NOON).job for _ in range(2))
+    one, other = (records.accept_submission(an_order(), who="test", now=NOON, due_at=NOON).job for _ in range(2))
     assert one.correlation_id != other.correlation_id
     for job in (one, other):
-        (delivery,) = add_deliveries(About(job.tenant, job.job_id), "document.parsed", {"events": "{}"}, NOON)
+        (delivery,) = add_deliveries(EventSubject(job.tenant, job.job_id), "document.parsed", {"events": "{}"}, NOON)
         labels = {"correlation_id": str(job.correlation_id), "tenant": job.tenant}
         assert labels_of({"job_id": str(job.job_id)}) == labels
         assert labels_of({"delivery_id": str(delivery)}) == labels
-    (of_none,) = add_deliveries(About(), "budget.exhausted", {"events": "{}"}, NOON)
+    (of_none,) = add_deliveries(EventSubject(), "budget.exhausted", {"events": "{}"}, NOON)
     for said in ({"delivery_id": of_none}, {"job_id": uuid4()}, {"delivery_id": uuid4()}, {"document_id": uuid4()}, {}):
         assert labels_of({name: str(value) for name, value in said.items()}) == {}
 

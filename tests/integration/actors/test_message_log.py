@@ -13,18 +13,18 @@ import dramatiq
 import pytest
 from structlog.contextvars import bound_contextvars
 
-from actors.broker import Delivered, EmbeddedBroker, for_dramatiq
-from actors.middleware.chain import around_actors
-from actors.middleware.message_log import MOST_NOTES, Journal
+from actors.broker import DeliveredMessage, EmbeddedBroker, to_dramatiq_message
+from actors.middleware.chain import build_middleware
+from actors.middleware.message_log import MAX_BUFFERED, MessageLog
 from actors.registry import declare_actors
 from domain.errors import StoreUnavailable
 from domain.settings import Mode
 from domain.wire.messages import QUEUES, Message
-from gateway.dashboard.money import Writer
-from gateway.dashboard.timeline import FATES, story_of
+from gateway.dashboard.money import Formatter
+from gateway.dashboard.timeline import OUTCOME_LABELS, load_timeline
 from llamaparse.simulator import RunningSimulator
 from models.db.database import close_connection, database, open_database
-from models.jobs.message_log import Fate, Handled, keep_messages, messages_of
+from models.jobs.message_log import HandledMessage, MessageOutcome, messages_of, record_messages
 from models.service_tables import PastMessage
 from models.tables import Delivery, Job
 from tests.support.database import KINDS, state_of
@@ -49,7 +49,7 @@ class Disconnects(dramatiq.Middleware):
 
 def work_off(world: World, *messages: Message) -> None:
     """A worker takes these and all that follow from them, and stops."""
-    broker = EmbeddedBroker(middleware=[*around_actors(lambda: services), Disconnects()])
+    broker = EmbeddedBroker(middleware=[*build_middleware(lambda: services), Disconnects()])
     services = replace(world.services, send=broker.send)
     declare_actors(broker, lambda: services)
     for message in messages:
@@ -70,8 +70,10 @@ def an_order(world: World) -> Message:
 
 
 @contextmanager
-def in_hand(world: World, journal: Journal, job: Job) -> Iterator[Delivered]:
-    message = Delivered(for_dramatiq(Message.nudge("start_parse", world.now(), job_id=job.job_id), "parse"), None, 1)
+def in_hand(world: World, journal: MessageLog, job: Job) -> Iterator[DeliveredMessage]:
+    message = DeliveredMessage(
+        to_dramatiq_message(Message.for_actor("start_parse", world.now(), job_id=job.job_id), "parse"), None, 1
+    )
     with bound_contextvars(job_id=str(job.job_id)):
         journal.before_process_message(BROKER, message)
         yield message
@@ -80,39 +82,44 @@ def in_hand(world: World, journal: Journal, job: Job) -> Iterator[Delivered]:
 def test_a_story_has_every_message_from_the_order_to_the_event(world: World) -> None:
     order = an_order(world)
     work_off(world, order)
-    work_off(world, order, Message.nudge("notify", world.now(), delivery_id=Delivery.get().delivery_id))
-    story = story_of(Job.get().job_id, Writer.at(world.now(), world.services.settings), is_admin=False)
-    shown = [moment.words for moment in story if moment.kind == "message"]
+    work_off(world, order, Message.for_actor("notify", world.now(), delivery_id=Delivery.get().delivery_id))
+    story = load_timeline(Job.get().job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+    shown = [moment.description for moment in story if moment.kind == "message"]
     assert story[0].kind == "message"
     assert "2 times" in shown[0]
     queues = {"submit_document": "submit", "check_budget": "budget-check", "upload_file": "parse", "notify": "notify"}
     for words, (actor, queue) in zip(shown, queues.items(), strict=True):
         assert actor in words
         assert queue in words.replace(actor, "", 1)
-        assert FATES[Fate.DONE] in words
+        assert OUTCOME_LABELS[MessageOutcome.DONE] in words
 
 
 def test_what_is_about_no_known_job_leaves_nothing(world: World) -> None:
     now = world.now()
-    strays = Message.nudge("start_parse", now, job_id=uuid4()), Message.nudge("notify", now, delivery_id=uuid4())
-    work_off(world, Message.nudge("check_waiting", now), *strays)
+    strays = (
+        Message.for_actor("start_parse", now, job_id=uuid4()),
+        Message.for_actor("notify", now, delivery_id=uuid4()),
+    )
+    work_off(world, Message.for_actor("check_waiting", now), *strays)
     assert PastMessage.select().count() == 0
 
 
-@pytest.mark.parametrize(("error", "fate"), [(StoreUnavailable("full"), Fate.INTERRUPTED), (KeyError(), Fate.FAILED)])
-def test_an_outage_is_told_from_a_failure(world: World, error: Exception, fate: Fate) -> None:
-    job, journal = a_job(world.now()), Journal(world.now)
+@pytest.mark.parametrize(
+    ("error", "fate"), [(StoreUnavailable("full"), MessageOutcome.INTERRUPTED), (KeyError(), MessageOutcome.FAILED)]
+)
+def test_an_outage_is_told_from_a_failure(world: World, error: Exception, fate: MessageOutcome) -> None:
+    job, journal = a_job(world.now()), MessageLog(world.now)
     with in_hand(world, journal, job) as message:
         journal.after_process_message(BROKER, message, exception=error)
-        message.requeue = fate is Fate.INTERRUPTED
+        message.requeue = fate is MessageOutcome.INTERRUPTED
         message.fail()
         journal.after_skip_message(BROKER, message)
-    journal.write()
+    journal.flush()
     assert [(row.fate, row.times) for row in messages_of(job.job_id)] == [(fate, 2)]
 
 
 def test_what_comes_during_a_write_waits_for_the_next(world: World) -> None:
-    job, journal = a_job(world.now()), Journal(world.now)
+    job, journal = a_job(world.now()), MessageLog(world.now)
     with in_hand(world, journal, job) as message:
         journal.after_process_message(BROKER, message)
 
@@ -122,46 +129,49 @@ def test_what_comes_during_a_write_waits_for_the_next(world: World) -> None:
 
         database.obj.query_hooks.append(another)
         for times in (1, 2):
-            journal.write()
+            journal.flush()
             assert PastMessage.get().times == times
 
 
 @pytest.mark.parametrize("world", ["postgresql"], indirect=True)
 def test_what_the_database_refuses_does_not_end_the_journal(world: World) -> None:
-    job, journal = a_job(world.now()), Journal(world.now)
+    job, journal = a_job(world.now()), MessageLog(world.now)
     for change in ("ADD CONSTRAINT refuses CHECK (false)", "DROP CONSTRAINT refuses"):
         database.execute_sql(f"ALTER TABLE past_message {change}")
         with in_hand(world, journal, job) as message:
             journal.after_process_message(BROKER, message)
-        journal.write()
+        journal.flush()
     assert PastMessage.get().times == 1
 
 
 def test_a_story_tells_of_actors_that_are_no_more(world: World) -> None:
     job = a_job(world.now())
-    keep_messages([Handled(("job_id", job.job_id), "renamed", Fate.DONE, world.now())])
-    story = story_of(job.job_id, Writer.at(world.now(), world.services.settings), is_admin=False)
-    assert (story[-1].kind, "renamed" in story[-1].words) == ("message", True)
+    record_messages([HandledMessage(("job_id", job.job_id), "renamed", MessageOutcome.DONE, world.now())])
+    story = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+    assert (story[-1].kind, "renamed" in story[-1].description) == ("message", True)
 
 
 def test_workers_may_write_in_any_order(world: World) -> None:
     job, times = a_job(world.now()), [world.now() + timedelta(seconds=seconds) for seconds in (2, 3, 0, 1)]
     for at in times:
-        keep_messages([Handled(("job_id", job.job_id), "start_parse", Fate.DONE, at)])
+        record_messages([HandledMessage(("job_id", job.job_id), "start_parse", MessageOutcome.DONE, at)])
     [row] = messages_of(job.job_id)
     assert (row.times, row.first_at, row.last_at) == (4, min(times), max(times))
 
 
 def test_while_the_database_is_away_notes_are_held_up_to_a_limit(world: World) -> None:
-    job, journal, there = a_job(world.now()), Journal(world.now), database.obj
+    job, journal, there = a_job(world.now()), MessageLog(world.now), database.obj
     open_database("postgresql://nobody@127.0.0.1:1/away")
     try:
         with in_hand(world, journal, job) as message:
             journal.after_skip_message(BROKER, message)
-            journal.write()
-            for _ in range(MOST_NOTES + 7):
+            journal.flush()
+            for _ in range(MAX_BUFFERED + 7):
                 journal.after_process_message(BROKER, message)
     finally:
         database.initialize(there)
-    journal.write()
-    assert {row.fate: row.times for row in messages_of(job.job_id)} == {Fate.PUT_OFF: 1, Fate.DONE: MOST_NOTES}
+    journal.flush()
+    assert {row.fate: row.times for row in messages_of(job.job_id)} == {
+        MessageOutcome.POSTPONED: 1,
+        MessageOutcome.DONE: MAX_BUFFERED,
+    }

@@ -20,7 +20,7 @@ from pika.exceptions import ChannelClosedByBroker, ProbableAuthenticationError
 from domain.errors import BadSetting, StoreRefused
 from domain.wire.messages import EVENTS_EXCHANGE, QUEUES, SUBMIT_EXCHANGE, queue_arguments
 from gateway.publishing.publisher import AmqpPublisher, Publisher
-from models.admin.dead_letters import looking
+from models.admin.dead_letters import open_dead_letters
 from parsegate.doctor.broker_checks import look_at_broker, look_at_policies
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway
@@ -122,7 +122,7 @@ def test_the_upload_service_may_order_and_nothing_else(rabbit: NodeWithUsers) ->
 
 def test_who_may_not_look_at_dead_letters_is_told_at_once(rabbit: NodeWithUsers) -> None:
     with pytest.raises(StoreRefused, match="ACCESS_REFUSED"):
-        looking(rabbit.url("uploads")).__enter__()
+        open_dead_letters(rabbit.url("uploads")).__enter__()
 
 
 def test_who_listens_to_events_has_queues_of_their_own(rabbit: NodeWithUsers) -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from actors.admission.admit import admit_free
 from actors.context import LEASE
-from actors.scheduler.loop import AHEAD, IDLE_S, TOGETHER, run_clock, sweep
+from actors.scheduler.loop import BATCH_POLL_THRESHOLD, IDLE_S, LOOKAHEAD, run_scheduler, sweep
 from actors.steps.budget_check import WAITING_BATCH
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
@@ -26,7 +26,7 @@ from models.db.database import close_connection
 from models.jobs import records
 from models.jobs.schedule import next_due
 from models.money.budgets import set_budget
-from models.ratelimit.limiter import Promised, Taken
+from models.ratelimit.limiter import Granted, Scheduled
 from models.recovery.checkpoint import mark_restored
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, an_order, state_of
@@ -46,7 +46,7 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
 
 
 def a_job(due_at: datetime, state: JobState, **attempt: object) -> Job:
-    job = records.accept_order(an_order(), who="test", now=due_at, due_at=due_at).job
+    job = records.accept_submission(an_order(), who="test", now=due_at, due_at=due_at).job
     Job.update(state=state).where(Job.job_id == job.job_id).execute()
     Attempt.create(
         attempt_id=uuid4(),
@@ -84,7 +84,7 @@ def test_only_who_waits_for_a_slot_is_looked_at_before_its_time(world: World) ->
 def test_those_that_wait_to_be_admitted_are_looked_at_with_one_message(world: World) -> None:
     """However many they are, they don't stand before the message about another tenant's new document."""
     before = world.now() - timedelta(seconds=1)
-    found = [records.accept_order(an_order(), who="test", now=before, due_at=before).job for _ in range(300)]
+    found = [records.accept_submission(an_order(), who="test", now=before, due_at=before).job for _ in range(300)]
     Job.update(turn=1, estimate=3000, state=JobState.DEFERRED, waits_for="global/day").execute()
     assert sweep(world.services, waiting=False) == 0
     assert sweep(world.services) == 0
@@ -105,7 +105,7 @@ def test_those_that_wait_to_be_admitted_are_looked_at_with_one_message(world: Wo
 def test_who_was_admitted_meanwhile_is_not_taken_back(world: World) -> None:
     """A batch takes seconds: by its turn a job may be anywhere, and somebody else may have done the same work."""
     before = world.now() - timedelta(seconds=1)
-    job = records.accept_order(an_order(mode="mock"), who="test", now=before, due_at=before).job
+    job = records.accept_submission(an_order(mode="mock"), who="test", now=before, due_at=before).job
     known = records.get_job(job.job_id)
     for state in (JobState.RESERVED, JobState.PARSING, JobState.INGESTING):
         Job.update(state=state, turn=None).where(Job.job_id == job.job_id).execute()
@@ -117,7 +117,7 @@ def test_who_was_admitted_meanwhile_is_not_taken_back(world: World) -> None:
 def test_while_no_worker_comes_those_that_wait_are_told_of_once_in_a_lease(world: World) -> None:
     """Nothing piles up in the broker while the workers are away."""
     before = world.now() - timedelta(seconds=1)
-    records.accept_order(an_order(), who="test", now=before, due_at=before)
+    records.accept_submission(an_order(), who="test", now=before, due_at=before)
     Job.update(turn=1, estimate=3000).execute()
     for _ in range(20):
         sweep(world.services)
@@ -134,15 +134,15 @@ def test_while_no_worker_comes_those_that_wait_are_told_of_once_in_a_lease(world
 
 def test_a_slot_is_nudged_when_it_comes_not_at_the_next_sweep(world: World) -> None:
     """The clock runs for real: nothing but the time that it wakes up at is judged."""
-    first = world.services.pacer.take(Route.CREATE, uuid4())
-    assert isinstance(first, Taken)
-    world.services.pacer.finish(first.slot_id)
+    first = world.services.limiter.acquire(Route.CREATE, uuid4())
+    assert isinstance(first, Granted)
+    world.services.limiter.finish(first.permit_id)
     job = a_job(world.now() + timedelta(hours=1), JobState.RESERVED, file_id="dfl-1")
     attempt = Attempt.get(Attempt.job == job.job_id)
-    promised = world.services.pacer.take(Route.CREATE, attempt.attempt_id, job.job_id)
-    assert isinstance(promised, Promised)
+    promised = world.services.limiter.acquire(Route.CREATE, attempt.attempt_id, job.job_id)
+    assert isinstance(promised, Scheduled)
     _, woke_at = first_message(world)
-    assert promised.at - AHEAD <= woke_at < promised.at + timedelta(seconds=1)
+    assert promised.at - LOOKAHEAD <= woke_at < promised.at + timedelta(seconds=1)
 
 
 def test_a_clock_that_was_set_back_holds_up_nobody(world: World) -> None:
@@ -158,7 +158,7 @@ def test_a_clock_that_was_set_back_holds_up_nobody(world: World) -> None:
 def test_who_waits_is_woken_once_a_minute(world: World) -> None:
     """Whoever raised the limit died before it could tell."""
     far = world.now() + timedelta(days=20)
-    records.accept_order(an_order(), who="test", now=world.now(), due_at=far)
+    records.accept_submission(an_order(), who="test", now=world.now(), due_at=far)
     Job.update(turn=1, estimate=3000, state=JobState.DEFERRED, waits_for="global/month").execute()
     message, _ = first_message(world)
     assert message.actor_name == "check_waiting"
@@ -189,10 +189,10 @@ def test_while_no_worker_comes_the_clock_does_not_run_hot(world: World) -> None:
                 self.set()
             return self.is_set()
 
-    for _ in range(TOGETHER):
+    for _ in range(BATCH_POLL_THRESHOLD):
         a_job(world.now() - timedelta(minutes=1), JobState.PARSING)
     stop = Stop()
-    run_clock(world.services, stop)
+    run_scheduler(world.services, stop)
     assert stop.pauses == [IDLE_S] * 5
     assert [message.actor_name for message in world.queue] == ["reconcile"]
 
@@ -206,7 +206,7 @@ def first_message(world: World) -> tuple[Message, datetime]:
         stop.set()
 
     def run() -> None:
-        run_clock(replace(world.services, send=send), stop)
+        run_scheduler(replace(world.services, send=send), stop)
         close_connection()
 
     thread = threading.Thread(target=run)

@@ -9,8 +9,8 @@ from zoneinfo import ZoneInfo
 import psycopg
 import pytest
 
-from actors.broker import Delivered, EmbeddedBroker
-from actors.middleware.failures import Outcome
+from actors.broker import DeliveredMessage, EmbeddedBroker
+from actors.middleware.failures import FailureHandler
 from actors.middleware.rate_limit import RateLimit
 from actors.registry import declare_actors
 from domain.errors import StoreUnavailable
@@ -18,7 +18,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from llamaparse.simulator import RunningSimulator
 from models.money.budgets import set_budget
-from models.ratelimit.limiter import Pacer
+from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 from tests.support.database import state_of
 from tests.support.world import World, world_of
@@ -28,23 +28,23 @@ def away(*said: object) -> NoReturn:
     raise StoreUnavailable("the database is away")
 
 
-def about_to_upload(world: World) -> tuple[EmbeddedBroker, Delivered]:
+def about_to_upload(world: World) -> tuple[EmbeddedBroker, DeliveredMessage]:
     """A worker's middleware, and the message that it is about to take."""
     broker = EmbeddedBroker(
-        middleware=[Outcome(lambda: None, pause=lambda _: False), RateLimit(lambda: world.services)]
+        middleware=[FailureHandler(lambda: None, pause=lambda _: False), RateLimit(lambda: world.services)]
     )
     declare_actors(broker, lambda: world.services)
     world.order_sample()
     while (message := world.queue.popleft()).actor_name != "upload_file":
         world.handle(message)
-    return broker, Delivered(broker.get_actor("upload_file").message(**message.kwargs), None, 1, {})
+    return broker, DeliveredMessage(broker.get_actor("upload_file").message(**message.kwargs), None, 1, {})
 
 
 def test_a_message_goes_back_if_the_limiter_has_no_database(simulator: RunningSimulator, tmp_path: Path) -> None:
     """It may be that of a worker that died in an upload, whose job is not due for a quarter of an hour."""
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world, pytest.MonkeyPatch.context() as patched:
         broker, message = about_to_upload(world)
-        patched.setattr(Pacer, "take", away)
+        patched.setattr(RateLimiter, "acquire", away)
         with pytest.raises(StoreUnavailable) as raised:
             broker.emit_before("process_message", message)
         broker.emit_after("process_message", message, exception=raised.value)

@@ -25,7 +25,7 @@ FEW = 3
 
 @pytest.fixture
 def gateway(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Gateway]:
-    monkeypatch.setattr(uploads, "MOST_A_TOKEN", FEW)
+    monkeypatch.setattr(uploads, "MAX_PER_TOKEN", FEW)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as running:
         yield running
 

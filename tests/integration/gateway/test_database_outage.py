@@ -16,9 +16,9 @@ from domain.job.states import JobState
 from domain.wire.messages import Message
 from gateway.dependencies import host_now
 from gateway.publishing.publisher import EmbeddedPublisher
-from gateway.v1.documents.progress import CHECK_S, MOST_S
-from gateway.webhooks.rejections import Rejections
-from models.admin.rejected_webhooks import MOST_KEPT, counts, latest
+from gateway.v1.documents.progress import MAX_DURATION_S, TOKEN_CHECK_S
+from gateway.webhooks.rejections import RejectionLog
+from models.admin.rejected_webhooks import MAX_KEPT, count_rejections, latest_rejections
 from models.admin.tokens import Scope
 from models.db.database import open_database, transaction
 from models.jobs.records import get_job
@@ -61,7 +61,7 @@ def test_who_follows_a_job_is_told_the_rest_once_it_is_back(tmp_path: Path) -> N
             told = events(lines)
             assert next(told)["data"]["after"] == "received"
             clocks.is_away = True
-            clocks.seconds += CHECK_S
+            clocks.seconds += TOKEN_CHECK_S
             assert next(line for line in lines if line.startswith(":")) == ": keep-alive"
             clocks.is_away = False
             end(job, JobState.RECEIVED, JobState.CANCELLED)
@@ -73,14 +73,14 @@ def test_who_follows_a_job_for_long_comes_again(tmp_path: Path) -> None:
         with gateway.client(Scope.READ).stream("GET", f"/v1/documents/{job.job_id}/events", timeout=20) as answer:
             told = events(answer.iter_lines())
             assert next(told)["event"] == "step"
-            clocks.seconds += MOST_S
+            clocks.seconds += MAX_DURATION_S
             assert list(told) == []
         assert get_job(job.job_id).state == JobState.RECEIVED
 
 
 def test_an_event_that_can_not_be_kept_in_time_is_sent_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The provider waits for seconds only: 503 in time is better than an answer that nobody hears."""
-    monkeypatch.setattr("gateway.publishing.publisher.ANSWER_S", 0.2)
+    monkeypatch.setattr("gateway.publishing.publisher.SEND_TIMEOUT_S", 0.2)
     enqueued: list[Message] = []
 
     def embedded(pool: ThreadPoolExecutor) -> EmbeddedPublisher:
@@ -101,19 +101,19 @@ def test_rejected_webhooks_are_counted_once_it_is_back(tmp_path: Path) -> None:
     request.scope["headers"] = []
 
     async def note(reasons: dict[str, int]) -> None:
-        rejections = Rejections(pool, host_now)
+        rejections = RejectionLog(pool, host_now)
         for reason, count in reasons.items():
             for _ in range(count):
-                rejections.note(request, reason, job_id=str(uuid4()))
+                rejections.record(request, reason, job_id=str(uuid4()))
         open_database(AWAY)
-        await rejections.keep_waiting()
+        await rejections.flush()
         open_database(url)
-        await rejections.keep_waiting()
-        assert latest(1) == []
-        rejections.note(request, "last")
-        await rejections.keep_waiting()
+        await rejections.flush()
+        assert latest_rejections(1) == []
+        rejections.record(request, "last")
+        await rejections.flush()
 
     with state_of("sqlite", tmp_path) as url, worker_threads() as pool:
-        asyncio.run(note({"first": 2, "flood": MOST_KEPT}))
-        assert counts() == {"first": 2, "flood": MOST_KEPT, "last": 1}
-        assert [row.reason for row in latest(10)] == ["last"]
+        asyncio.run(note({"first": 2, "flood": MAX_KEPT}))
+        assert count_rejections() == {"first": 2, "flood": MAX_KEPT, "last": 1}
+        assert [row.reason for row in latest_rejections(10)] == ["last"]

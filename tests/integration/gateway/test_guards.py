@@ -21,7 +21,7 @@ from domain.errors import BadSetting
 from domain.money.budgets import parse_budget_key
 from domain.settings import Mode, Rate, read_settings
 from gateway.dependencies import Dependencies, host_now
-from gateway.http.auth import Rates
+from gateway.http.auth import TokenRateLimiter
 from gateway.http.problems import Problem
 from gateway.openapi.document import document
 from gateway.v1.admin.metrics import Metrics
@@ -102,12 +102,12 @@ def test_a_long_request_waits_for_others_of_its_token_for_seconds_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It is in memory meanwhile."""
-    monkeypatch.setattr("gateway.dependencies.READ_WAIT_S", 0.01)
+    monkeypatch.setattr("gateway.dependencies.PARSE_WAIT_S", 0.01)
     settings, asked = settings_of(), request()
     asked.context.bearer = Bearer(uuid4(), "one", Scope.READ, "default")
 
     async def ask(gateway: Dependencies) -> int:
-        await gateway.reading.take(str(asked.context.bearer.token_id))
+        await gateway.reading.acquire(str(asked.context.bearer.token_id))
         with pytest.raises(Problem) as refusal:
             await gateway.read(asked, 10_000, lambda: 1)
         assert (refusal.value.status_code, refusal.value.reason) == (503, "reading_busy")
@@ -164,13 +164,13 @@ def test_a_token_that_sends_too_much_waits_and_others_do_not(gateway: Gateway) -
 
 def test_a_rate_is_counted_anew_in_the_next_window() -> None:
     now = [9.5]
-    rates = Rates((Rate(2, 10), Rate(3, 60)), lambda: now[0])
+    rates = TokenRateLimiter((Rate(2, 10), Rate(3, 60)), lambda: now[0])
     token_id = uuid4()
-    assert [rates.wait_s(token_id) for _ in range(3)] == [0.0, 0.0, 0.5]
+    assert [rates.count_request(token_id) for _ in range(3)] == [0.0, 0.0, 0.5]
     now[0] = 10.0
-    assert rates.wait_s(token_id) == 50.0, "the longer window counts the refused one too"
+    assert rates.count_request(token_id) == 50.0, "the longer window counts the refused one too"
     now[0] = 60.0
-    assert rates.wait_s(token_id) == 0.0
+    assert rates.count_request(token_id) == 0.0
 
 
 @pytest.mark.parametrize(("options", "scheme"), [((), "http"), (("--proxy-headers", "127.0.0.1"), "https")])

@@ -24,14 +24,14 @@ import structlog
 import uvloop
 from pika.adapters.blocking_connection import BlockingChannel
 
-from domain.backoff import growing_wait_s
+from domain.backoff import backoff_s
 from domain.errors import StoreRefused, StoreUnavailable
-from domain.wire.messages import QUEUES, Message, admit
+from domain.wire.messages import QUEUES, Message, validate_message
 from gateway.dependencies import host_now
-from gateway.publishing.amqp_session import AmqpSession, Verdict, amqp_parameters
+from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameters
 from gateway.publishing.publisher import AmqpPublisher, EmbeddedPublisher, Publisher
 from models.db.database import open_database
-from models.jobs.records import accept_order, get_job
+from models.jobs.records import accept_submission, get_job
 from tests.support.database import an_order, state_of
 from tests.support.gateway_harness import RecordingPublisher, running_gateway, worker_threads
 from tests.support.system.servers import RabbitMQ, start_rabbitmq
@@ -103,7 +103,7 @@ async def refused(sending: Awaitable[None]) -> tuple[str, float]:
 def test_sent_message_is_in_its_queue(amqp_url: str) -> None:
     """Persistent, on disk at the broker, and as the queue's own rules admit it."""
     job_id = uuid4()
-    message = Message.nudge("ingest_result", datetime.now(UTC), {"tenant": "Bäckerei"}, job_id=job_id)
+    message = Message.for_actor("ingest_result", datetime.now(UTC), {"tenant": "Bäckerei"}, job_id=job_id)
 
     async def test() -> None:
         async with started(amqp_url) as publisher:
@@ -111,7 +111,7 @@ def test_sent_message_is_in_its_queue(amqp_url: str) -> None:
             [(properties, body)] = take_all(amqp_url)
             assert (properties.delivery_mode, properties.message_id) == (2, message.message_id)
             assert properties.headers.items() >= {"job_id": str(job_id), "tenant": "Bäckerei"}.items()
-            assert admit(body, QUEUE) == message
+            assert validate_message(body, QUEUE) == message
 
     run(test)
 
@@ -151,7 +151,7 @@ def test_many_at_once_arrive_once_each_in_bounded_numbers(amqp_url: str) -> None
             await sending
 
     run(test)
-    arrived = sorted(admit(body, QUEUE).message_id for _, body in take_all(amqp_url))
+    arrived = sorted(validate_message(body, QUEUE).message_id for _, body in take_all(amqp_url))
     assert arrived == sorted(message.message_id for message in messages)
     assert outstanding == 50
 
@@ -186,12 +186,12 @@ def test_refused_message_is_not_safe(fresh_amqp_url: str, management_url: str) -
                         await publisher.send(event())
                     except StoreUnavailable as error:
                         words = str(error)
-            assert Verdict.REFUSED.value in words
+            assert Outcome.REJECTED.value in words
             assert publisher.ready
             assert take_all(fresh_amqp_url)
             last = event()
             await sent_at_last(publisher, last)
-            assert [admit(body, QUEUE) for _, body in take_all(fresh_amqp_url)] == [last]
+            assert [validate_message(body, QUEUE) for _, body in take_all(fresh_amqp_url)] == [last]
 
     run(test)
 
@@ -208,8 +208,8 @@ def test_what_refuses_for_long_is_asked_over_a_new_connection(
     fresh_amqp_url: str, management_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """RabbitMQ may refuse a channel for as long as a node is away, though others lead its queues by then."""
-    monkeypatch.setattr("gateway.publishing.publisher.LASTING_S", 1.0)
-    monkeypatch.setattr("gateway.publishing.publisher.ANSWER_S", 0.2)
+    monkeypatch.setattr("gateway.publishing.publisher.RECONNECT_AFTER_S", 1.0)
+    monkeypatch.setattr("gateway.publishing.publisher.SEND_TIMEOUT_S", 0.2)
 
     async def test() -> None:
         with structlog.testing.capture_logs() as lines:
@@ -220,8 +220,8 @@ def test_what_refuses_for_long_is_asked_over_a_new_connection(
                 while not first.closed.done():
                     with suppress(StoreUnavailable):
                         await publisher.send(event())
-                    await publisher.send(Message.nudge("notify", datetime.now(UTC), delivery_id=uuid4()))
-                await publisher.send(Message.nudge("notify", datetime.now(UTC), delivery_id=uuid4()))
+                    await publisher.send(Message.for_actor("notify", datetime.now(UTC), delivery_id=uuid4()))
+                await publisher.send(Message.for_actor("notify", datetime.now(UTC), delivery_id=uuid4()))
         connected, reconnecting = ("info", None), ("warning", QUEUE)
         assert [(line["log_level"], line.get("queue")) for line in lines] == [connected, reconnecting, connected]
 
@@ -280,7 +280,7 @@ def test_waits_between_attempts_grow_and_scatter(unused_port: int) -> None:
         with structlog.testing.capture_logs() as lines:
             async with started(f"amqp://a:b@127.0.0.1:{unused_port}/x", ready=False):
                 await until(lambda: len(lines) >= 3)
-        expected = [growing_wait_s(tries, first_s=0.5, most_s=10.0, random=scatter) for tries in range(3)]
+        expected = [backoff_s(tries, first_s=0.5, max_s=10.0, random=scatter) for tries in range(3)]
         assert [line["wait_s"] for line in lines[:3]] == [round(wait_s, 1) for wait_s in expected]
         assert "ConnectionRefusedError" in lines[0]["reason"]
 
@@ -338,7 +338,7 @@ def test_outage_fails_at_once_and_is_over_by_itself(broker: RabbitMQ) -> None:
             await publisher.send(after)
 
     run(test)
-    assert [admit(body, QUEUE) for _, body in take_all(broker.url)] == [before, after]
+    assert [validate_message(body, QUEUE) for _, body in take_all(broker.url)] == [before, after]
 
 
 def test_unconfirmed_message_is_not_safe(broker: RabbitMQ) -> None:
@@ -414,7 +414,7 @@ def test_alarm_blocks_at_once_until_it_is_over(broker: RabbitMQ) -> None:
             await publisher.send(after)
 
     run(test)
-    assert [admit(body, QUEUE) for _, body in take_all(broker.url)] == [under_way, after]
+    assert [validate_message(body, QUEUE) for _, body in take_all(broker.url)] == [under_way, after]
 
 
 def test_broker_that_comes_later_is_found(broker: RabbitMQ) -> None:
@@ -450,7 +450,7 @@ def test_webhook_is_204_when_in_the_queue_and_503_while_there_is_none(broker: Ra
         asyncio.run(wait_until_ready(True))
         assert gateway.post_event(jobs[0]).status_code == 204
         [(_, body)] = take_all(broker.url)
-        assert admit(body, QUEUE).kwargs["job_id"] == jobs[0]
+        assert validate_message(body, QUEUE).kwargs["job_id"] == jobs[0]
         broker.stop_app()
         asyncio.run(wait_until_ready(False))
         answer = gateway.post_event(jobs[1])
@@ -461,7 +461,7 @@ def test_webhook_is_204_when_in_the_queue_and_503_while_there_is_none(broker: Ra
         broker.start_app()
         asyncio.run(wait_until_ready(True))
         assert gateway.post_event(jobs[2]).status_code == 204
-    assert [admit(body, QUEUE).kwargs["job_id"] for _, body in take_all(broker.url)] == [jobs[2]]
+    assert [validate_message(body, QUEUE).kwargs["job_id"] for _, body in take_all(broker.url)] == [jobs[2]]
 
 
 class NoScatter(Random):
@@ -512,10 +512,10 @@ def test_a_confirm_that_comes_after_the_end_hurts_nobody(amqp_url: str) -> None:
 
     async def test() -> None:
         session = await AmqpSession.open(amqp_parameters(amqp_url))
-        said: list[Verdict] = []
+        said: list[Outcome] = []
         session.publish(event(), event().encode(), said.append)
         await session.close()
-        assert said == [Verdict.LOST]
+        assert said == [Outcome.LOST]
         for multiple in (False, True):
             session._on_confirm(pika.frame.Method(1, pika.spec.Basic.Ack(1, multiple)))
 
@@ -532,7 +532,7 @@ def test_embedded_event_is_safe_by_a_commit(tmp_path: Path, was_s: int, due_s: i
     now = host_now()
     due_when_enqueued: list[datetime | None] = []
     with state_of("sqlite", tmp_path), worker_threads() as pool:
-        job = accept_order(an_order(), who="test", now=now, due_at=now + timedelta(seconds=was_s)).job
+        job = accept_submission(an_order(), who="test", now=now, due_at=now + timedelta(seconds=was_s)).job
 
         async def test() -> None:
             publisher = EmbeddedPublisher(

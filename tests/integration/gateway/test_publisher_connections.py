@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from domain.errors import StoreUnavailable
-from domain.wire.messages import admit
+from domain.wire.messages import validate_message
 from gateway.publishing.amqp_session import AmqpSession, amqp_parameters
 from gateway.publishing.publisher import AmqpPublisher
 from tests.integration.gateway.test_publisher import (
@@ -63,7 +63,7 @@ def test_nothing_is_sent_over_a_connection_that_is_ending(amqp_url: str) -> None
             await publisher.send(last)
 
     run(test)
-    assert [admit(body, QUEUE) for _, body in take_all(amqp_url)] == [last]
+    assert [validate_message(body, QUEUE) for _, body in take_all(amqp_url)] == [last]
 
 
 def test_who_waits_for_room_learns_that_the_connection_is_gone(amqp_url: str) -> None:

@@ -13,7 +13,7 @@ import pytest
 from falcon.testing import create_asgi_req
 
 from gateway.dependencies import host_now
-from gateway.http.middleware import check_token_again
+from gateway.http.middleware import recheck_token
 from models.admin.tokens import Scope, create_token, revoke_token
 from models.service_tables import Token
 from models.storage.store import Store
@@ -95,15 +95,15 @@ def test_a_token_that_expires_while_a_body_comes_orders_nothing(gateway: Gateway
 
 def test_a_body_of_whom_nobody_has_looked_at_is_a_mistake_of_ours() -> None:
     with pytest.raises(AttributeError, match="look_again"):
-        asyncio.run(check_token_again(create_asgi_req()))
+        asyncio.run(recheck_token(create_asgi_req()))
 
 
 class Slow(Store):
     """A store in which somebody revokes the token while a file is copied."""
 
-    def share(self, source: str, target: str) -> None:
+    def link(self, source: str, target: str) -> None:
         revoke()
-        super().share(source, target)
+        super().link(source, target)
 
 
 def test_a_token_that_goes_while_a_file_is_copied_orders_nothing(tmp_path: Path) -> None:

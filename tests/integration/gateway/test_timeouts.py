@@ -21,8 +21,8 @@ import pytest
 import uvicorn
 from uvicorn.server import ServerState
 
-from gateway.server.strict_http import MOST_AHEAD, StrictProtocol
-from gateway.server.timeouts import Patience
+from gateway.server.strict_http import MAX_PIPELINED, StrictProtocol
+from gateway.server.timeouts import ConnectionLimits
 from tests.support.database import state_of
 from tests.support.gateway_harness import EVENT, Gateway, RawConnection, running_gateway, settings_of, sign
 from tests.support.waiting import until
@@ -42,14 +42,16 @@ HALF_LOG_IN = (
     b"Content-Type: application/x-www-form-urlencoded\r\n\r\nt"
 )
 REFUSED_UPLOAD = b"POST /v1/documents HTTP/1.1\r\nHost: x\r\nContent-Length: 500000\r\n\r\n"
-SHORT = Patience(head_s=0.3, body_s=0.3, rest_s=0.3, unread_s=0.6, pause_s=0.3, look_s=0.02, bytes_per_s=1000)
+SHORT = ConnectionLimits(
+    head_s=0.3, body_s=0.3, drain_s=0.3, unread_s=0.6, idle_s=0.3, check_interval_s=0.02, bytes_per_s=1000
+)
 FORM = (
     b'--b\r\nContent-Disposition: form-data; name="file"; filename="a.txt"\r\n\r\n' + b"word " * 400 + b"\r\n--b--\r\n"
 )
 
 
 @contextmanager
-def serving(folder: Path, patience: Patience) -> Iterator[Gateway]:
+def serving(folder: Path, patience: ConnectionLimits) -> Iterator[Gateway]:
     settings = settings_of(LLAMAPARSE_WEBHOOK_SECRET="the-003-secret")
     with state_of("sqlite", folder), running_gateway(folder / "store", settings=settings, patience=patience) as gateway:
         yield gateway
@@ -124,7 +126,7 @@ def test_a_byte_now_and_then_buys_no_time(tmp_path: Path, said: bytes) -> None:
 
 def test_a_head_has_a_limit(tmp_path: Path) -> None:
     """Whether it comes at once or in pieces; a large one that is allowed still is."""
-    with serving(tmp_path, Patience()) as gateway:
+    with serving(tmp_path, ConnectionLimits()) as gateway:
         for pieces in (1, 50):
             with socket.create_connection(gateway.address) as connection:
                 connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\n")
@@ -142,7 +144,7 @@ def test_events_that_nobody_vouches_for_share_their_memory(tmp_path: Path) -> No
     """Twenty half-sent events of 8 MB: what is beyond 64 MiB is refused, and a right one gets in afterwards."""
     size = 7_000_000
     head = HALF_003.replace(b"5000000", b"%d" % (size + 10)).removesuffix(b"half")
-    with serving(tmp_path, Patience()) as gateway, ExitStack() as stack:
+    with serving(tmp_path, ConnectionLimits()) as gateway, ExitStack() as stack:
         connections = [stack.enter_context(socket.create_connection(gateway.address)) for _ in range(20)]
         for connection in connections:
             connection.sendall(head)
@@ -166,7 +168,7 @@ def test_events_that_nobody_vouches_for_share_their_memory(tmp_path: Path) -> No
 
 def test_an_upload_may_take_long_if_it_goes_on(tmp_path: Path) -> None:
     """2 KB with a token, at about 500 bytes a second where 250 are asked for; then at a tenth of that."""
-    patience = replace(SHORT, head_s=2.0, body_s=2.0, pause_s=2.0, bytes_per_s=250)
+    patience = replace(SHORT, head_s=2.0, body_s=2.0, idle_s=2.0, bytes_per_s=250)
     with serving(tmp_path, patience) as gateway:
         status, seconds = uploaded(gateway, pieces=20, pause_s=0.2)
         assert (status, seconds > patience.body_s) == (202, True)
@@ -192,7 +194,7 @@ def uploaded(gateway: Gateway, *, pieces: int, pause_s: float) -> tuple[int, flo
 )
 def test_the_longest_waiting_make_room(tmp_path: Path, half: bytes) -> None:
     """Of a hundred half-sent events twenty stay; events and uploads under way go through all the same."""
-    with serving(tmp_path, Patience(connections=20)) as gateway, ExitStack() as stack:
+    with serving(tmp_path, ConnectionLimits(connections=20)) as gateway, ExitStack() as stack:
         upload = stack.enter_context(RawConnection(gateway.address))
         head = f"POST /v1/documents HTTP/1.1\nHost: x\nAuthorization: Bearer {gateway.token()}\n"
         upload.send(f"{head}Content-Type: multipart/form-data; boundary=b\nContent-Length: {len(FORM)}", FORM[:100])
@@ -206,7 +208,7 @@ def test_the_longest_waiting_make_room(tmp_path: Path, half: bytes) -> None:
 
 def test_no_token_keeps_everybody_out(tmp_path: Path) -> None:
     """One has all connections but one, each for a body that never comes: others are served, and go on with theirs."""
-    with serving(tmp_path, Patience(connections=20)) as gateway, ExitStack() as stack:
+    with serving(tmp_path, ConnectionLimits(connections=20)) as gateway, ExitStack() as stack:
         upload = stack.enter_context(RawConnection(gateway.address))
         head = "POST /v1/documents HTTP/1.1\nHost: x\nExpect: 100-continue\nAuthorization: Bearer"
         form = f"Content-Type: multipart/form-data; boundary=b\nContent-Length: {len(FORM)}"
@@ -252,11 +254,11 @@ def is_held(port: int, peers_port: int) -> bool:
 @pytest.mark.parametrize("beyond", [0, 1, 500])
 def test_only_so_many_requests_may_be_sent_ahead(tmp_path: Path, beyond: int) -> None:
     """Each is kept until it is answered, and anybody can send them faster than that."""
-    with serving(tmp_path, Patience()) as gateway, socket.create_connection(gateway.address) as connection:
+    with serving(tmp_path, ConnectionLimits()) as gateway, socket.create_connection(gateway.address) as connection:
         ask = b"GET /healthz HTTP/1.1\r\nHost: x\r\n"
-        connection.sendall((ask + b"\r\n") * (MOST_AHEAD + beyond) + ask + b"Connection: close\r\n\r\n")
+        connection.sendall((ask + b"\r\n") * (MAX_PIPELINED + beyond) + ask + b"Connection: close\r\n\r\n")
         statuses = re.findall(rb"HTTP/1.1 (\d+)", everything(connection))
-    assert statuses == [b"200"] * (MOST_AHEAD + 1) + [b"429"] * bool(beyond)
+    assert statuses == [b"200"] * (MAX_PIPELINED + 1) + [b"429"] * bool(beyond)
 
 
 def test_only_so_many_bytes_may_be_sent_ahead() -> None:

@@ -18,8 +18,8 @@ from domain.job.results import decode_pages
 from domain.job.states import JobState
 from domain.wire.signatures import signature_003
 from gateway.dependencies import host_now
-from gateway.webhooks.rejections import MOST_SHOWN
-from models.admin.rejected_webhooks import Rejection, counts, keep, latest
+from gateway.webhooks.rejections import MAX_HEADER_CHARACTERS
+from models.admin.rejected_webhooks import Rejection, count_rejections, latest_rejections, record_rejections
 from models.admin.tokens import Scope
 from models.service_tables import RejectedWebhook
 from tests.support.database import KINDS, state_of
@@ -151,11 +151,11 @@ def test_what_is_signed_and_impossible_changes_nothing_and_is_kept(
 
 def test_the_last_thousand_are_kept_and_all_are_counted(gateway: Gateway) -> None:
     for part in range(3):
-        one = [Rejection(host_now(), "/r", f"reason_{part}", said={"number": number}) for number in range(400)]
-        keep(one, {"dropped": 5})
+        one = [Rejection(host_now(), "/r", f"reason_{part}", payload={"number": number}) for number in range(400)]
+        record_rejections(one, {"dropped": 5})
     assert RejectedWebhook.select().count() == 1000
-    assert [row.said["number"] for row in latest(2)] == [399, 398]
-    assert counts() == {"dropped": 15, "reason_0": 400, "reason_1": 400, "reason_2": 400}
+    assert [row.said["number"] for row in latest_rejections(2)] == [399, 398]
+    assert count_rejections() == {"dropped": 15, "reason_0": 400, "reason_1": 400, "reason_2": 400}
     said = gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected?limit=3").json()
     assert len(said["items"]) == 3
     assert gateway.client(Scope.READ).get("/v1/webhooks/rejected").status_code == 403
@@ -163,9 +163,9 @@ def test_the_last_thousand_are_kept_and_all_are_counted(gateway: Gateway) -> Non
 
 
 def test_a_flood_pushes_out_its_own_kind(gateway: Gateway) -> None:
-    keep([Rejection(host_now(), "/r", "no_such_parse", said={"provider_job_id": "pjb-1"})])
+    record_rejections([Rejection(host_now(), "/r", "no_such_parse", payload={"provider_job_id": "pjb-1"})])
     for _ in range(3):
-        keep([Rejection(host_now(), "/r", "signature_wrong")] * 500)
+        record_rejections([Rejection(host_now(), "/r", "signature_wrong")] * 500)
     items = gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected?limit=1000").json()["items"]
     assert Counter(item["reason"] for item in items) == {"signature_wrong": 999, "no_such_parse": 1}
     assert items[-1]["said"] == {"provider_job_id": "pjb-1"}
@@ -176,7 +176,7 @@ def test_of_many_headers_the_first_are_kept(gateway: Gateway) -> None:
     headers = {f"X-{number}": "x" * 400 for number in range(30)}
     assert gateway.post_event(str(uuid4()), signature="forged", headers=headers).status_code == 401
     (item,) = rejected(gateway, 1)["items"]
-    assert 3000 < sum(len(name) + len(value) for name, value in item["headers"]) <= MOST_SHOWN
+    assert 3000 < sum(len(name) + len(value) for name, value in item["headers"]) <= MAX_HEADER_CHARACTERS
 
 
 def test_a_result_that_comes_after_the_end_is_not_stored(gateway: Gateway, publisher: RecordingPublisher) -> None:

@@ -21,7 +21,7 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import transaction
 from models.jobs import records
 from models.jobs.cancel import cancel_job
-from models.jobs.redo import open_retry, redone_by
+from models.jobs.redo import create_retry, find_replacement
 from models.money import budgets, ledger_check
 from models.tables import Attempt, Delivery, Job
 from tests.support.database import KINDS, state_of
@@ -44,7 +44,7 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
     with state_of(request.param, tmp_path), world_of(simulator, tmp_path, PARSEGATE_BUDGET_TIMEZONE=zone) as built:
         budgets.set_budget(GLOBAL_DAY, Millicredits(10_000), who="test", now=built.now(), zone=zone_of(built))
         yield built
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def zone_of(world: World) -> Any:
@@ -56,11 +56,11 @@ def cancelled(world: World, job: Job) -> Job:
 
 
 def held(world: World) -> int:
-    return int(budgets.balance(GLOBAL_DAY, world.now(), zone_of(world)).reserved)
+    return int(budgets.get_balance(GLOBAL_DAY, world.now(), zone_of(world)).reserved)
 
 
 def spent(world: World) -> int:
-    return int(budgets.balance(GLOBAL_DAY, world.now(), zone_of(world)).spent)
+    return int(budgets.get_balance(GLOBAL_DAY, world.now(), zone_of(world)).spent)
 
 
 def goes_on(world: World, seconds: int) -> None:
@@ -202,8 +202,8 @@ def test_a_retry_is_a_new_job_and_asking_twice_makes_one(world: World) -> None:
     with transaction():
         Job.update(user_metadata={"a": "b"}).where(Job.job_id == job.job_id).execute()
     job = records.get_job(job.job_id)
-    again = open_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
-    twice = open_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
+    again = create_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
+    twice = create_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
     assert again.job_id == twice.job_id != job.job_id
     own = (
         *("document_id", "tenant", "tier", "options", "tags", "priority"),
@@ -212,38 +212,38 @@ def test_a_retry_is_a_new_job_and_asking_twice_makes_one(world: World) -> None:
     assert [getattr(again, name) for name in own] == [getattr(job, name) for name in own]
     assert (again.redoes, again.mode, again.tags, again.priority) == (job.job_id, "mock", ["a"], 3)
     assert world.run_until(again).state == JobState.COMPLETED
-    assert redone_by(job) == again
-    assert open_retry(job, who="me", token=None, now=world.now(), due_at=world.now()) == again
+    assert find_replacement(job) == again
+    assert create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()) == again
     with raises_reason(OrderConflict, "nothing_to_retry"):
-        open_retry(records.get_job(again.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+        create_retry(records.get_job(again.job_id), who="me", token=None, now=world.now(), due_at=world.now())
 
 
 def test_a_document_has_one_job_at_a_time_whichever_is_retried(world: World) -> None:
     first = cancelled(world, world.order_sample())
-    second = open_retry(first, who="me", token=None, now=world.now(), due_at=world.now())
+    second = create_retry(first, who="me", token=None, now=world.now(), due_at=world.now())
     second = cancelled(world, second)
-    third = open_retry(second, who="me", token=None, now=world.now(), due_at=world.now())
-    assert open_retry(first, who="me", token=None, now=world.now(), due_at=world.now()) == third
+    third = create_retry(second, who="me", token=None, now=world.now(), due_at=world.now())
+    assert create_retry(first, who="me", token=None, now=world.now(), due_at=world.now()) == third
     cancelled(world, third)
     world.mode = Mode.MOCK
-    last = world.run_until(open_retry(first, who="me", token=None, now=world.now(), due_at=world.now()))
+    last = world.run_until(create_retry(first, who="me", token=None, now=world.now(), due_at=world.now()))
     assert (last.state, last.redoes) == (JobState.COMPLETED, third.job_id)
-    assert {redone_by(job) for job in (first, second, third)} == {last}
+    assert {find_replacement(job) for job in (first, second, third)} == {last}
 
 
 def test_nothing_is_retried_that_may_still_be_billed(world: World) -> None:
     job = cancelled(world, world.run_until(world.order_sample(), JobState.PARSING))
     with raises_reason(OrderConflict, "attempt_open"):
-        open_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
+        create_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
     goes_on(world, 30)
-    assert open_retry(job, who="me", token=None, now=world.now(), due_at=world.now()).state == JobState.RECEIVED
+    assert create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()).state == JobState.RECEIVED
     with raises_reason(OrderConflict, "nothing_to_retry"):
-        open_retry(world.order_sample(), who="me", token=None, now=world.now(), due_at=world.now())
+        create_retry(world.order_sample(), who="me", token=None, now=world.now(), due_at=world.now())
 
 
 def test_a_clock_that_went_back_makes_no_second_job(world: World) -> None:
     """As after a failover to a database whose time is behind."""
     job, earlier = cancelled(world, world.order_sample()), world.now() - timedelta(hours=1)
-    again, twice = (open_retry(job, who="me", token=None, now=earlier, due_at=earlier) for _ in range(2))
+    again, twice = (create_retry(job, who="me", token=None, now=earlier, due_at=earlier) for _ in range(2))
     assert again.job_id == twice.job_id != job.job_id
-    assert records.latest_job_of(job.document_id) == again
+    assert records.latest_job(job.document_id) == again

@@ -16,14 +16,14 @@ import pytest
 from pydantic import SecretStr
 from standardwebhooks.webhooks import Webhook, WebhookVerificationError
 
-from actors.results.fetch import parsed_document
+from actors.results.fetch import to_parsed_document
 from actors.scheduler.loop import sweep
 from actors.steps.notify import notify
-from actors.steps.retry import try_again
+from actors.steps.retry import retry_job
 from actors.steps.submit import fetch_source
 from domain.errors import CallRefused, OddAnswer
 from domain.job.states import AttemptState, JobState
-from domain.job.submission import Order, raw_path
+from domain.job.submission import Submission, raw_path
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from domain.money.settlement import Bill
@@ -58,7 +58,7 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         world_of(simulator, tmp_path, PARSEGATE_STUCK_AFTER_SECONDS="600", PARSEGATE_USAGE_WAIT_SECONDS="900") as built,
     ):
         yield built
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def pass_time(world: World, minutes: int) -> None:
@@ -169,11 +169,11 @@ TEXT = {"pages": [{"page_number": 1, "text": "a"}]}
 )
 def test_half_a_result_is_none(parts: dict[str, Any], words: str) -> None:
     with pytest.raises(OddAnswer, match=words):
-        parsed_document(ParseResult.model_validate({"job": JOB, **parts}), "agentic")
+        to_parsed_document(ParseResult.model_validate({"job": JOB, **parts}), "agentic")
 
 
 def test_fast_needs_no_markdown() -> None:
-    parsed = parsed_document(ParseResult.model_validate({"job": JOB, "text": TEXT}), "fast")
+    parsed = to_parsed_document(ParseResult.model_validate({"job": JOB, "text": TEXT}), "fast")
     assert [page.text for page in parsed.pages] == ["a"]
 
 
@@ -299,10 +299,10 @@ def test_a_worker_that_was_frozen_leaves_the_next_attempt_alone(world: World) ->
     def pay_again() -> None:
         given_up = attempts.get_attempt(first.attempt_id)
         services, now = replace(world.services, clock=steady), steady()
-        try_again(
+        retry_job(
             services, records.get_job(job.job_id), given_up, AttemptState.NEVER_MADE, Bill(ZERO), why="not listed"
         )
-        following = attempts.attempt_under_way(job.job_id)
+        following = attempts.active_attempt(job.job_id)
         assert following is not None
         assert attempts.step_attempt(
             following, AttemptState.OPEN, AttemptState.SUBMITTING, why="paid call", now=now, submitted_at=now
@@ -356,7 +356,7 @@ def ordered_in_store(world: World, store: Path, user_id: UUID, document_id: UUID
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("A note.")
     said = {"document_id": by or document_id, "user_id": user_id, "source": path.as_uri()}
-    return records.get_job(world.submit(Order.model_validate(said)).job_id)
+    return records.get_job(world.submit(Submission.model_validate(said)).job_id)
 
 
 @pytest.mark.parametrize("place", ["store", "moved", "../elsewhere"])

@@ -14,7 +14,7 @@ import pytest
 
 from actors.context import LEASE
 from actors.scheduler.loop import sweep
-from actors.startup import probe
+from actors.startup import check_storage
 from actors.steps.send import start_parse
 from domain.errors import OddAnswer, OrderConflict
 from domain.job.states import AttemptState, JobState, Provenance
@@ -25,7 +25,7 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.admin import rejected_webhooks
 from models.jobs import attempts, records
 from models.jobs.cancel import cancel_job
-from models.jobs.redo import open_retry
+from models.jobs.redo import create_retry
 from models.tables import Attempt, Delivery, Job, Result
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
 from tests.support.database import KINDS, an_order, state_of
@@ -75,7 +75,7 @@ def test_repeated_and_stale_messages_change_nothing(world: World) -> None:
     job = world.run_until(world.submit(order))
     steps = [(step.before, step.after) for step in records.history(job.job_id)]
     for actor in ("fetch_source", "check_budget", "upload_file", "start_parse", "search_in_doubt", "ingest_result"):
-        world.services.nudge(actor, job_id=job.job_id)
+        world.services.enqueue(actor, job_id=job.job_id)
     world.submit(order)
     world.drain()
     assert [(step.before, step.after) for step in records.history(job.job_id)] == steps
@@ -124,8 +124,8 @@ def until_made(world: World) -> None:
 
 def test_who_waits_for_the_store_sees_that_it_is_back(world: World) -> None:
     """By writing: a database that is full still answers."""
-    probe(world.services)
-    probe(world.services)
+    check_storage(world.services)
+    check_storage(world.services)
 
 
 def test_what_was_never_made_is_paid_after_a_clean_listing_only(world: World) -> None:
@@ -135,7 +135,7 @@ def test_what_was_never_made_is_paid_after_a_clean_listing_only(world: World) ->
     world.faults(create_500_before=0.0, html_error=1.0)
     for _ in range(5):
         world.ahead += timedelta(minutes=5)
-        world.services.nudge("search_in_doubt", job_id=job.job_id)
+        world.services.enqueue("search_in_doubt", job_id=job.job_id)
         world.drain()
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
     assert "list" in (records.get_job(job.job_id).message or "")
@@ -151,7 +151,7 @@ def test_within_the_doubt_time_a_clean_listing_proves_nothing(world: World) -> N
     world.faults(create_500_before=1.0)
     job = world.run_until(world.order_file(put(world)), JobState.IN_DOUBT)
     world.faults(create_500_before=0.0)
-    world.services.nudge("search_in_doubt", job_id=job.job_id)
+    world.services.enqueue("search_in_doubt", job_id=job.job_id)
     world.drain()
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
 
@@ -164,7 +164,7 @@ def test_a_job_that_is_made_five_seconds_after_its_504_is_paid_once(tmp_path: Pa
             job = world.run_until(world.order_file(put(world)), JobState.IN_DOUBT)
             world.faults(create_504_late_job=0.0)
             while not world.stats()["jobs_created"]:
-                world.services.nudge("search_in_doubt", job_id=job.job_id)
+                world.services.enqueue("search_in_doubt", job_id=job.job_id)
                 world.drain()
             assert world.run_until(job).state == JobState.COMPLETED
             assert [attempt.number for attempt in Attempt.select()] == [1]
@@ -178,7 +178,7 @@ def test_a_retry_has_the_result_that_came_too_late(world: World, monkeypatch: py
     job = world.run_until(world.order_file(put(world)), JobState.PARSING)
     world.until_completed_there()
     cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
-    while attempts.attempt_under_way(job.job_id) is not None:
+    while attempts.active_attempt(job.job_id) is not None:
         world.ahead += timedelta(seconds=1)
         sweep(world.services)
         world.drain()
@@ -191,7 +191,7 @@ def test_a_retry_has_the_result_that_came_too_late(world: World, monkeypatch: py
 
     monkeypatch.setattr(LlamaParseClient, "get_job", odd_at_first)
     now = world.now()
-    again = world.run_until(open_retry(records.get_job(job.job_id), who="me", token=None, now=now, due_at=now))
+    again = world.run_until(create_retry(records.get_job(job.job_id), who="me", token=None, now=now, due_at=now))
     assert (again.state, again.provenance, again.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
     assert ONE_PAGE.snippet in markdown_of(world, again)
     assert world.stats()["jobs_created"] == 1
@@ -235,7 +235,7 @@ def test_the_doubt_begins_when_the_answer_is_lost(world: World) -> None:
     lost_at = attempts.in_doubt_since(attempt)
     for seconds, in_doubt in ((-30, True), (0, False)):
         world.ahead += lost_at + timedelta(seconds=world.services.settings.doubt_seconds + seconds) - world.now()
-        world.services.nudge("search_in_doubt", job_id=job.job_id)
+        world.services.enqueue("search_in_doubt", job_id=job.job_id)
         world.drain()
         assert (records.get_job(job.job_id).state == JobState.IN_DOUBT) == in_doubt
 
@@ -251,7 +251,7 @@ def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world:
     ingest(world, job.job_id, foreign)
     ingest(world, job.job_id, "pjb-nobody")
     assert (records.get_job(job.job_id).state, records.get_job(job.job_id).due_at) == (JobState.IN_DOUBT, due_at)
-    assert rejected_webhooks.counts() == {"not_this_attempts_job": 1}
+    assert rejected_webhooks.count_rejections() == {"not_this_attempts_job": 1}
     provider = world.services.provider
     assert provider is not None
     own = next(
@@ -265,9 +265,9 @@ def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world:
     ingest(world, job.job_id, own)
     ingest(world, job.job_id, foreign)
     ingest(world, UUID(int=7), own)
-    assert rejected_webhooks.counts() == {"no_such_parse": 1, "not_this_attempts_job": 1, "unknown_job": 1}
-    assert {row.body_sha256 for row in rejected_webhooks.latest(10)} == {BODY_SHA256}
-    said = rejected_webhooks.latest(1)[0]
+    assert rejected_webhooks.count_rejections() == {"no_such_parse": 1, "not_this_attempts_job": 1, "unknown_job": 1}
+    assert {row.body_sha256 for row in rejected_webhooks.latest_rejections(10)} == {BODY_SHA256}
+    said = rejected_webhooks.latest_rejections(1)[0]
     assert (said.route, said.job_id, said.said["provider_job_id"]) == (
         *("/webhooks/llamaparse/{job_id}", str(UUID(int=7)), own),
     )
@@ -279,11 +279,11 @@ def test_an_event_about_what_was_never_sent_is_kept_and_changes_nothing(world: W
     world.mode = Mode.MOCK if provenance is Provenance.MOCK else Mode.REAL
     options = {} if provenance is Provenance.CACHED else {"disable_cache": True}
     job = world.order_file(put(world), options=options)
-    while (attempt := attempts.attempt_under_way(job.job_id)) is None:
+    while (attempt := attempts.active_attempt(job.job_id)) is None:
         world.handle(world.queue.popleft())
     assert (attempt.provenance, attempt.state) == (provenance, AttemptState.OPEN)
     ingest(world, job.job_id, "pjb-nobody")
-    (kept,) = rejected_webhooks.latest(10)
+    (kept,) = rejected_webhooks.latest_rejections(10)
     assert (kept.reason, kept.job_id, kept.said["provider_job_id"]) == ("no_such_parse", str(job.job_id), "pjb-nobody")
     ended = world.run_until(job)
     assert (ended.state, ended.provenance) == (JobState.COMPLETED, provenance)

@@ -9,13 +9,13 @@ from datetime import timedelta
 import httpx
 import pytest
 
-from actors.recovery.in_doubt import PAID_CALL_S, recover, search_in_doubt
+from actors.recovery.in_doubt import MAX_CREATE_CALL_S, recover_after_restart, search_in_doubt
 from actors.scheduler.loop import sweep
 from actors.steps.send import start_parse, upload_file
 from domain.job.states import AttemptState, JobState
 from domain.wire.events import EventType
 from domain.wire.messages import EventMessage
-from models.admin.runtime_settings import Cached, read_account
+from models.admin.runtime_settings import Cached, read_exhausted
 from models.jobs import attempts, records
 from models.tables import Attempt, Delivery, Drift, History, Job
 from tests.support.database import an_order
@@ -40,7 +40,7 @@ def go_on(world: World, minutes: int = 10) -> None:
 
 
 def states(job: Job) -> list[str]:
-    return [attempt.state for attempt in attempts.attempts_of(job.job_id)]
+    return [attempt.state for attempt in attempts.for_job(job.job_id)]
 
 
 # During the paid call
@@ -50,9 +50,9 @@ def given_up(world: World, job: Job) -> Callable[[], None]:
     """Others look for an attempt, prove that it was never made, and open the next one."""
 
     def give_up() -> None:
-        world.ahead += timedelta(seconds=PAID_CALL_S)
+        world.ahead += timedelta(seconds=MAX_CREATE_CALL_S)
         search_in_doubt(world.services, job.job_id)
-        world.ahead += timedelta(seconds=PAID_CALL_S + world.services.settings.doubt_seconds)
+        world.ahead += timedelta(seconds=MAX_CREATE_CALL_S + world.services.settings.doubt_seconds)
         search_in_doubt(world.services, job.job_id)
         assert states(job) == [AttemptState.NEVER_MADE, AttemptState.OPEN]
 
@@ -92,7 +92,7 @@ def test_a_job_that_was_found_before_its_call_had_no_answer_is_not_in_doubt(worl
 
     def found(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", PARSE):
-            world.ahead += timedelta(seconds=PAID_CALL_S)
+            world.ahead += timedelta(seconds=MAX_CREATE_CALL_S)
             search_in_doubt(world.services, job.job_id)
             assert records.get_job(job.job_id).state == JobState.PARSING
             each.status, each.said = 500, {"detail": "too late"}
@@ -110,7 +110,7 @@ def test_a_refusal_that_comes_after_the_doubt_has_begun_leaves_the_word_to_the_l
 
     def refuse(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", PARSE):
-            world.ahead += timedelta(seconds=PAID_CALL_S)
+            world.ahead += timedelta(seconds=MAX_CREATE_CALL_S)
             search_in_doubt(world.services, job.job_id)
             each.status, each.said = 422, {"detail": "no such version"}
 
@@ -136,7 +136,7 @@ def test_the_only_process_looks_at_once_for_what_the_last_one_was_paying_for(wor
     job = reserved(world)
 
     def start_anew() -> None:
-        recover(world.services)
+        recover_after_restart(world.services)
         sweep(world.services)
         world.drain()
         assert records.get_job(job.job_id).state == JobState.PARSING
@@ -184,7 +184,7 @@ def test_two_who_hear_at_once_that_the_account_is_empty_tell_it_once(world: Worl
     while [message.actor_name for message in world.queue] != ["upload_file"] * 2:
         world.handle(world.queue.popleft())
     world.queue.clear()
-    other = replace(world.services, account=Cached(read_account))
+    other = replace(world.services, account=Cached(read_exhausted))
 
     def refuse(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES):

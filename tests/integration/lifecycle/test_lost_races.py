@@ -18,7 +18,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from models.db.database import transaction
 from models.jobs import attempts, batches, records
-from models.jobs.redo import open_retry
+from models.jobs.redo import create_retry
 from models.money import budgets, thresholds
 from models.storage import erasures
 from models.tables import Attempt, Budget, Job, LedgerEntry
@@ -43,13 +43,13 @@ def erase(job: Job) -> None:
 
 
 def retry(job: Job) -> Job:
-    return open_retry(records.get_job(job.job_id), who="me", token=None, now=NOW, due_at=NOW)
+    return create_retry(records.get_job(job.job_id), who="me", token=None, now=NOW, due_at=NOW)
 
 
 def test_a_job_that_ends_as_its_batch_is_cancelled_stays_as_it_ended() -> None:
-    order = batches.BatchOrder(uuid4(), "t", [an_order(tenant="t") for _ in range(3)], "same", uuid4())
-    batches.open_batch(order, who="me", now=NOW)
-    first, *others = batches.jobs_of(order.batch_id)
+    order = batches.BatchSubmission(uuid4(), "t", [an_order(tenant="t") for _ in range(3)], "same", uuid4())
+    batches.create_batch(order, who="me", now=NOW)
+    first, *others = batches.list_batch_jobs(order.batch_id)
     overtaken(
         lambda: batches.cancel_batch(order.batch_id, who="me", now=NOW, instance="t", exchange=False),
         lambda: end(first, JobState.RECEIVED, JobState.REJECTED),
@@ -78,7 +78,7 @@ def test_a_threshold_is_told_by_one_of_two() -> None:
 
     def take() -> None:
         with transaction():
-            found = thresholds.take_crossed((50, 80), [f"{datetime.now(UTC):%Y-%m-%d}"], datetime.now(UTC))
+            found = thresholds.claim_crossed((50, 80), [f"{datetime.now(UTC):%Y-%m-%d}"], datetime.now(UTC))
             told.extend(percent for one in found for percent in one.percents)
 
     overtaken(take, take)
@@ -112,9 +112,9 @@ def test_a_document_that_is_ordered_again_is_not_too_old() -> None:
     job = a_job(NOW)
     end(job, JobState.RECEIVED, JobState.CANCELLED)
     until = datetime.now(UTC) + timedelta(days=1)
-    assert erasures.find_aged(until, 10) == [job.document_id]
+    assert erasures.find_expired(until, 10) == [job.document_id]
     assert not overtaken(
-        lambda: erasures.open_aged_erasure(job.document_id, until, why="30 days", now=NOW), lambda: retry(job)
+        lambda: erasures.open_expired_erasure(job.document_id, until, why="30 days", now=NOW), lambda: retry(job)
     )
     assert records.get_job(job.job_id).document.deleted_at is None
 
@@ -148,7 +148,7 @@ def test_who_ends_an_erasure_and_who_reopens_it_do_not_wait_for_each_other() -> 
 
 def test_a_job_takes_two_steps_while_its_deletion_waits_for_it() -> None:
     """At a row's second change PostgreSQL checks its foreign keys, and wants a lock on the document for that."""
-    job = records.accept_order(an_order(), who="me", now=NOW, due_at=NOW).job
+    job = records.accept_submission(an_order(), who="me", now=NOW, due_at=NOW).job
 
     def step(before: JobState, after: JobState) -> None:
         assert records.step(job.job_id, before, after, who="me", why="on", now=NOW, due_at=NOW)

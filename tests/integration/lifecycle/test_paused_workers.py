@@ -16,11 +16,11 @@ import pytest
 from actors.results.ingest import ingest_result
 from actors.results.ingest_003 import ingest_003
 from actors.steps.budget_check import check_budget
-from actors.steps.parse_locally import parse_here
-from actors.steps.retry import try_again
-from actors.steps.reuse import finish_reuse, reuse_here
+from actors.steps.parse_locally import parse_locally
+from actors.steps.retry import retry_job
+from actors.steps.reuse import finish_reuse, reuse_result
 from actors.steps.send import start_parse, upload_file
-from actors.steps.submit import MOST_TRIES, fetch_source
+from actors.steps.submit import MAX_FETCH_TRIES, fetch_source
 from domain.errors import OddAnswer, SourceUnavailable
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.results import encode_pages
@@ -32,7 +32,7 @@ from domain.wire.messages import STAGED_003, Event003Message, EventMessage
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts, queue, records
-from models.jobs.records import Content
+from models.jobs.records import StoredFile
 from models.money import budgets, ledger_check
 from models.tables import Attempt, Document, Job
 from parsegate.demo.documents import SAMPLES, sample_path
@@ -46,7 +46,7 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
     zone = noon_zone()
     with state_of(request.param, tmp_path), world_of(simulator, tmp_path, PARSEGATE_BUDGET_TIMEZONE=zone) as made:
         yield made
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 @pytest.fixture
@@ -54,14 +54,14 @@ def meanwhile(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[], object]
     """Let others act at the last moment before this process owns its job."""
 
     def freeze(others: Callable[[], object]) -> None:
-        owning = records.owning
+        owning = records.lock_job
 
         def late(job_id: UUID) -> AbstractContextManager[Job]:
-            monkeypatch.setattr(records, "owning", owning)
+            monkeypatch.setattr(records, "lock_job", owning)
             others()
             return owning(job_id)
 
-        monkeypatch.setattr(records, "owning", late)
+        monkeypatch.setattr(records, "lock_job", late)
 
     return freeze
 
@@ -87,7 +87,7 @@ def reserved(world: World, job: Job) -> tuple[Job, Attempt]:
     """A job that waits for its paid call, or its copy, as a process has read it."""
     while records.get_job(job.job_id).state != JobState.RESERVED:
         world.handle(world.queue.popleft())
-    attempt = attempts.attempt_under_way(job.job_id)
+    attempt = attempts.active_attempt(job.job_id)
     assert attempt is not None
     return records.get_job(job.job_id), attempt
 
@@ -95,13 +95,13 @@ def reserved(world: World, job: Job) -> tuple[Job, Attempt]:
 def admitted_anew(world: World, attempt: Attempt) -> Attempt:
     """The budget had no room any more for what was reserved; then it had, for the next attempt."""
     now = world.now()
-    with records.owning(attempt.job_id) as job:
+    with records.lock_job(attempt.job_id) as job:
         before, after = JobState.RESERVED, JobState.DEFERRED
         assert records.step(job.job_id, before, after, who="another", why="no room", now=now, due_at=now)
         assert attempts.never_made(attempt, AttemptState.OPEN, why="not sent", now=now)
-        queue.enqueue_again(job)
+        queue.requeue(job)
     check_budget(world.services, attempt.job_id)
-    following = attempts.attempt_under_way(attempt.job_id)
+    following = attempts.active_attempt(attempt.job_id)
     assert following is not None
     assert following.attempt_id != attempt.attempt_id
     return following
@@ -119,7 +119,7 @@ def test_who_would_parse_here_leaves_the_next_attempt_alone(
 ) -> None:
     job, attempt = reserved(world, order(world))
     meanwhile(lambda: admitted_anew(world, attempt))
-    parse_here(world.services, job, attempt, why="the provider is down")
+    parse_locally(world.services, job, attempt, why="the provider is down")
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job)
 
@@ -131,7 +131,7 @@ def test_who_would_give_a_copy_leaves_the_next_attempt_alone(
     job, attempt = reserved(world, order(world))
     assert attempt.provenance == Provenance.CACHED
     meanwhile(lambda: admitted_anew(world, attempt))
-    reuse_here(world.services, job, attempt)
+    reuse_result(world.services, job, attempt)
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job)
 
@@ -188,11 +188,11 @@ def test_a_failure_of_an_earlier_attempt_does_not_fail_the_next_one(
     """A signed 003 event says that the parse failed, and the provider that it may be sent again."""
     world.faults(job_stuck=1.0)
     job = world.run_until(order(world), JobState.PARSING)
-    attempt = attempts.attempt_under_way(job.job_id)
+    attempt = attempts.active_attempt(job.job_id)
     assert attempt is not None
     world.faults(job_stuck=0.0)
     meanwhile(
-        lambda: try_again(world.services, job, attempt, AttemptState.FAILED, Bill(ZERO), why="it failed by itself")
+        lambda: retry_job(world.services, job, attempt, AttemptState.FAILED, Bill(ZERO), why="it failed by itself")
     )
     said = {"job_id": job.job_id, "parse_job_id": attempt.provider_job_id, "status": "failed", "error": "TIMEOUT"}
     ingest_003(world.services, Event003Message.model_validate(said))
@@ -219,7 +219,7 @@ def sent(world: World) -> tuple[Job, Attempt]:
     world.faults(job_stuck=1.0)
     job = world.run_until(order(world), JobState.PARSING)
     world.faults(job_stuck=0.0)
-    attempt = attempts.attempt_under_way(job.job_id)
+    attempt = attempts.active_attempt(job.job_id)
     assert attempt is not None
     return job, attempt
 
@@ -230,7 +230,7 @@ def sent_again(world: World, job: Job, attempt: Attempt) -> Callable[[], object]
     def others() -> None:
         assert world.services.provider is not None
         world.services.provider.cancel_job(str(attempt.provider_job_id))
-        try_again(world.services, job, attempt, AttemptState.CANCELLED, Bill(ZERO), why="cancelled there")
+        retry_job(world.services, job, attempt, AttemptState.CANCELLED, Bill(ZERO), why="cancelled there")
         world.faults(job_stuck=1.0)
         world.run_until(job, JobState.PARSING)
         world.faults(job_stuck=0.0)
@@ -280,13 +280,13 @@ def test_who_finishes_a_copy_leaves_the_next_attempt_alone(world: World, monkeyp
     assert attempts.begin_ingest(attempt, JobState.RESERVED, who="another", why="a copy", now=now, due_at=now)
     found = records.get_job(job.job_id)
     Job.update(work_key=None).execute()
-    with records.owning(job.job_id) as owned:
+    with records.lock_job(job.job_id) as owned:
         before, after = JobState.INGESTING, JobState.DEFERRED
         assert attempts.never_made(attempt, AttemptState.OPEN, why="its source was deleted", now=now)
         assert records.step(job.job_id, before, after, who="another", why="parsed after all", now=now, due_at=now)
-        queue.enqueue_again(owned, reused_from=None)
+        queue.requeue(owned, reused_from=None)
     world.run_until(found, JobState.PARSING)
-    following = attempts.attempt_under_way(job.job_id)
+    following = attempts.active_attempt(job.job_id)
     assert following is not None
     assert attempts.begin_ingest(following, JobState.PARSING, who="another", why="a result", now=now, due_at=now)
     read_before(monkeypatch, records, "get_job", found)
@@ -314,9 +314,9 @@ def test_a_source_that_another_message_has_fetched_does_not_fail_the_job(
     """The last try finds no answer."""
     job = records.get_job(order(world).job_id)
     world.queue.clear()
-    content = Content(job.document.raw_sha256 or "", job.document.raw_bytes or 0)
+    content = StoredFile(job.document.raw_sha256 or "", job.document.raw_bytes or 0)
     Document.update(raw_sha256=None, raw_bytes=None).execute()
-    Job.update(tries=MOST_TRIES - 1).execute()
+    Job.update(tries=MAX_FETCH_TRIES - 1).execute()
 
     def away(*source: object, **said: object) -> NoReturn:
         records.record_content(job, content, due_at=world.now())

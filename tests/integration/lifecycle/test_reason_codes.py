@@ -7,12 +7,12 @@ from uuid import uuid4
 
 import pytest
 
-from actors.steps.send import MOST_UPLOADS, start_parse, upload_file
+from actors.steps.send import MAX_MISSING_FILE_REUPLOADS, start_parse, upload_file
 from domain.job.states import AttemptState, JobState
-from domain.ratelimit.policy import Route, limits_of
+from domain.ratelimit.policy import Route, configured_limits
 from gateway.dependencies import host_now
 from models.jobs import records
-from models.ratelimit.limiter import Pacer, Promised, Taken
+from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.tables import History, Job
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import settings_of
@@ -31,7 +31,7 @@ def test_reuploads_are_limited_whatever_the_history_text(hands, simulator, tmp_p
         hands.ask = answering("POST", PARSE, 404)
         job = world.order_sample()
         world.drain()
-        for _ in range(MOST_UPLOADS):
+        for _ in range(MAX_MISSING_FILE_REUPLOADS):
             History.update(**stored).where(History.after == AttemptState.OPEN, History.before.is_null(False)).execute()
             assert records.get_job(job.job_id).state == JobState.RESERVED
             upload_file(world.services, job.job_id)
@@ -45,16 +45,16 @@ def rate_limited(request, tmp_path):
     """A job that waits for a permit, and a function that grants the permit and returns the job's message."""
     with state_of(request.param, tmp_path):
         now, holder = host_now(), uuid4()
-        pacer = Pacer(limits_of(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), lambda: now)
+        pacer = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), lambda: now)
         job_id = a_job(now).job_id
         Job.update(state=JobState.RESERVED).execute()
-        pacer.finish(pacer.take(Route.CREATE, uuid4()).slot_id)
-        assert isinstance(pacer.take(Route.CREATE, holder, job_id), Promised)
+        pacer.finish(pacer.acquire(Route.CREATE, uuid4()).permit_id)
+        assert isinstance(pacer.acquire(Route.CREATE, holder, job_id), Scheduled)
 
         def grant():
             nonlocal now
             now += timedelta(seconds=70)
-            assert isinstance(pacer.take(Route.CREATE, holder, job_id), Taken)
+            assert isinstance(pacer.acquire(Route.CREATE, holder, job_id), Granted)
             return records.get_job(job_id).message
 
         yield records.get_job(job_id), grant

@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 
 from actors.scheduler.loop import sweep
-from actors.steps.retry_limit import MOST_CALLS
+from actors.steps.retry_limit import MAX_CALLS
 from actors.steps.send import start_parse, upload_file
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.wire.messages import EventMessage
 from llamaparse.client import LlamaParseClient
 from models.admin import rejected_webhooks
 from models.jobs import records
-from models.money.drifts import ASK_AFTER
+from models.money.drifts import RECHECK_DELAYS
 from models.tables import Attempt, Drift, Job
 from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, nothing
 from tests.support.world import KEY, World
@@ -89,7 +89,7 @@ def test_what_is_never_taken_gets_a_copy_if_another_order_of_the_same_was_taken(
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
     assert world.run_until(second).provenance == Provenance.REAL
     assert records.get_job(first.job_id).state == JobState.RESERVED
-    Job.update(tries=MOST_CALLS).where(Job.job_id == first.job_id).execute()
+    Job.update(tries=MAX_CALLS).where(Job.job_id == first.job_id).execute()
     ended = world.run_until(first)
     assert (ended.state, ended.provenance, ended.reason) == (JobState.COMPLETED, Provenance.CACHED, None)
     assert world.stats()["jobs_created"] == 1
@@ -102,7 +102,7 @@ def test_an_event_that_names_another_job_than_ours_is_kept_and_the_result_is_our
     job = world.run_until(world.order_sample(), JobState.PARSING)
     world.settle_simulator()
     world.handle_event(EventMessage(job_id=job.job_id, provider_job_id="pjb-other"))
-    assert rejected_webhooks.counts() == {"other_provider_job": 1}
+    assert rejected_webhooks.count_rejections() == {"other_provider_job": 1}
     assert records.get_job(job.job_id).state == JobState.COMPLETED
     assert Attempt.get().provider_job_id != "pjb-other"
 
@@ -150,7 +150,7 @@ def test_a_bill_that_turns_out_to_be_above_its_hold_is_corrected_and_on_record(w
             each.said["job"]["usage"] = {"credits": 5}
 
     hands.tell = tell
-    world.ahead += ASK_AFTER[0]
+    world.ahead += RECHECK_DELAYS[0]
     sweep(world.services)
     world.drain()
     assert records.get_job(job.job_id).cost == 5000

@@ -16,7 +16,7 @@ import pytest
 from peewee import DatabaseError, IntegrityError
 
 from domain.errors import DocumentRefused, OrderConflict, OrderRefused, StoreUnavailable, WrongSchema
-from domain.job.states import STEPS, AttemptState, JobState, Provenance, may_step
+from domain.job.states import JOB_TRANSITIONS, AttemptState, JobState, Provenance, can_transition
 from domain.money.amounts import Millicredits
 from domain.settings import Mode
 from models import migrations
@@ -39,7 +39,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 
 def received(**said: object) -> Job:
-    return records.accept_order(an_order(**said), who="test", now=NOW, due_at=NOW).job
+    return records.accept_submission(an_order(**said), who="test", now=NOW, due_at=NOW).job
 
 
 def in_threads(count: int, work: Callable[[int], Any]) -> list[Any]:
@@ -117,7 +117,7 @@ def test_a_database_that_is_away_is_said_in_one_sentence() -> None:
 
 def test_an_order_makes_one_job_however_often_it_comes(state: str) -> None:
     order = an_order()
-    accepted = in_threads(8, lambda _: records.accept_order(order, who="test", now=NOW, due_at=NOW))
+    accepted = in_threads(8, lambda _: records.accept_submission(order, who="test", now=NOW, due_at=NOW))
     assert len({each.job.job_id for each in accepted}) == 1
     assert sum(each.created for each in accepted) == 1
     job = records.get_job(accepted[0].job.job_id)
@@ -126,24 +126,24 @@ def test_an_order_makes_one_job_however_often_it_comes(state: str) -> None:
 
 def test_the_same_id_with_another_order_is_refused(state: str) -> None:
     order = an_order()
-    records.accept_order(order, who="test", now=NOW, due_at=NOW)
+    records.accept_submission(order, who="test", now=NOW, due_at=NOW)
     with pytest.raises(OrderConflict, match=str(order.document_id)):
-        records.accept_order(order.model_copy(update={"tier": "agentic"}), who="test", now=NOW, due_at=NOW)
+        records.accept_submission(order.model_copy(update={"tier": "agentic"}), who="test", now=NOW, due_at=NOW)
 
 
 def test_another_correlation_id_is_the_same_order(state: str) -> None:
     order = an_order()
-    first = records.accept_order(order, who="test", now=NOW, due_at=NOW)
+    first = records.accept_submission(order, who="test", now=NOW, due_at=NOW)
     again = order.model_copy(update={"correlation_id": uuid4()})
-    assert records.accept_order(again, who="test", now=NOW, due_at=NOW).job.job_id == first.job.job_id
+    assert records.accept_submission(again, who="test", now=NOW, due_at=NOW).job.job_id == first.job.job_id
 
 
 def test_a_deleted_document_cannot_be_ordered_again(state: str) -> None:
     order = an_order()
-    records.accept_order(order, who="test", now=NOW, due_at=NOW)
+    records.accept_submission(order, who="test", now=NOW, due_at=NOW)
     Document.update(deleted_at=NOW).where(Document.document_id == order.document_id).execute()
     with pytest.raises(OrderConflict, match="deleted"):
-        records.accept_order(order, who="test", now=NOW, due_at=NOW)
+        records.accept_submission(order, who="test", now=NOW, due_at=NOW)
 
 
 # Transitions
@@ -166,10 +166,10 @@ def test_of_many_who_take_the_same_step_one_does(state: str) -> None:
 @pytest.mark.parametrize("before", list(JobState))
 def test_illegal_steps_are_refused_by_the_code(state: str, before: JobState) -> None:
     for after in JobState:
-        if not may_step(before, after):
+        if not can_transition(before, after):
             with pytest.raises(ValueError, match=f"{before}.*{after}"):
                 records.step(uuid4(), before, after, who="t", why="t", now=NOW, due_at=None)
-    assert all(after in JobState for after in STEPS[before])
+    assert all(after in JobState for after in JOB_TRANSITIONS[before])
 
 
 @pytest.mark.parametrize(
@@ -261,10 +261,10 @@ def test_one_job_of_the_provider_belongs_to_one_attempt(state: str) -> None:
 
 def test_an_account_without_credits_is_known_until_a_person_says_otherwise(state: str) -> None:
     until = NOW + timedelta(hours=1)
-    told = [runtime_settings.exhaust_account(until, "402", now=now) for now in (NOW, NOW, until)]
+    told = [runtime_settings.mark_exhausted(until, "402", now=now) for now in (NOW, NOW, until)]
     assert told == [True, False, True], "each time once"
-    assert runtime_settings.refill_account()
-    assert (runtime_settings.read_account(), runtime_settings.refill_account()) == (None, False)
+    assert runtime_settings.clear_exhausted()
+    assert (runtime_settings.read_exhausted(), runtime_settings.clear_exhausted()) == (None, False)
 
 
 # The clock
@@ -316,23 +316,23 @@ def test_a_switched_mode_holds_until_the_setting_is_changed(state: str) -> None:
 def test_the_workers_settings_say_which_mode_a_switch_is_over(state: str) -> None:
     """A gateway without an API key says mock by itself; its switch to mock must stop workers that pay."""
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
-    assert runtime_settings.mode_in_force(Mode.MOCK).mode is Mode.REAL
+    assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.REAL
     runtime_settings.set_mode(Mode.MOCK, Mode.MOCK, who="ann", now=NOW)
     workers = runtime_settings.CachedMode(Mode.REAL, lambda: 0.0)
     assert workers() is Mode.MOCK
-    assert runtime_settings.mode_in_force(Mode.MOCK).mode is Mode.MOCK
+    assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.MOCK
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
-    assert runtime_settings.mode_in_force(Mode.REAL).mode is Mode.MOCK, "a worker that starts again changes nothing"
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK, "a worker that starts again changes nothing"
     runtime_settings.configure_mode(Mode.HYBRID, now=NOW)
-    assert runtime_settings.mode_in_force(Mode.MOCK).mode is Mode.HYBRID
+    assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.HYBRID
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
-    assert runtime_settings.mode_in_force(Mode.REAL).mode is Mode.REAL, "a switch that was undone stays so"
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL, "a switch that was undone stays so"
 
 
 def test_a_switch_before_the_first_worker_starts_holds(state: str) -> None:
     runtime_settings.set_mode(Mode.MOCK, Mode.HYBRID, who="ann", now=NOW)
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
-    now = runtime_settings.mode_in_force(Mode.REAL)
+    now = runtime_settings.effective_mode(Mode.REAL)
     assert (now.mode, "ann" in now.source) == (Mode.MOCK, True)
 
 
@@ -359,8 +359,8 @@ def test_only_the_hash_of_a_token_is_kept(state: str) -> None:
     token = tokens.create_token("up", tokens.Scope.SUBMIT, now=NOW)
     bearer = tokens.find_bearer(token, NOW)
     assert bearer is not None
-    assert bearer.may(tokens.Scope.READ)
-    assert not bearer.may(tokens.Scope.ADMIN)
+    assert bearer.has_scope(tokens.Scope.READ)
+    assert not bearer.has_scope(tokens.Scope.ADMIN)
     assert tokens.find_bearer(token + "x", NOW) is None
     assert all(token not in str(row.__data__) for row in tokens.list_tokens())
     tokens.revoke_token("up", NOW)
@@ -384,7 +384,7 @@ def test_a_token_ends_and_tells_when_it_was_used(state: str) -> None:
 def test_an_event_is_made_once_for_each_receiver(state: str) -> None:
     job = received()
     bodies = {"events": "{}", "https://example.org": "{}"}
-    about = deliveries.About(job.tenant, job.job_id)
+    about = deliveries.EventSubject(job.tenant, job.job_id)
     assert len(deliveries.add_deliveries(about, "document.parsed", bodies, NOW)) == 2
     assert deliveries.add_deliveries(about, "document.parsed", bodies, NOW) == []
 

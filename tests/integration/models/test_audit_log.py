@@ -14,7 +14,7 @@ from domain.errors import NotFound, OrderRefused
 from domain.money.budgets import GLOBAL_DAY
 from domain.wire.sealing import seal, unseal
 from gateway.dependencies import host_now
-from models.admin.audit_log import What, list_changes
+from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import Scope, create_token, revoke_token
 from models.jobs import records
 from models.outbox.job_webhooks import Webhook, add_webhooks, reseal
@@ -32,7 +32,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
         yield running
 
 
-def changes(what: What) -> list[tuple[str, Any, Any]]:
+def changes(what: ChangeKind) -> list[tuple[str, Any, Any]]:
     return [(one.subject, one.before, one.after) for one in list_changes(100, what=what)]
 
 
@@ -43,11 +43,11 @@ def test_who_changes_money_mode_and_pace_is_on_record(gateway: Gateway) -> None:
     client.put("/v1/mode", json={"mode": "mock"}).raise_for_status()
     client.put("/v1/limits", json={"parse": "7/1"}).raise_for_status()
     client.put("/v1/limits", json={"parse": "9/1"}).raise_for_status()
-    now, before = changes(What.BUDGET_LIMIT)[:2]
+    now, before = changes(ChangeKind.BUDGET_LIMIT)[:2]
     assert now == ("global/day", {"credits": 10.0, "usd": None}, {"credits": 4000.0, "usd": "5"}), now
     assert before[1:] == (None, {"credits": 10.0, "usd": None})
-    assert changes(What.MODE) == [("mode", "real", "mock")]
-    assert changes(What.PACE_LIMIT) == [("parse", "7/1", "9/1"), ("parse", None, "7/1")]
+    assert changes(ChangeKind.MODE) == [("mode", "real", "mock")]
+    assert changes(ChangeKind.RATE_LIMIT) == [("parse", "7/1", "9/1"), ("parse", None, "7/1")]
     said = client.get("/v1/audit", params={"what": "limit", "limit": 1}).raise_for_status().json()
     (one,) = said["items"]
     assert one["who"].startswith("admin-")
@@ -62,7 +62,7 @@ def test_what_is_refused_is_no_change(gateway: Gateway) -> None:
     assert client.put("/v1/limits", json={"parse": "x"}).status_code == 422
     with pytest.raises(NotFound):
         revoke_token("nobody", host_now())
-    assert Change.select().where(Change.what != What.TOKEN_CREATED).count() == 0
+    assert Change.select().where(Change.what != ChangeKind.TOKEN_CREATED).count() == 0
 
 
 def test_tokens_come_and_go_on_record_without_their_secret(gateway: Gateway) -> None:
@@ -71,8 +71,8 @@ def test_tokens_come_and_go_on_record_without_their_secret(gateway: Gateway) -> 
     with pytest.raises(OrderRefused):
         create_token("uploads", Scope.ADMIN, now=now)
     revoke_token("uploads", now)
-    assert changes(What.TOKEN_REVOKED) == [("uploads", None, None)]
-    (made,) = [one for one in changes(What.TOKEN_CREATED) if one[0] == "uploads"]
+    assert changes(ChangeKind.TOKEN_REVOKED) == [("uploads", None, None)]
+    (made,) = [one for one in changes(ChangeKind.TOKEN_CREATED) if one[0] == "uploads"]
     assert (made[2]["scope"], made[2]["tenant"]) == ("submit", "t")
     assert secret not in str([change.__data__ for change in Change.select()])
 
@@ -85,7 +85,7 @@ def test_only_an_admin_reads_it(gateway: Gateway) -> None:
 def test_what_callers_gave_outlives_the_key_that_sealed_it(gateway: Gateway) -> None:
     old, new = bytes.fromhex(SECRET_KEY), bytes.fromhex("ab" * 32)
     now = host_now()
-    job = records.accept_order(an_order(document_id=str(uuid4())), who="t", now=now, due_at=now).job
+    job = records.accept_submission(an_order(document_id=str(uuid4())), who="t", now=now, due_at=now).job
     add_webhooks(job, [Webhook("https://example.org", [], "json", seal([old], {"secret": "s"}))], now)
     assert reseal([new, old]) == 1
     assert unseal([new], JobWebhook.get().sealed) == {"secret": "s"}

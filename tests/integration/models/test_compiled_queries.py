@@ -40,7 +40,7 @@ QUERIES: dict[str, Callable[[Any], Any]] = {
 @pytest.fixture(params=KINDS)
 def job_id(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[UUID]:
     with state_of(request.param, tmp_path):
-        yield records.accept_order(an_order(tags=("a", "b")), who="test", now=NOW, due_at=NOW).job.job_id
+        yield records.accept_submission(an_order(tags=("a", "b")), who="test", now=NOW, due_at=NOW).job.job_id
 
 
 def told(row: Any) -> Any:

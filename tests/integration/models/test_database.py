@@ -21,11 +21,11 @@ from peewee import DataError, IntegrityError, ProgrammingError
 from domain.errors import StoreRefused, StoreUnavailable
 from domain.settings import Mode
 from models.admin import runtime_settings
-from models.admin.runtime_settings import ModeNow
+from models.admin.runtime_settings import EffectiveMode
 from models.db.database import _SESSION, close_connection, database, open_database, reading, transaction
 from models.migrations import _LOCK, migrate
 from models.storage.store import Store
-from parsegate.runtime.data_folder import sole_use, write_private
+from parsegate.runtime.data_folder import lock_data_dir, write_private
 from tests.support.database import state_of
 
 
@@ -217,9 +217,9 @@ def test_who_reads_the_mode_holds_up_nobody_else() -> None:
     """A read may wait for a slow database; whoever comes meanwhile may go on to its own."""
     both = threading.Barrier(2, timeout=10)
 
-    def read(configured: Mode) -> ModeNow:
+    def read(configured: Mode) -> EffectiveMode:
         both.wait()
-        return ModeNow(configured, "test")
+        return EffectiveMode(configured, "test")
 
     mode = runtime_settings.CachedMode(Mode.MOCK, lambda: 0.0, read)
     found: list[Mode] = []
@@ -235,12 +235,12 @@ def test_who_reads_the_mode_holds_up_nobody_else() -> None:
 def test_who_took_long_to_read_the_mode_does_not_undo_what_is_newer() -> None:
     seconds = [0.0]
 
-    def read(configured: Mode) -> ModeNow:
+    def read(configured: Mode) -> EffectiveMode:
         if seconds[0]:
-            return ModeNow(Mode.MOCK, "newer")
+            return EffectiveMode(Mode.MOCK, "newer")
         seconds[0] = runtime_settings.CACHE_S / 2
         assert mode() is Mode.MOCK, "somebody else asks meanwhile"
-        return ModeNow(Mode.REAL, "older")
+        return EffectiveMode(Mode.REAL, "older")
 
     mode = runtime_settings.CachedMode(Mode.MOCK, lambda: seconds[0], read)
     assert mode() is Mode.REAL
@@ -271,7 +271,7 @@ def test_nobody_else_may_read_a_database_file(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("usual_umask")
 def test_nobody_else_may_look_into_a_data_folder_of_ours(tmp_path: Path) -> None:
-    with sole_use(tmp_path / "one"):
+    with lock_data_dir(tmp_path / "one"):
         assert mode_of(tmp_path / "one") == 0o700
     write_private(tmp_path / "two" / "secret-key", "hush")
     assert mode_of(tmp_path / "two") == 0o700
@@ -281,7 +281,7 @@ def test_nobody_else_may_look_into_a_data_folder_of_ours(tmp_path: Path) -> None
 @pytest.mark.usefixtures("usual_umask")
 def test_the_rights_of_a_folder_that_was_there_are_its_owner_s_choice(tmp_path: Path) -> None:
     (tmp_path / "shared").mkdir(mode=0o755)
-    with sole_use(tmp_path / "shared"):
+    with lock_data_dir(tmp_path / "shared"):
         assert mode_of(tmp_path / "shared") == 0o755
 
 

@@ -152,7 +152,7 @@ def test_a_person_has_an_event_sent_again_and_a_success_enables_the_receiver(wor
     assert seen_again(delivery).given_up_at is not None
     first = receiver.received[0]
     receiver.statuses.clear()
-    assert deliveries.send_again(delivery.delivery_id, who="me", now=world.now(), due_at=world.now())
+    assert deliveries.resend(delivery.delivery_id, who="me", now=world.now(), due_at=world.now())
     pass_hours(world, 1)
     last = receiver.received[-1]
     assert (last.headers["webhook-id"], last.body) == (first.headers["webhook-id"], first.body)
@@ -165,7 +165,7 @@ def test_an_event_that_is_sent_again_to_a_disabled_receiver_gets_one_try(world: 
     delivery = told(world, receiver)
     pass_hours(world, 84)
     posted = len(receiver.received)
-    deliveries.send_again(delivery.delivery_id, who="me", now=world.now(), due_at=world.now())
+    deliveries.resend(delivery.delivery_id, who="me", now=world.now(), due_at=world.now())
     pass_hours(world, 30)
     assert len(receiver.received) == posted + 1
     assert seen_again(delivery).given_up_at is not None
@@ -213,7 +213,7 @@ def test_over_http_each_tenant_sees_its_own(world: World, receiver: Receiver, tm
         assert publisher.nudged[-1].kwargs == {"delivery_id": str(delivery.delivery_id)}
         twice = gateway.http.post(path)
         assert (twice.status_code, twice.json()["type"]) == (409, "/problems/sent_just_now")
-        deliveries.delivered(delivery.delivery_id, host_now())
+        deliveries.mark_delivered(delivery.delivery_id, host_now())
         assert gateway.http.post(path).status_code == 409, "not a minute ago"
         (found,) = gateway.http.get("/v1/endpoints").json()["items"]
         assert (found["url"], found["disabled_at"] is None) == (receiver.url, False)

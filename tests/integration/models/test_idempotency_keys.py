@@ -13,7 +13,7 @@ import pytest
 
 from domain.errors import OrderConflict
 from models.db.database import close_connection, transaction
-from models.jobs.idempotency import LEASE, REMEMBERED, begin_key, end_key, forget_keys, hold_key
+from models.jobs.idempotency import KEY_RETENTION, LEASE, acquire_key, bind_key, delete_expired_keys, release_key
 from models.service_tables import IdempotencyKey
 from tests.support.database import KINDS, state_of
 
@@ -33,7 +33,7 @@ def test_of_many_at_the_same_moment_one_says_what_the_key_stands_for() -> None:
         barrier.wait()
         try:
             with transaction():
-                hold_key(key_id, f"document {number}", NOW)
+                bind_key(key_id, f"document {number}", NOW)
         except OrderConflict:
             return False
         finally:
@@ -46,24 +46,24 @@ def test_of_many_at_the_same_moment_one_says_what_the_key_stands_for() -> None:
 
 def test_one_process_at_a_time_works_on_a_key() -> None:
     key_id = uuid4()
-    assert begin_key(key_id, NOW)
-    assert not begin_key(key_id, NOW + LEASE)
-    end_key(key_id)
-    assert begin_key(key_id, NOW), "it made nothing"
-    assert begin_key(key_id, NOW + LEASE + timedelta(seconds=1)), "whoever began has probably ended"
-    hold_key(key_id, "document 1", NOW)
-    end_key(key_id)
-    assert begin_key(key_id, NOW), "what it stands for is known"
+    assert acquire_key(key_id, NOW)
+    assert not acquire_key(key_id, NOW + LEASE)
+    release_key(key_id)
+    assert acquire_key(key_id, NOW), "it made nothing"
+    assert acquire_key(key_id, NOW + LEASE + timedelta(seconds=1)), "whoever began has probably ended"
+    bind_key(key_id, "document 1", NOW)
+    release_key(key_id)
+    assert acquire_key(key_id, NOW), "what it stands for is known"
     with pytest.raises(OrderConflict, match="document 1"):
-        hold_key(key_id, "document 2", NOW)
+        bind_key(key_id, "document 2", NOW)
 
 
 def test_a_key_is_forgotten_after_a_day() -> None:
     key_id = uuid4()
-    hold_key(key_id, "document 1", NOW)
-    assert forget_keys(NOW + REMEMBERED) == 0
+    bind_key(key_id, "document 1", NOW)
+    assert delete_expired_keys(NOW + KEY_RETENTION) == 0
     with pytest.raises(OrderConflict, match="document 1"):
-        hold_key(key_id, "document 2", NOW)
-    assert forget_keys(NOW + REMEMBERED + timedelta(seconds=1)) == 1
+        bind_key(key_id, "document 2", NOW)
+    assert delete_expired_keys(NOW + KEY_RETENTION + timedelta(seconds=1)) == 1
     assert not IdempotencyKey.select().exists()
-    hold_key(key_id, "document 2", NOW)
+    bind_key(key_id, "document 2", NOW)

@@ -20,7 +20,7 @@ from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from models.db.database import close_connection, database, transaction
 from models.jobs import attempts, records
 from models.money import ledger, ledger_check
-from models.money.budgets import balance, set_budget
+from models.money.budgets import get_balance, set_budget
 from models.money.ledger import ClosedAttempt
 from models.tables import Attempt, Budget, BudgetWindow, Job, LedgerEntry
 from tests.support.database import KINDS, an_order, state_of
@@ -44,7 +44,7 @@ def is_one_fault(faults, *values):
 
 
 def an_attempt(estimate: int = 3000) -> Attempt:
-    job = records.accept_order(an_order(), who="test", now=NOW, due_at=NOW).job
+    job = records.accept_submission(an_order(), who="test", now=NOW, due_at=NOW).job
     attempt = attempts.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(estimate), now=NOW)
     assert attempt is not None
     return attempt
@@ -134,7 +134,7 @@ def test_the_doctor_finds_each_fault(state: str) -> None:
     attempt, other = an_attempt(), an_attempt()
     held(attempt)
     hold = held(other)
-    assert ledger_check.find_faults() == []
+    assert ledger_check.find_ledger_inconsistencies() == []
     BudgetWindow.update(reserved=BudgetWindow.reserved + 1).execute()
     assert is_one_fault(found(), "global/day", "2026-11-24")
     BudgetWindow.update(reserved=BudgetWindow.reserved - 1).execute()
@@ -159,7 +159,7 @@ def test_the_doctor_finds_each_fault(state: str) -> None:
 
 def found() -> list[str]:
     """What the doctor says; SQLite has ids without hyphens."""
-    return [" ".join(_id(word) for word in fault.split()) for fault in ledger_check.find_faults()]
+    return [" ".join(_id(word) for word in fault.split()) for fault in ledger_check.find_ledger_inconsistencies()]
 
 
 def _id(word: str) -> str:
@@ -199,9 +199,9 @@ def test_sixteen_threads_race_for_a_tenth(state: str) -> None:
         accepted = sum(pool.map(work, [ids[number::16] for number in range(16)]))
     assert accepted == 100
     for key in THREE:
-        found = balance(key, NOW, ZONE)
+        found = get_balance(key, NOW, ZONE)
         assert found.reserved + found.spent == 100
-    assert not [fault for fault in ledger_check.find_faults() if "balances" in fault]
+    assert not [fault for fault in ledger_check.find_ledger_inconsistencies() if "balances" in fault]
 
 
 class _NoRoom(Exception):
@@ -256,7 +256,7 @@ def test_a_closed_attempt_holds_nothing_again(state: str) -> None:
         ledger.release(attempt.attempt_id, now=NOW, why="not sent")
     with pytest.raises(ClosedAttempt):
         held(attempt)
-    assert balance(GLOBAL_DAY, NOW, ZONE).reserved == 0
+    assert get_balance(GLOBAL_DAY, NOW, ZONE).reserved == 0
 
 
 def test_where_no_budget_was_ever_set_nothing_is_spent(state: str) -> None:
@@ -271,6 +271,6 @@ def set_tenants_budget() -> None:
 
 
 def assert_tenants_balance(*, reserved: int, spent: int) -> None:
-    now = balance(THREE[2], NOW, ZONE)
+    now = get_balance(THREE[2], NOW, ZONE)
     assert (now.reserved, now.spent) == (reserved, spent)
-    assert ledger_check.find_faults() == []
+    assert ledger_check.find_ledger_inconsistencies() == []

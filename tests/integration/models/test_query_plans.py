@@ -12,15 +12,15 @@ from zoneinfo import ZoneInfo
 import psycopg
 import pytest
 
-from actors.scheduler.loop import run_clock, sweep
+from actors.scheduler.loop import run_scheduler, sweep
 from bench.copies import EXHAUSTED, copy_rows, grow
 from bench.growth import dashboard, parse_one
 from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
 from llamaparse.simulator import RunningSimulator
 from models.db.database import database, transaction
-from models.jobs.listing import Wanted, list_jobs
-from models.money.budgets import balances_of, set_budget
+from models.jobs.listing import JobFilter, list_jobs
+from models.money.budgets import find_balances, set_budget
 from models.tables import Attempt
 from tests.support.database import state_of
 from tests.support.time_zone import noon_zone
@@ -80,10 +80,10 @@ def test_no_plan_reads_a_growing_table_from_end_to_end(simulator: RunningSimulat
         parse_one(world)
         Attempt.update(due_at=now, settled_at=None, billed=None).where(Attempt.provider_job_id == "pjb-1").execute()
         assert sweep(world.services) == 1, "a settlement is due"
-        run_clock(world.services, Once())
-        list_jobs(Wanted(tenant="default"), 50)
-        list_jobs(Wanted(tenant="default", text="a name that no document has"), 50)
-        balances_of([GLOBAL_DAY], now, zone_info)
+        run_scheduler(world.services, Once())
+        list_jobs(JobFilter(tenant="default"), 50)
+        list_jobs(JobFilter(tenant="default", text="a name that no document has"), 50)
+        find_balances([GLOBAL_DAY], now, zone_info)
         for look in dashboard(world).values():
             look()
         database.obj.query_hooks.clear()
@@ -104,7 +104,7 @@ def test_a_search_that_is_repeated_reads_no_more_than_at_first(simulator: Runnin
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
         parse_one(world)
         grow(url, MOST_ROWS, 0)
-        wanted = Wanted(tenant="default", text=parse_one(world))
+        wanted = JobFilter(tenant="default", text=parse_one(world))
         counted = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'job'"
         with transaction():
             [(before,)] = database.execute_sql(counted)

@@ -13,11 +13,11 @@ import pytest
 from domain.clock import parse_utc
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
-from domain.ratelimit.policy import Route, limits_of
+from domain.ratelimit.policy import Route, configured_limits
 from models.admin.tokens import Scope
 from models.db.database import server_now
 from models.jobs import queue, records
-from models.ratelimit.limiter import Pacer, Promised, Taken
+from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.tables import Job
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
@@ -34,7 +34,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 
 def ordered(*, waits: bool = True, **said: Any) -> UUID:
     now = server_now()
-    job = records.accept_order(an_order(**said), who="test", now=now, due_at=now).job
+    job = records.accept_submission(an_order(**said), who="test", now=now, due_at=now).job
     if waits:
         queue.enqueue(
             job, pages=1, pages_guessed=False, estimate=Millicredits(3000), work_key=None, due_at=server_now()
@@ -69,12 +69,12 @@ def test_who_is_deferred_starts_with_its_budget(gateway: Gateway) -> None:
 
 def test_who_has_a_slot_starts_with_it_and_who_has_started_waits_for_nothing(gateway: Gateway) -> None:
     gateway.client(Scope.ADMIN).put("/v1/limits", json={"parse": "1/60"}).raise_for_status()
-    pacer = Pacer(limits_of(SETTINGS), server_now)
-    assert isinstance(pacer.take(Route.CREATE, uuid4()), Taken)
+    pacer = RateLimiter(configured_limits(SETTINGS), server_now)
+    assert isinstance(pacer.acquire(Route.CREATE, uuid4()), Granted)
     job_id = ordered()
     Job.update(state=JobState.RESERVED, turn=None).where(Job.job_id == job_id).execute()
-    promised = pacer.take(Route.CREATE, uuid4(), job_id)
-    assert isinstance(promised, Promised)
+    promised = pacer.acquire(Route.CREATE, uuid4(), job_id)
+    assert isinstance(promised, Scheduled)
     place, seconds = told(gateway, job_id)
     assert place == 0
     assert seconds == pytest.approx((promised.at - server_now()).total_seconds(), abs=0.9)

@@ -13,7 +13,7 @@ import pytest
 
 from models.db.database import close_connection
 from models.jobs import records
-from models.jobs.repeated_calls import REMEMBERED, forget_calls, made_once
+from models.jobs.repeated_calls import CALL_RETENTION, create_once, delete_expired_calls
 from models.tables import Job, MadeCall
 from tests.support.database import KINDS, an_order, state_of
 
@@ -28,12 +28,12 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
 
 
 def make() -> UUID:
-    return records.accept_order(an_order(), who="test", now=NOW, due_at=NOW).job.job_id
+    return records.accept_submission(an_order(), who="test", now=NOW, due_at=NOW).job.job_id
 
 
 def called(repeats: int, *, arrived: float = 0.0, now: float = 0.0, call: str = CALL) -> tuple[UUID, bool]:
     at = [NOW + timedelta(seconds=seconds) for seconds in (arrived, now)]
-    return made_once(call, make, is_repeat=repeats > 0, arrived_at=at[0], now=at[1])
+    return create_once(call, make, is_repeat=repeats > 0, arrived_at=at[0], now=at[1])
 
 
 def test_a_repeat_gets_the_job_and_a_new_call_makes_one() -> None:
@@ -51,11 +51,14 @@ def test_a_stale_job_is_made_anew_by_the_first_who_comes() -> None:
     """And the other one of the same two gets that."""
     stale, _ = called(0)
     at = NOW + timedelta(hours=2)
-    second, made = made_once(CALL, make, is_repeat=True, arrived_at=at, now=at, stale=stale)
+    second, made = create_once(CALL, make, is_repeat=True, arrived_at=at, now=at, stale=stale)
     assert (made, second != stale) == (True, True)
     for is_repeat in (True, False):
         arrived_at = at if is_repeat else at - timedelta(seconds=30)
-        assert made_once(CALL, make, is_repeat=is_repeat, arrived_at=arrived_at, now=at, stale=stale) == (second, False)
+        assert create_once(CALL, make, is_repeat=is_repeat, arrived_at=arrived_at, now=at, stale=stale) == (
+            second,
+            False,
+        )
 
 
 def test_a_first_call_that_its_own_repeat_overtook_makes_nothing() -> None:
@@ -70,7 +73,7 @@ def test_what_failed_is_made_by_the_repeat() -> None:
         raise LookupError
 
     with pytest.raises(LookupError):
-        made_once(CALL, fail, is_repeat=False, arrived_at=NOW, now=NOW)
+        create_once(CALL, fail, is_repeat=False, arrived_at=NOW, now=NOW)
     assert not MadeCall.select().exists()
     assert called(1)[1]
 
@@ -92,6 +95,6 @@ def test_many_repeats_at_the_same_moment_make_one_job() -> None:
 
 def test_calls_are_forgotten_when_nobody_repeats_them_any_more() -> None:
     called(0)
-    assert forget_calls(NOW + REMEMBERED) == 0
-    assert forget_calls(NOW + REMEMBERED + timedelta(seconds=1)) == 1
+    assert delete_expired_calls(NOW + CALL_RETENTION) == 0
+    assert delete_expired_calls(NOW + CALL_RETENTION + timedelta(seconds=1)) == 1
     assert called(1, arrived=1, now=1)[1]

@@ -15,16 +15,16 @@ from domain.money.budgets import Scope
 from models.db.database import close_connection, open_database
 from models.jobs import attempts
 from models.migrations import migrate, steps
-from models.money.ledger_check import find_faults
+from models.money.ledger_check import find_ledger_inconsistencies
 from models.money.settled_sums import spent_by_day, spent_by_hour
-from models.money.usage import days_until
+from models.money.usage import recent_days
 from models.service_tables import SettledSum
 from models.tables import Attempt
 from tests.support.database import KINDS, database_of, state_of
 from tests.support.money import a_job, attempt_of
 
 NOW = datetime(2026, 11, 24, 11, 0, tzinfo=UTC)
-DAYS = days_until(NOW, 2, ZoneInfo("Asia/Kathmandu"))
+DAYS = recent_days(NOW, 2, ZoneInfo("Asia/Kathmandu"))
 """They begin at a quarter past six, UTC."""
 MIDNIGHT = DAYS[1].starts_at
 USER = UUID(int=10)
@@ -57,7 +57,7 @@ def check_sums_around_midnight() -> None:
     assert spent_by_day(DAYS, Scope.TOKEN, ["scans"]) == {"scans": [0, 20]}
     assert spent_by_hour(DAYS[1]) == {"acme": [320] + [0] * 23, "other": [0, 4000] + [0] * 22}
     assert spent_by_hour(DAYS[1], tenant="acme", user_id=USER) == {"acme": [20] + [0] * 23}
-    assert find_faults() == []
+    assert find_ledger_inconsistencies() == []
 
 
 @pytest.mark.usefixtures("state")
@@ -87,12 +87,12 @@ def test_an_upgrade_sums_up_what_was_settled_before(kind: str, tmp_path: Path) -
 def test_a_correction_counts_on_the_day_of_its_settlement(told: int) -> None:
     assert attempts.correct(settle(3000, DAYS[0].starts_at), Millicredits(told), now=NOW, why="told late")
     assert spent_by_day(DAYS, Scope.GLOBAL, [""]) == {"": [told, 0]}
-    assert find_faults() == []
+    assert find_ledger_inconsistencies() == []
 
 
 @pytest.mark.usefixtures("state")
 def test_a_sum_that_is_wrong_is_found() -> None:
     settle(3000, NOW)
     SettledSum.delete().where(SettledSum.scope == Scope.TENANT).execute()
-    [fault] = find_faults()
+    [fault] = find_ledger_inconsistencies()
     assert "tenant" in fault

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from domain.errors import StoreUnavailable
-from models.admin.runtime_settings import find_setting, put
-from models.db.database import CLOCK_CHECK_S, DatabaseClock, close_connection, open_database, server_now, transaction
+from models.admin.runtime_settings import find_setting, put_setting
+from models.db.database import CLOCK_REFRESH_S, DatabaseClock, close_connection, open_database, server_now, transaction
 from tests.support.database import KINDS, state_of
 
 AWAY = "postgresql://nobody:nothing@127.0.0.1:1/none"
@@ -27,9 +27,9 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 def test_a_part_that_failed_takes_the_whole_with_it() -> None:
     """Also where its error was caught: half of a change to money would be worse than none."""
     with pytest.raises(RuntimeError, match="transaction"), transaction():
-        put("first", 1, "test", server_now())
+        put_setting("first", 1, "test", server_now())
         with suppress(LookupError), transaction():
-            put("second", 2, "test", server_now())
+            put_setting("second", 2, "test", server_now())
             raise LookupError
     assert (find_setting("first"), find_setting("second")) == (None, None)
 
@@ -44,12 +44,12 @@ def test_the_databases_time_goes_on_while_it_is_away(state: str) -> None:
     seconds = [100.0]
     clock = DatabaseClock(lambda: seconds[0])
     with pytest.raises(StoreUnavailable, match="time"):
-        clock.steady()
+        clock.cached()
     go_to(AWAY)
     with pytest.raises(StoreUnavailable):
         clock()
     go_to(state)
     first = clock()
     go_to(AWAY)
-    seconds[0] += CLOCK_CHECK_S
-    assert clock() - first == timedelta(seconds=CLOCK_CHECK_S)
+    seconds[0] += CLOCK_REFRESH_S
+    assert clock() - first == timedelta(seconds=CLOCK_REFRESH_S)

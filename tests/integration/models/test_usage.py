@@ -16,7 +16,7 @@ from domain.money.amounts import ZERO, Millicredits
 from domain.money.budgets import Period, window_at
 from models.jobs import records
 from models.money.spending import Spending, spending_since
-from models.money.usage import MOST_ROWS, NO_TAG, NO_TOKEN, By, Calendar, Span, Usage, usage
+from models.money.usage import MAX_ROWS, NO_TAG, NO_TOKEN, Calendar, GroupBy, Usage, UsageFilter, usage_report
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, an_order, state_of
 
@@ -34,7 +34,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 
 def a_job(token: str | None = None, **said: object) -> Job:
-    job = records.accept_order(an_order(**said), who="test", now=NOON, due_at=NOON, token=token).job
+    job = records.accept_submission(an_order(**said), who="test", now=NOON, due_at=NOON, token=token).job
     Job.update(parsed_pages=2).where(Job.job_id == job.job_id).execute()
     return job
 
@@ -74,25 +74,25 @@ def spending(state: str) -> None:
 @pytest.mark.parametrize(
     ("by", "rows"),
     [
-        (By.DAY, {"2026-11-24": (3, 6, 11_000), "2026-11-25": (1, 2, 5_500)}),
-        (By.TENANT, {"acme": (2, 4, 16_500), "other": (1, 2, 0)}),
+        (GroupBy.DAY, {"2026-11-24": (3, 6, 11_000), "2026-11-25": (1, 2, 5_500)}),
+        (GroupBy.TENANT, {"acme": (2, 4, 16_500), "other": (1, 2, 0)}),
         (
-            By.USER,
+            GroupBy.USER,
             {str(USERS[0]): (1, 2, 15_500), str(USERS[1]): (1, 2, 1_000), str(UUID(int=0)): (1, 2, 0)},
         ),
-        (By.TOKEN, {"uploads": (1, 2, 15_500), NO_TOKEN: (2, 4, 1_000)}),
-        (By.TAG, {"q4": (2, 4, 16_500), "invoices": (1, 2, 15_500), NO_TAG: (1, 2, 0)}),
-        (By.TIER, {"agentic": (1, 2, 15_500), "fast": (2, 4, 1_000)}),
-        (By.PROVENANCE, {"real": (2, 4, 16_500), "mock": (1, 2, 0)}),
+        (GroupBy.TOKEN, {"uploads": (1, 2, 15_500), NO_TOKEN: (2, 4, 1_000)}),
+        (GroupBy.TAG, {"q4": (2, 4, 16_500), "invoices": (1, 2, 15_500), NO_TAG: (1, 2, 0)}),
+        (GroupBy.TIER, {"agentic": (1, 2, 15_500), "fast": (2, 4, 1_000)}),
+        (GroupBy.PROVENANCE, {"real": (2, 4, 16_500), "mock": (1, 2, 0)}),
     ],
 )
-def test_every_settled_millicredit_is_counted_once(by: By, rows: dict[str, tuple[int, int, int]]) -> None:
-    report = usage(by, Span(), CALENDAR)
+def test_every_settled_millicredit_is_counted_once(by: GroupBy, rows: dict[str, tuple[int, int, int]]) -> None:
+    report = usage_report(by, UsageFilter(), CALENDAR)
     assert rows_of(report) == rows
     assert list(rows_of(report)) == list(rows), "days in order, the others by cost"
     total = report.total
     assert (total.documents, total.pages, total.billed, total.usd) == (3, 6, 16_500, Decimal("0.020625"))
-    assert report.left_off == 0
+    assert report.omitted == 0
 
 
 @pytest.mark.usefixtures("spending")
@@ -102,7 +102,7 @@ def test_what_the_provider_had_in_its_cache_is_told_apart() -> None:
     settled(job, 2_000)
     settled(job, 0)
     Job.update(provenance=Provenance.CACHED).where(Job.job_id == job.job_id).execute()
-    rows = rows_of(usage(By.PROVENANCE, Span(), CALENDAR))
+    rows = rows_of(usage_report(GroupBy.PROVENANCE, UsageFilter(), CALENDAR))
     assert rows == {"real": (3, 6, 18_500), "mock": (1, 2, 0), "cached": (1, 2, 0)}
 
 
@@ -115,22 +115,27 @@ def test_what_is_not_settled_yet_is_told_beside_what_was_billed() -> None:
 
 @pytest.mark.usefixtures("spending")
 def test_a_tenant_sees_its_own_alone() -> None:
-    report = usage(By.USER, Span(tenant="other"), CALENDAR)
+    report = usage_report(GroupBy.USER, UsageFilter(tenant="other"), CALENDAR)
     assert (report.total.documents, report.total.billed) == (1, 0)
-    assert rows_of(usage(By.TENANT, Span(tenant="acme"), CALENDAR)) == {"acme": (2, 4, 16_500)}
+    assert rows_of(usage_report(GroupBy.TENANT, UsageFilter(tenant="acme"), CALENDAR)) == {"acme": (2, 4, 16_500)}
 
 
 @pytest.mark.usefixtures("spending")
 def test_a_span_begins_with_its_first_moment_and_ends_before_its_last() -> None:
-    assert usage(By.TIER, Span(since=NOON, until=NOON + timedelta(days=1)), CALENDAR).total.billed == 11_000
-    assert usage(By.TIER, Span(since=NOON + timedelta(microseconds=1)), CALENDAR).total.billed == 5_500
-    assert usage(By.DAY, Span(until=NOON), CALENDAR).rows == []
+    assert (
+        usage_report(GroupBy.TIER, UsageFilter(since=NOON, until=NOON + timedelta(days=1)), CALENDAR).total.billed
+        == 11_000
+    )
+    assert (
+        usage_report(GroupBy.TIER, UsageFilter(since=NOON + timedelta(microseconds=1)), CALENDAR).total.billed == 5_500
+    )
+    assert usage_report(GroupBy.DAY, UsageFilter(until=NOON), CALENDAR).rows == []
 
 
 @pytest.mark.usefixtures("state")
 def test_nothing_settled_is_an_empty_report() -> None:
-    for by in By:
-        report = usage(by, Span(), CALENDAR)
+    for by in GroupBy:
+        report = usage_report(by, UsageFilter(), CALENDAR)
         assert (list(report.rows), report.total.billed, report.total.documents) == ([], 0, 0)
 
 
@@ -145,7 +150,7 @@ def test_a_day_is_the_budgets_day() -> None:
         settled(job, 1, at)
         name = window_at(Period.DAY, at, BERLIN).name
         expected[name] = expected.get(name, 0) + 1
-    assert {row.key: row.billed for row in usage(By.DAY, Span(), CALENDAR).rows} == expected
+    assert {row.key: row.billed for row in usage_report(GroupBy.DAY, UsageFilter(), CALENDAR).rows} == expected
     assert expected["2026-10-25"] == 25
 
 
@@ -156,16 +161,16 @@ def test_a_later_price_of_a_credit_does_not_rewrite_what_was_spent() -> None:
     job = a_job(tags=["a"])
     settled(job, 1_000, datetime(2026, 11, 24, 22, 59, 59, tzinfo=UTC))
     settled(job, 1_000, datetime(2026, 11, 24, 23, 0, 0, tzinfo=UTC))
-    for by in By:
-        report = usage(by, Span(), calendar)
+    for by in GroupBy:
+        report = usage_report(by, UsageFilter(), calendar)
         assert (report.total.usd, report.total.documents) == (PRICE * 3, 1)
         assert sum(row.usd for row in report.rows) == PRICE * 3
 
 
 @pytest.mark.usefixtures("state")
 def test_a_very_long_report_is_cut_and_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert MOST_ROWS == 10_000
-    monkeypatch.setattr("models.money.usage.MOST_ROWS", 2)
+    assert MAX_ROWS == 10_000
+    monkeypatch.setattr("models.money.usage.MAX_ROWS", 2)
     settled(a_job(tags=["a", "b", "c"]), 1_000)
-    report = usage(By.TAG, Span(), CALENDAR)
-    assert ([row.key for row in report.rows], report.left_off) == (["a", "b"], 1)
+    report = usage_report(GroupBy.TAG, UsageFilter(), CALENDAR)
+    assert ([row.key for row in report.rows], report.omitted) == (["a", "b"], 1)

@@ -9,7 +9,7 @@ import pytest
 
 from domain.settings import Mode, read_settings
 from models.admin.runtime_settings import configure_mode
-from models.jobs.records import accept_order
+from models.jobs.records import accept_submission
 from models.recovery.checkpoint import mark_restored
 from parsegate.doctor import broker_checks, checks
 from parsegate.doctor.checks import Finding, examine
@@ -54,7 +54,7 @@ def test_documents_at_which_nobody_looks(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path) as url:
         assert found("documents", url).well
         long_ago = datetime.now(UTC) - timedelta(minutes=10)
-        accept_order(an_order(), who="test", now=long_ago, due_at=long_ago)
+        accept_submission(an_order(), who="test", now=long_ago, due_at=long_ago)
         documents = found("documents", url)
     assert not documents.well
     assert "10 minutes" in documents.words

@@ -72,7 +72,7 @@ def test_every_metric_that_is_asked_for_exists(tmp_path: Path, fresh_amqp_url: s
             worker.wait_for("worker ready")
             with pika.BlockingConnection(pika.URLParameters(fresh_amqp_url)) as connection:
                 for _ in range(MESSAGES):
-                    message = Message.nudge("check_waiting", host_now())
+                    message = Message.for_actor("check_waiting", host_now())
                     connection.channel().basic_publish("", message.queue_name, message.encode())
             until(lambda: handled(port) == MESSAGES, 30)
             assert [handled(port) for _ in range(10)] == [MESSAGES] * 10, "whichever of its processes answers"

@@ -10,7 +10,7 @@ import httpx
 
 from domain.settings import read_settings
 from gateway.server.threaded import bind
-from parsegate.runtime.simulator import simulated
+from parsegate.runtime.simulator import running_simulator
 
 AT_ONCE = 6
 
@@ -22,7 +22,7 @@ def test_those_that_start_at_the_same_moment_each_get_a_port(tmp_path: Path) -> 
     def start(_number: int) -> str:
         with bind("127.0.0.1", 0) as listening:
             together.wait(30)
-            with simulated(settings, listening) as using:
+            with running_simulator(settings, listening) as using:
                 httpx.get(f"{using.base_url}/_sim/stats", timeout=30).raise_for_status()
                 together.wait(30)
                 return using.base_url

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from pydantic import TypeAdapter
 
-from domain.job.submission import Order
-from domain.wire.events import DATA, EventType
+from domain.job.submission import Submission
+from domain.wire.events import EVENT_DATA_TYPES, EventType
 from domain.wire.messages import EVENTS_EXCHANGE, SUBMIT_EXCHANGE
 from tests.support.docs.reference_tables import NOTE, table
 
@@ -32,7 +32,7 @@ EVENTS: Final[Mapping[EventType, str]] = {
 def events_page() -> str:
     """Each event, and what it says."""
     rows = table(("Routing key", "What happened"), *((f"`{one}`", EVENTS[one]) for one in EventType))
-    forms = dict.fromkeys(DATA.values())
+    forms = dict.fromkeys(EVENT_DATA_TYPES.values())
     return (
         f"{NOTE}# Events\n\nEvents are published as CloudEvents 1.0 JSON on the topic exchange `{EVENTS_EXCHANGE}`. "
         "Document events are also signed and sent to the request's `callback_url`. An event's `data` has the fields "
@@ -43,7 +43,7 @@ def events_page() -> str:
 
 
 def _fields_of(form: Any) -> str:
-    names = ", ".join(f"`{one}`" for one in EventType if DATA[one] is form)
+    names = ", ".join(f"`{one}`" for one in EventType if EVENT_DATA_TYPES[one] is form)
     schema = TypeAdapter(form).json_schema()
     rows = [(f"`{name}`", _kind(said)) for name, said in schema["properties"].items()]
     words = " ".join(inspect.cleandoc(form.__doc__ or "").split()).replace("``", "`")
@@ -52,8 +52,8 @@ def _fields_of(form: Any) -> str:
 
 def orders_page() -> str:
     """The fields of an order."""
-    about = dict(re.findall(r"^ {4}(\w+): (.+(?:\n {8}.+)*)", inspect.cleandoc(Order.__doc__ or ""), re.MULTILINE))
-    schema = Order.model_json_schema()
+    about = dict(re.findall(r"^ {4}(\w+): (.+(?:\n {8}.+)*)", inspect.cleandoc(Submission.__doc__ or ""), re.MULTILINE))
+    schema = Submission.model_json_schema()
     rows = []
     for name, said in schema["properties"].items():
         default = "required" if name in schema["required"] else f"`{said['default']}`" if said.get("default") else ""
@@ -86,7 +86,7 @@ def _kind(said: Mapping[str, Any], known: Mapping[str, Any] | None = None) -> st
 
 def asyncapi() -> dict[str, Any]:
     """What goes over RabbitMQ to and from others, as AsyncAPI 3.0 says it."""
-    kwargs = Order.model_json_schema(ref_template="#/components/schemas/{model}")
+    kwargs = Submission.model_json_schema(ref_template="#/components/schemas/{model}")
     schemas = kwargs.pop("$defs", {})
     text = {"type": "string"}
     message = {
@@ -172,7 +172,7 @@ def _name(event_type: EventType) -> str:
 
 def _message(event_type: EventType, envelope: Mapping[str, Any]) -> dict[str, Any]:
     """An event as AsyncAPI says it."""
-    data = TypeAdapter(DATA[event_type]).json_schema()
+    data = TypeAdapter(EVENT_DATA_TYPES[event_type]).json_schema()
     data["properties"].setdefault("correlation_id", {"type": "string", "format": "uuid"})
     properties = {**envelope["properties"], "type": {"const": event_type.value}, "data": data}
     return {

@@ -14,11 +14,11 @@ import click
 from prometheus_client import PROCESS_COLLECTOR
 from prometheus_client.core import Metric
 
-from domain.job.states import STEPS, JobState
+from domain.job.states import JOB_TRANSITIONS, JobState
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.openapi.document import document
-from gateway.v1.admin.metrics import moment_of
+from gateway.v1.admin.metrics import gauge_collector
 from models.admin.gauges import Gauges
 from models.storage.store import Store
 from parsegate.cli import cli
@@ -63,7 +63,7 @@ def pages() -> dict[str, str]:
 
 
 def _states() -> str:
-    following = {one: ", ".join(f"`{each}`" for each in JobState if each in STEPS[one]) for one in JobState}
+    following = {one: ", ".join(f"`{each}`" for each in JobState if each in JOB_TRANSITIONS[one]) for one in JobState}
     return (
         f"{NOTE}# Job states\n\nOnly the transitions below are allowed. Each is a compare-and-set in the database, "
         "recorded with its actor, time and reason.\n\n![Job states and transitions](states.svg)\n\n"
@@ -76,7 +76,7 @@ def _metrics() -> str:
         ("Metric", "Labels", "Description"),
         ("`parsegate_database_up`", "", "Whether this gateway can reach the database."),
     ]
-    for one in moment_of(Gauges({}, {}, [], {}, 0.0, {}, {})).collect():
+    for one in gauge_collector(Gauges({}, {}, [], {}, 0.0, {}, {})).collect():
         rows.append((_metric(one), ", ".join(getattr(one, "_labelnames", ())), one.documentation))
     rows += [
         ("`parsegate_request_seconds`", "method, route, status", "Request duration (histogram)."),

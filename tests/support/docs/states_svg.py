@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
-from domain.job.states import FINAL, STEPS, JobState
+from domain.job.states import FINAL, JOB_TRANSITIONS, JobState
 
 WIDTH, HEIGHT = 1120, 470
 BOX: Final = (112, 34)
@@ -55,7 +55,7 @@ def _boxes() -> Iterator[str]:
 def _arrows() -> Iterator[str]:
     for one in JobState:
         for other in JobState:
-            if other in STEPS[one]:
+            if other in JOB_TRANSITIONS[one]:
                 kind = ' class="to-an-end"' if other in FINAL - {JobState.COMPLETED} else ""
                 yield f'<path{kind} d="{_way(one, other)}" marker-end="url(#tip)"/>\n'
 
@@ -64,7 +64,7 @@ def _way(one: JobState, other: JobState) -> str:
     """A bow to the left of the straight way, so that two opposite steps are two arrows."""
     (x1, y1), (x2, y2) = PLACES[one], PLACES[other]
     length = math.hypot(x2 - x1, y2 - y1)
-    bow = 0.0 if length < 200 and one not in STEPS[other] else 0.14 * length
+    bow = 0.0 if length < 200 and one not in JOB_TRANSITIONS[other] else 0.14 * length
     middle = (x1 + x2) / 2 + bow * (y2 - y1) / length, (y1 + y2) / 2 - bow * (x2 - x1) / length
     (ax, ay), (bx, by) = _edge((x1, y1), middle), _edge((x2, y2), middle)
     return f"M{ax:.0f},{ay:.0f} Q{middle[0]:.0f},{middle[1]:.0f} {bx:.0f},{by:.0f}"

@@ -31,7 +31,7 @@ def world_behind(
     ):
         yield world
         assert hands.failed == []
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def submit(world: World, name: str = "letter.txt", text: str | None = None, **fields: object) -> Job:
@@ -53,7 +53,7 @@ def advance(world: World, rounds: int = 1, **step: float) -> None:
 def delete(world: World, job: Job) -> None:
     """Delete a job's document, and run until its erasure has finished."""
     erasures.open_erasure(job.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=True)
-    world.queue.append(Message.nudge("erase_document", world.now(), document_id=job.document_id))
+    world.queue.append(Message.for_actor("erase_document", world.now(), document_id=job.document_id))
     for _ in range(10):
         advance(world, minutes=10)
         if erasures.get_erasure(job.document_id).finished_at is not None:

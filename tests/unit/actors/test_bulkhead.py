@@ -7,21 +7,21 @@ from uuid import uuid4
 import pytest
 
 from actors import bulkhead
-from actors.bulkhead import BUSY_S, Places
+from actors.bulkhead import RETRY_S, Bulkhead
 
 
 def test_the_last_to_leave_calls_nobody() -> None:
-    places = Places(1)
-    assert places.take(uuid4(), "a")
-    assert places.leave("a") is None
+    places = Bulkhead(1)
+    assert places.try_acquire(uuid4(), "a")
+    assert places.release("a") is None
 
 
 def test_no_more_are_remembered_than_there_is_room_for(monkeypatch: pytest.MonkeyPatch) -> None:
     """The others look again by themselves, and who is remembered already stays so."""
-    monkeypatch.setattr(bulkhead, "MOST_WAITING", 1)
-    places, first, second = Places(1), uuid4(), uuid4()
-    assert places.take(uuid4(), "a")
+    monkeypatch.setattr(bulkhead, "MAX_WAITING", 1)
+    places, first, second = Bulkhead(1), uuid4(), uuid4()
+    assert places.try_acquire(uuid4(), "a")
     for who in (first, second, first):
-        assert not places.take(who, "a")
-    assert places.look_again_s() >= BUSY_S
-    assert (places.leave("a"), places.take(first, "a"), places.leave("a")) == (first, True, None)
+        assert not places.try_acquire(who, "a")
+    assert places.retry_after_s() >= RETRY_S
+    assert (places.release("a"), places.try_acquire(first, "a"), places.release("a")) == (first, True, None)

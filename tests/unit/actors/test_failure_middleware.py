@@ -9,8 +9,8 @@ import dramatiq
 import pytest
 from dramatiq.brokers.stub import StubBroker
 
-from actors.broker import Delivered
-from actors.middleware.failures import MOST_DELIVERIES, MOST_WAIT_S, Outcome
+from actors.broker import DeliveredMessage
+from actors.middleware.failures import MAX_DELIVERIES, MAX_WAIT_S, FailureHandler
 from domain.errors import OrderConflict, StoreUnavailable
 
 AWAY = StoreUnavailable("no database")
@@ -32,12 +32,12 @@ class Time:
         raise AWAY
 
 
-def message(time: Time, actor: str = "start_parse", deliveries: int = 0) -> Delivered:
+def message(time: Time, actor: str = "start_parse", deliveries: int = 0) -> DeliveredMessage:
     body: dramatiq.Message[Any] = dramatiq.Message(
         queue_name="parse", actor_name=actor, args=(), kwargs={"job_id": "j"}, options={}
     )
-    delivered = Delivered(body, None, 1, {"x-delivery-count": deliveries})
-    delivered.taken_at = time.now
+    delivered = DeliveredMessage(body, None, 1, {"x-delivery-count": deliveries})
+    delivered.received_at = time.now
     return delivered
 
 
@@ -46,10 +46,10 @@ def test_a_message_is_never_held_longer_than_the_broker_allows(held_before_s: fl
     time = Time()
     held = message(time)
     time.now += held_before_s
-    outcome = Outcome(time.probe, monotonic=lambda: time.now, pause=time.pause)
+    outcome = FailureHandler(time.probe, monotonic=lambda: time.now, pause=time.pause)
     outcome.after_process_message(StubBroker(), held, exception=AWAY)
     assert held.requeue
-    assert time.now - held.taken_at <= max(MOST_WAIT_S, held_before_s) + time.probe_s
+    assert time.now - held.received_at <= max(MAX_WAIT_S, held_before_s) + time.probe_s
 
 
 def test_threads_that_fail_together_pause_no_longer_than_one_would() -> None:
@@ -60,7 +60,7 @@ def test_threads_that_fail_together_pause_no_longer_than_one_would() -> None:
         pauses.append(seconds)
         return False
 
-    outcome = Outcome(lambda: None, monotonic=lambda: time.now, pause=pause)
+    outcome = FailureHandler(lambda: None, monotonic=lambda: time.now, pause=pause)
     for _ in range(3):
         for _ in range(8):
             outcome.after_process_message(StubBroker(), message(time), exception=AWAY)
@@ -72,7 +72,7 @@ def test_threads_that_fail_together_pause_no_longer_than_one_would() -> None:
 
 def test_what_nobody_expected_is_counted_and_buried() -> None:
     time, counted = Time(), list[tuple[Any, BaseException]]()
-    outcome = Outcome(time.probe, lambda said, error: counted.append((said, error)))
+    outcome = FailureHandler(time.probe, lambda said, error: counted.append((said, error)))
     held, error = message(time), LookupError("x")
     outcome.after_process_message(StubBroker(), held, exception=error)
     assert counted == [({"job_id": "j"}, error)]
@@ -85,13 +85,13 @@ def test_a_failure_that_can_not_be_counted_is_buried_all_the_same(error: Excepti
         raise AWAY
 
     held = message(Time())
-    Outcome(lambda: None, count).after_process_message(StubBroker(), held, exception=error)
+    FailureHandler(lambda: None, count).after_process_message(StubBroker(), held, exception=error)
     assert (held.failed, held.requeue) == (True, False)
 
 
 def test_what_only_waits_is_not_counted() -> None:
     counted = list[object]()
-    outcome = Outcome(lambda: None, lambda said, error: counted.append(said), pause=lambda seconds: False)
+    outcome = FailureHandler(lambda: None, lambda said, error: counted.append(said), pause=lambda seconds: False)
     outcome.after_process_message(StubBroker(), message(Time()), exception=AWAY)
     outcome.after_process_message(StubBroker(), message(Time()))
     assert counted == []
@@ -101,8 +101,8 @@ def test_what_only_waits_is_not_counted() -> None:
 def test_who_waits_for_the_store_for_long_has_not_failed(actor: str, is_kept: bool) -> None:
     """Or a disk that has room for a probe, but not for a document, would fail that document."""
     counted = list[object]()
-    outcome = Outcome(lambda: None, lambda said, error: counted.append(said), pause=lambda seconds: False)
-    held = message(Time(), actor, MOST_DELIVERIES - 1)
+    outcome = FailureHandler(lambda: None, lambda said, error: counted.append(said), pause=lambda seconds: False)
+    held = message(Time(), actor, MAX_DELIVERIES - 1)
     outcome.before_process_message(StubBroker(), held)
     outcome.after_process_message(StubBroker(), held, exception=AWAY)
     assert (held.failed, held.requeue) == (True, is_kept)
@@ -112,8 +112,8 @@ def test_who_waits_for_the_store_for_long_has_not_failed(actor: str, is_kept: bo
 
 def test_without_a_broker_of_its_own_a_message_that_must_wait_is_let_go() -> None:
     """In one process with everything else there is no queue to go back to: its job is due again."""
-    time, counted = Time(probe_s=MOST_WAIT_S), list[object]()
-    outcome = Outcome(
+    time, counted = Time(probe_s=MAX_WAIT_S), list[object]()
+    outcome = FailureHandler(
         time.probe, lambda said, error: counted.append(said), monotonic=lambda: time.now, pause=time.pause
     )
     held = dramatiq.MessageProxy(message(time)._message)

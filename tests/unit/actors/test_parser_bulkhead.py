@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.parser_bulkhead import SLOW_FOR_S, SLOW_S, FairTurns
+from actors.parser_bulkhead import SLOW_FOR_S, SLOW_S, ParserBulkhead
 from domain.errors import Waiting
 
 
@@ -17,20 +17,26 @@ class Time:
 
 def test_a_tenant_whose_documents_are_slow_has_one_turn_at_a_time() -> None:
     time = Time()
-    turns = FairTurns(time)
-    with turns.of("slow"), turns.of("slow"):
+    turns = ParserBulkhead(time)
+    with turns.permit("slow"), turns.permit("slow"):
         time.now += SLOW_S + 1
-    with turns.of("slow"), turns.of("quick"), turns.of("quick"), pytest.raises(Waiting), turns.of("slow"):
+    with (
+        turns.permit("slow"),
+        turns.permit("quick"),
+        turns.permit("quick"),
+        pytest.raises(Waiting),
+        turns.permit("slow"),
+    ):
         pass
-    with turns.of("slow"):
+    with turns.permit("slow"):
         time.now += SLOW_FOR_S
-        with turns.of("slow"):
+        with turns.permit("slow"):
             pass
 
 
 def test_who_is_quick_reads_as_many_as_it_likes() -> None:
-    turns = FairTurns(Time())
-    with turns.of("quick"), turns.of("quick"), turns.of("quick"):
+    turns = ParserBulkhead(Time())
+    with turns.permit("quick"), turns.permit("quick"), turns.permit("quick"):
         pass
-    with turns.of("quick"), turns.of("quick"):
+    with turns.permit("quick"), turns.permit("quick"):
         pass

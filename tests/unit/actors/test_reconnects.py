@@ -7,7 +7,7 @@ from threading import Event
 import pytest
 from dramatiq.errors import ConnectionClosed
 
-from actors.broker import MOST_WAIT_S, RabbitBroker
+from actors.broker import MAX_WAIT_S, RabbitBroker
 
 
 class Waits(Event):
@@ -38,6 +38,6 @@ def test_a_consumer_waits_ever_longer_and_never_as_long_as_another() -> None:
     one, other = waits_of_a_consumer(), waits_of_a_consumer()
     for asked in (one, other):
         assert len(asked) == 6
-        for wait_s, longest_s in zip(asked, (1.0, 2.0, 4.0, MOST_WAIT_S, MOST_WAIT_S, MOST_WAIT_S), strict=True):
+        for wait_s, longest_s in zip(asked, (1.0, 2.0, 4.0, MAX_WAIT_S, MAX_WAIT_S, MAX_WAIT_S), strict=True):
             assert longest_s / 2 <= wait_s <= longest_s
     assert not set(one) & set(other)

@@ -9,7 +9,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from actors.steps.source import Places, is_remote, read_source
+from actors.steps.source import AllowedPaths, is_remote, read_source
 from domain.errors import OrderRefused, SourceUnavailable
 
 
@@ -32,7 +32,7 @@ def test_what_is_fetched_over_the_network_is_known_however_it_is_written(source:
 @pytest.mark.parametrize("source", ["http://[", "ftp://host/a", "x:", ""])
 def test_what_is_nowhere_is_refused(source: str) -> None:
     with httpx.Client() as http, pytest.raises(OrderRefused, match=r"file://.*http://"):
-        read_source(source, places=Places(()), http=http)
+        read_source(source, allowed=AllowedPaths(()), http=http)
 
 
 def test_a_private_folder_has_one_file_that_may_be_read(tmp_path: Path) -> None:
@@ -46,7 +46,7 @@ def test_a_private_folder_has_one_file_that_may_be_read(tmp_path: Path) -> None:
 
     def read(path: Path, own: Path) -> bytes:
         with httpx.Client() as http:
-            return b"".join(read_source(path.as_uri(), places=Places([tmp_path], [private], [own]), http=http))
+            return b"".join(read_source(path.as_uri(), allowed=AllowedPaths([tmp_path], [private], [own]), http=http))
 
     assert read(own, own) == b"mine"
     for path, allowed in ((other, own), (link, own), (link, link)):
@@ -56,7 +56,7 @@ def test_a_private_folder_has_one_file_that_may_be_read(tmp_path: Path) -> None:
 
 def read_file(source: str, root: Path) -> bytes:
     with httpx.Client() as http:
-        return b"".join(read_source(source, places=Places([root]), http=http))
+        return b"".join(read_source(source, allowed=AllowedPaths([root]), http=http))
 
 
 def test_what_is_no_document_is_refused_and_waits_for_nobody(tmp_path: Path) -> None:
@@ -83,4 +83,4 @@ def test_a_source_that_is_compressed_unasked_is_refused() -> None:
         lambda request: httpx.Response(200, headers={"Content-Encoding": "gzip"}, stream=httpx.ByteStream(b"\x1f\x8b"))
     )
     with httpx.Client(transport=packed) as http, pytest.raises(OrderRefused, match=r"(?i)compress|encoding"):
-        b"".join(read_source("https://host/a.pdf", places=Places(()), http=http))
+        b"".join(read_source("https://host/a.pdf", allowed=AllowedPaths(()), http=http))

@@ -14,26 +14,26 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from structlog.testing import capture_logs
 
-from actors.middleware.shutdown import Stopping
+from actors.middleware.shutdown import FastShutdown
 from actors.middleware.tracing import Tracing
-from actors.startup import Boot
+from actors.startup import Startup
 from domain.errors import StoreUnavailable
 from domain.telemetry import traces
 
 
 def test_a_process_that_has_not_booted_does_nothing_and_ends_well(caplog: pytest.LogCaptureFixture) -> None:
-    boot = Boot()
+    boot = Startup()
     worker = dramatiq.Worker(StubBroker(middleware=[boot]), worker_threads=1)
     worker.start()
     with pytest.raises(StoreUnavailable):
-        boot.services()
+        boot.context()
     worker.stop()
     assert [record.message for record in caplog.records if "Unexpected failure" in record.message] == []
 
 
 def test_who_is_at_work_for_long_is_left_behind_when_a_worker_stops() -> None:
     began, may_end = threading.Event(), threading.Event()
-    broker = StubBroker(middleware=[Stopping(finish_s=0.05)])
+    broker = StubBroker(middleware=[FastShutdown(finish_s=0.05)])
 
     @dramatiq.actor(broker=broker)
     def slow() -> None:

@@ -7,7 +7,7 @@ from uuid import RFC_4122, UUID
 
 import pytest
 
-from domain.backoff import growing_wait_s
+from domain.backoff import backoff_s
 from domain.ids import new_id
 
 
@@ -24,7 +24,7 @@ class Fixed(Random):
 
 @pytest.mark.parametrize(("tries", "most"), [(0, 2.0), (1, 4.0), (3, 16.0), (4, 20.0), (10**9, 20.0)])
 def test_a_wait_doubles_up_to_a_limit_and_is_scattered_over_its_upper_half(tries: int, most: float) -> None:
-    waits = [growing_wait_s(tries, first_s=2.0, most_s=20.0, random=Fixed(number)) for number in (0.0, 0.5, 1.0)]
+    waits = [backoff_s(tries, first_s=2.0, max_s=20.0, random=Fixed(number)) for number in (0.0, 0.5, 1.0)]
     assert waits == [most / 2, most * 0.75, most]
 
 

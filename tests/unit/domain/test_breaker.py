@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from domain.ratelimit.breaker import Breaker, BreakerState, SeenCall, trips
+from domain.ratelimit.breaker import Breaker, BreakerState, CallSample, trip_reason
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
-GOOD, BAD, SLOW = SeenCall(False, False), SeenCall(True, False), SeenCall(False, True)
+GOOD, BAD, SLOW = CallSample(False, False), CallSample(True, False), CallSample(False, True)
 
 
 @pytest.mark.parametrize(
@@ -22,11 +22,11 @@ GOOD, BAD, SLOW = SeenCall(False, False), SeenCall(True, False), SeenCall(False,
         ([BAD] * 3 + [GOOD] * 4, None),
         ([SLOW] * 3 + [GOOD], [3, 4]),
         ([SLOW, BAD, BAD], [2, 3, 1]),
-        ([SeenCall(True, True)] * 3, [3, 3]),
+        ([CallSample(True, True)] * 3, [3, 3]),
     ],
 )
-def test_it_opens_on_a_share_of_bad_calls(calls: list[SeenCall], counts: list[int] | None) -> None:
-    why = trips(calls)
+def test_it_opens_on_a_share_of_bad_calls(calls: list[CallSample], counts: list[int] | None) -> None:
+    why = trip_reason(calls)
     assert (why and [int(word) for word in why.split() if word.isdigit()]) == counts
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from domain.errors import (
-    EVIDENCE_LIMIT,
+    MAX_EVIDENCE_CHARS,
     AnswerLost,
     CallRefused,
     CredentialRefused,
@@ -15,8 +15,8 @@ from domain.errors import (
     ParsegateError,
     ProviderBusy,
     ProviderUnavailable,
+    error_for_status,
     failure_reason,
-    refusal,
 )
 
 
@@ -41,23 +41,23 @@ from domain.errors import (
     ],
 )
 def test_a_status_says_what_to_do_next(status: int, kind: type[ParsegateError], reason: str) -> None:
-    error = refusal(status, "its words")
+    error = error_for_status(status, "its words")
     assert (type(error), error.reason) == (kind, reason)
     assert str(status) in str(error)
     assert "its words" in str(error)
-    paid = refusal(status, "its words", paid_call=True)
+    paid = error_for_status(status, "its words", paid_call=True)
     assert type(paid) is (AnswerLost if kind is ProviderUnavailable else kind), "a paid call may have had its effect"
 
 
 def test_what_an_error_carries() -> None:
-    busy, refused = refusal(429, "slow down", retry_after_s=2.5), refusal(422, "x" * 999)
+    busy, refused = error_for_status(429, "slow down", retry_after_s=2.5), error_for_status(422, "x" * 999)
     assert isinstance(busy, ProviderBusy)
     assert isinstance(refused, CallRefused)
     assert (busy.retry_after_s, refused.status) == (2.5, 422)
-    assert str(refused).endswith(" " + "x" * EVIDENCE_LIMIT)
-    odd = refusal(302, "y" * 999)
+    assert str(refused).endswith(" " + "x" * MAX_EVIDENCE_CHARS)
+    odd = error_for_status(302, "y" * 999)
     assert isinstance(odd, OddAnswer)
-    assert odd.evidence == "y" * EVIDENCE_LIMIT
+    assert odd.evidence == "y" * MAX_EVIDENCE_CHARS
     assert "302" in str(odd)
     assert str(odd).endswith(repr(odd.evidence))
     assert (str(OddAnswer("cut")), OddAnswer("cut").evidence) == ("cut", "")

@@ -11,21 +11,21 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from domain.ratelimit.policy import (
-    HOLD_S,
-    KEEP_WINDOWS,
-    LEAST_AT_ONCE,
-    MOST_HOLD_S,
+    DEFAULT_PAUSE_S,
+    MAX_PAUSE_S,
+    MIN_PROBE_CONCURRENCY,
+    STABLE_WINDOWS,
     Gate,
     Learned,
     Limits,
     Route,
-    hold_s,
+    configured_limits,
+    describe_rate,
     is_trusted,
     learning_window_s,
-    limits_of,
     opens_at,
+    pause_s,
     spacing,
-    words,
 )
 from domain.settings import Rate, Settings, parse_rates
 
@@ -42,25 +42,25 @@ class Past:
     """Calls, as lists."""
 
     ends: list[datetime] = field(default_factory=list)
-    under_way: int = 0
+    in_progress: int = 0
     stalled: int = 0
     promises: list[datetime] = field(default_factory=list)
-    usual: timedelta = CALL
+    typical_duration: timedelta = CALL
 
     @property
     def ahead(self) -> int:
         return len(self.promises)
 
-    def ended(self, rank: int) -> datetime | None:
+    def ended_at(self, rank: int) -> datetime | None:
         ends = sorted(self.ends, reverse=True)
         return ends[rank - 1] if rank <= len(ends) else None
 
-    def promised(self, rank: int) -> datetime:
+    def scheduled_at(self, rank: int) -> datetime:
         return self.promises[-rank]
 
 
 def gate(past: Past, *rates: Rate, **said: object) -> Gate:
-    return Gate(past, [(rate, words(rate)) for rate in rates], **said)  # type: ignore[arg-type]
+    return Gate(past, [(rate, describe_rate(rate)) for rate in rates], **said)  # type: ignore[arg-type]
 
 
 seconds = st.integers(-30_000, 0).map(lambda ms: ms / 1000)
@@ -104,8 +104,8 @@ def test_promises_alone_never_overfill_a_window(ends: list[float], windows: list
 
 
 def test_an_empty_window_is_open_to_the_brim() -> None:
-    assert opens_at(gate(Past(under_way=49), Rate(50, 10)), NOW).at == NOW
-    full = opens_at(gate(Past(under_way=50), Rate(50, 10)), NOW)
+    assert opens_at(gate(Past(in_progress=49), Rate(50, 10)), NOW).at == NOW
+    full = opens_at(gate(Past(in_progress=50), Rate(50, 10)), NOW)
     assert full.at == NOW + CALL + timedelta(seconds=10)
     assert re.findall(r"\d+", full.why) == ["50", "10"]
 
@@ -120,84 +120,84 @@ def test_who_came_first_goes_first() -> None:
     past = Past([after(-9.5)], promises=[after(0.5)])
     assert opens_at(gate(past, Rate(1, 10)), NOW).at >= after(10.5)
     assert opens_at(gate(past, Rate(5, 10)), NOW).at == after(0.505)
-    late = Past(promises=[after(-1.5)], under_way=1)
+    late = Past(promises=[after(-1.5)], in_progress=1)
     assert opens_at(gate(late, Rate(1, 1)), NOW).at > NOW
 
 
 def test_beyond_what_is_known_few_calls_go_at_once() -> None:
     known, wide = Rate(3, 10), Rate(5000, 10)
-    busy = Past([after(-1), after(-2)], under_way=LEAST_AT_ONCE - 1)
-    assert opens_at(gate(busy, wide, known=known), NOW).at == NOW
-    busy.under_way = LEAST_AT_ONCE
-    blocked = opens_at(gate(busy, wide, known=known), NOW)
+    busy = Past([after(-1), after(-2)], in_progress=MIN_PROBE_CONCURRENCY - 1)
+    assert opens_at(gate(busy, wide, safe_rate=known), NOW).at == NOW
+    busy.in_progress = MIN_PROBE_CONCURRENCY
+    blocked = opens_at(gate(busy, wide, safe_rate=known), NOW)
     assert blocked.at == NOW + CALL
     assert re.findall(r"\d+", blocked.why) == [str(known.count), str(known.seconds)]
     busy.stalled = 1
-    assert opens_at(gate(busy, wide, known=known), NOW).at == NOW, "nobody waits for the answer to a killed process"
-    assert opens_at(gate(Past(under_way=2), wide, known=known), NOW).at == NOW
+    assert opens_at(gate(busy, wide, safe_rate=known), NOW).at == NOW, "nobody waits for the answer to a killed process"
+    assert opens_at(gate(Past(in_progress=2), wide, safe_rate=known), NOW).at == NOW
     much = Rate(160, 10)
-    assert opens_at(gate(Past([after(-1)] * 160, under_way=9), wide, known=much), NOW).at == NOW
-    assert opens_at(gate(Past([after(-1)] * 160, under_way=10), wide, known=much), NOW).at > NOW
+    assert opens_at(gate(Past([after(-1)] * 160, in_progress=9), wide, safe_rate=much), NOW).at == NOW
+    assert opens_at(gate(Past([after(-1)] * 160, in_progress=10), wide, safe_rate=much), NOW).at > NOW
 
 
 def test_in_flight_the_hour_and_the_providers_word_hold_too() -> None:
     wide = Rate(50, 10)
-    assert opens_at(gate(Past(), wide, room_in_flight=1), NOW).at == NOW
-    assert "in flight" in opens_at(gate(Past(), wide, room_in_flight=0), NOW).why
-    assert "in flight" in opens_at(gate(Past(promises=[NOW]), wide, room_in_flight=1), NOW).why
-    hour = opens_at(gate(Past(), wide, everything=Past([after(-600)] * 3), hourly=[Rate(3, 3600)]), NOW)
+    assert opens_at(gate(Past(), wide, in_flight_remaining=1), NOW).at == NOW
+    assert "in flight" in opens_at(gate(Past(), wide, in_flight_remaining=0), NOW).why
+    assert "in flight" in opens_at(gate(Past(promises=[NOW]), wide, in_flight_remaining=1), NOW).why
+    hour = opens_at(gate(Past(), wide, all_calls=Past([after(-600)] * 3), hourly=[Rate(3, 3600)]), NOW)
     assert (hour.at, re.findall(r"\d+", hour.why)) == (after(3000), ["3", "3600"])
-    held = opens_at(gate(Past(), wide, hold_until=after(7)), NOW)
+    held = opens_at(gate(Past(), wide, paused_until=after(7)), NOW)
     assert held.at == after(7)
     assert "provider" in held.why
 
 
 def test_a_refusal_halves_the_pace_and_it_grows_back_within_a_window() -> None:
-    learned = Learned.nothing(10).after_refusal(48, NOW, NOW)
-    paces = [learned.pace(after(seconds)) for seconds in (0.0, 2.5, 5.0, 7.5, 9.99)]
+    learned = Learned.initial(10).after_refusal(48, NOW, NOW)
+    paces = [learned.reduced_rate(after(seconds)) for seconds in (0.0, 2.5, 5.0, 7.5, 9.99)]
     assert [pace.count for pace in paces if pace is not None] == [24, 30, 36, 42, 47]
 
 
 def test_what_went_through_with_the_refusal_counts_for_the_ceiling() -> None:
     """Two calls were under way when a third one was refused; they went through."""
-    learned = Learned.nothing(10).after_refusal(48, NOW, NOW).after_success(49).after_success(50)
-    assert learned.pace(after(20)) == Rate(50, 10)
+    learned = Learned.initial(10).after_refusal(48, NOW, NOW).after_success(49).after_success(50)
+    assert learned.reduced_rate(after(20)) == Rate(50, 10)
 
 
 def test_a_ceiling_stands_for_some_windows_and_then_higher_ones_are_tried() -> None:
-    learned = Learned.nothing(10).after_refusal(48, NOW, NOW)
-    paces = [learned.pace(after(10.0 * window + 0.1)) for window in range(KEEP_WINDOWS + 5)]
-    assert [pace.count for pace in paces if pace is not None] == [24] + [48] * KEEP_WINDOWS + [52, 60, 76, 108]
-    assert learned.known(trusted=True) == Rate(48, 10)
+    learned = Learned.initial(10).after_refusal(48, NOW, NOW)
+    paces = [learned.reduced_rate(after(10.0 * window + 0.1)) for window in range(STABLE_WINDOWS + 5)]
+    assert [pace.count for pace in paces if pace is not None] == [24] + [48] * STABLE_WINDOWS + [52, 60, 76, 108]
+    assert learned.safe_rate(trusted=True) == Rate(48, 10)
 
 
 def test_one_incident_is_one_cut() -> None:
-    learned = Learned.nothing(10).after_refusal(48, after(-0.1), NOW)
+    learned = Learned.initial(10).after_refusal(48, after(-0.1), NOW)
     assert learned.after_refusal(2, NOW, after(1)) == learned
     assert learned.after_refusal(20, after(0.1), after(1)).ceiling == 20
-    assert Learned.nothing(10).after_refusal(0, NOW, NOW).ceiling == 1
+    assert Learned.initial(10).after_refusal(0, NOW, NOW).ceiling == 1
 
 
 def test_what_went_through_is_known() -> None:
-    fresh = Learned.nothing(10)
-    assert fresh.known(trusted=True) is None
-    assert fresh.known(trusted=False) == Rate(10, 10)
-    assert fresh.after_success(30).known(trusted=False) == Rate(30, 10)
-    assert fresh.after_success(30).after_success(5).known(trusted=False) == Rate(30, 10)
-    assert fresh.pace(NOW) is None
+    fresh = Learned.initial(10)
+    assert fresh.safe_rate(trusted=True) is None
+    assert fresh.safe_rate(trusted=False) == Rate(10, 10)
+    assert fresh.after_success(30).safe_rate(trusted=False) == Rate(30, 10)
+    assert fresh.after_success(30).after_success(5).safe_rate(trusted=False) == Rate(30, 10)
+    assert fresh.reduced_rate(NOW) is None
 
 
 @given(st.integers(1, 1000), st.floats(0, 1e6))
 def test_a_learned_pace_is_never_below_one_and_never_falls_back(ceiling: int, elapsed: float) -> None:
-    learned = Learned.nothing(10).after_refusal(ceiling, NOW, NOW)
-    now, later = learned.pace(after(elapsed)), learned.pace(after(elapsed + 10))
+    learned = Learned.initial(10).after_refusal(ceiling, NOW, NOW)
+    now, later = learned.reduced_rate(after(elapsed)), learned.reduced_rate(after(elapsed + 10))
     assert now is not None
     assert later is not None
     assert 1 <= now.count <= later.count
 
 
 def test_a_clock_that_went_back_gives_the_careful_pace() -> None:
-    assert Learned.nothing(10).after_refusal(48, NOW, NOW).pace(after(-3600)) == Rate(24, 10)
+    assert Learned.initial(10).after_refusal(48, NOW, NOW).reduced_rate(after(-3600)) == Rate(24, 10)
 
 
 @pytest.mark.parametrize(
@@ -213,11 +213,11 @@ def test_a_clock_that_went_back_gives_the_careful_pace() -> None:
 )
 def test_a_limit_is_trusted_up_to_what_is_published(text: str, trusted: bool) -> None:
     windows = parse_rates(text)
-    assert is_trusted(Route.UPLOAD, windows, Rate(50, 10), 0, told=False) is trusted
-    assert is_trusted(Route.CREATE, windows, Rate(50, 10), 0, told=True) is trusted
+    assert is_trusted(Route.UPLOAD, windows, Rate(50, 10), 0, explicit=False) is trusted
+    assert is_trusted(Route.CREATE, windows, Rate(50, 10), 0, explicit=True) is trusted
     most = min(rate.count for rate in windows)
-    assert is_trusted(Route.CREATE, windows, Rate(50, 10), most, told=False) is trusted
-    assert not is_trusted(Route.CREATE, windows, Rate(50, 10), most - 1, told=False)
+    assert is_trusted(Route.CREATE, windows, Rate(50, 10), most, explicit=False) is trusted
+    assert not is_trusted(Route.CREATE, windows, Rate(50, 10), most - 1, explicit=False)
 
 
 def test_the_window_that_is_learned_for_is_the_shortest_and_never_long() -> None:
@@ -226,15 +226,15 @@ def test_the_window_that_is_learned_for_is_the_shortest_and_never_long() -> None
 
 
 def test_retry_after_is_obeyed_within_reason() -> None:
-    assert [hold_s(said) for said in (None, 7.0, -5.0, 1e9)] == [HOLD_S, 7.0, 0.0, MOST_HOLD_S]
+    assert [pause_s(said) for said in (None, 7.0, -5.0, 1e9)] == [DEFAULT_PAUSE_S, 7.0, 0.0, MAX_PAUSE_S]
 
 
 def test_what_is_set_is_the_limit_and_known_as_told() -> None:
     said = {"PARSEGATE_PARSE_LIMIT": "7/3", "PARSEGATE_HOURLY_LIMIT": "90/3600", "PARSEGATE_MAX_IN_FLIGHT": "12"}
-    usual, limits = Settings(), limits_of(Settings.model_validate(said))
+    usual, limits = Settings(), configured_limits(Settings.model_validate(said))
     routes = {Route.UPLOAD: usual.upload_limit, Route.CREATE: (Rate(7, 3),), Route.READ: usual.read_limit}
     assert limits == Limits(routes, (Rate(90, 3600),), 12, frozenset({Route.CREATE}))
-    assert limits_of(usual).hourly == ()
+    assert configured_limits(usual).hourly == ()
 
 
 def test_without_a_limit_the_longest_window_is_learned() -> None:
@@ -242,4 +242,4 @@ def test_without_a_limit_the_longest_window_is_learned() -> None:
 
 
 def test_what_was_never_proven_is_tried_one_by_one() -> None:
-    assert Learned(None, None, 0, 10).known(trusted=False) == Rate(1, 10)
+    assert Learned(None, None, 0, 10).safe_rate(trusted=False) == Rate(1, 10)

@@ -12,12 +12,19 @@ from pika.exceptions import (
     StreamLostError,
 )
 
-from domain.config.servers import amqp_address, broker_trouble, cause, database_trouble, place, without_query
+from domain.config.servers import (
+    build_amqp_url,
+    classify_broker_error,
+    classify_database_error,
+    describe_root_cause,
+    display_address,
+    redact_query,
+)
 from domain.errors import BadSetting, StoreRefused, StoreUnavailable
 
 
 def test_every_wait_for_the_broker_has_a_limit() -> None:
-    read = pika.URLParameters(amqp_address("amqp://a:p%2Fw@host/v", name="us", blocked_timeout_s=30))
+    read = pika.URLParameters(build_amqp_url("amqp://a:p%2Fw@host/v", name="us", blocked_timeout_s=30))
     assert (read.host, read.virtual_host, read.credentials.password) == ("host", "v", "p/w")
     assert (read.heartbeat, read.socket_timeout, read.stack_timeout) == (6, 5, 10)
     assert (read.blocked_connection_timeout, read.connection_attempts) == (30, 1)
@@ -25,7 +32,7 @@ def test_every_wait_for_the_broker_has_a_limit() -> None:
 
 
 def test_options_of_the_url_stay() -> None:
-    read = pika.URLParameters(amqp_address("amqps://host?heartbeat=7&stack_timeout=1.5", name="us"))
+    read = pika.URLParameters(build_amqp_url("amqps://host?heartbeat=7&stack_timeout=1.5", name="us"))
     assert (read.virtual_host, read.heartbeat, read.stack_timeout) == ("parsegate", 7, 1.5)
     assert read.blocked_connection_timeout is None
     assert read.ssl_options is not None
@@ -34,7 +41,7 @@ def test_options_of_the_url_stay() -> None:
 @pytest.mark.parametrize("url", ["", "host", "http://a:hush@host", "amqp://", "amqp://a:hush@[host"])
 def test_a_malformed_url_is_refused_without_its_password(url: str) -> None:
     with pytest.raises(BadSetting) as refused:
-        amqp_address(url, name="us")
+        build_amqp_url(url, name="us")
     assert "PARSEGATE_AMQP_URL" in str(refused.value)
     assert "hush" not in str(refused.value)
 
@@ -51,7 +58,7 @@ def test_a_malformed_url_is_refused_without_its_password(url: str) -> None:
     ],
 )
 def test_a_place_is_said_without_credentials(url: str, where: str) -> None:
-    assert place(url) == where
+    assert display_address(url) == where
 
 
 @pytest.mark.parametrize(
@@ -64,7 +71,7 @@ def test_a_place_is_said_without_credentials(url: str, where: str) -> None:
     ],
 )
 def test_a_broker_that_refuses_is_not_away(error: Exception) -> None:
-    trouble = broker_trouble(error)
+    trouble = classify_broker_error(error)
     assert isinstance(trouble, StoreRefused)
     assert "PARSEGATE_AMQP_URL" in str(trouble)
 
@@ -79,7 +86,7 @@ def test_a_broker_that_refuses_is_not_away(error: Exception) -> None:
     ],
 )
 def test_a_broker_that_is_away_does_not_refuse(error: Exception) -> None:
-    assert type(broker_trouble(error)) is StoreUnavailable
+    assert type(classify_broker_error(error)) is StoreUnavailable
 
 
 @pytest.mark.parametrize(
@@ -97,7 +104,7 @@ def test_a_broker_that_is_away_does_not_refuse(error: Exception) -> None:
     ],
 )
 def test_a_database_refuses_or_is_away(words: str, refuses: bool) -> None:
-    assert isinstance(database_trouble(words), StoreRefused) is refuses
+    assert isinstance(classify_database_error(words), StoreRefused) is refuses
 
 
 @pytest.mark.parametrize(
@@ -116,22 +123,22 @@ def test_a_database_refuses_or_is_away(words: str, refuses: bool) -> None:
     ],
 )
 def test_what_people_read_of_a_broker_in_trouble(error: Exception, words: str) -> None:
-    assert "RabbitMQ" in str(broker_trouble(error))
-    assert words in str(broker_trouble(error))
+    assert "RabbitMQ" in str(classify_broker_error(error))
+    assert words in str(classify_broker_error(error))
 
 
 def test_what_people_read_of_a_database_in_trouble() -> None:
-    refused = database_trouble('FATAL:  password authentication failed for user "u"\n')
+    refused = classify_database_error('FATAL:  password authentication failed for user "u"\n')
     why = 'password authentication failed for user "u"'
     assert why in str(refused)
     assert "PARSEGATE_DATABASE_URL" in str(refused)
-    assert "connection refused" in str(database_trouble("connection\n  refused"))
+    assert "connection refused" in str(classify_database_error("connection\n  refused"))
 
 
 def test_a_query_may_be_a_secret() -> None:
-    assert without_query("https://host/a?sig=hush#x") == "https://host/a?..."
-    assert without_query("https://host/a#hush") == "https://host/a?..."
-    assert without_query("https://host/a") == "https://host/a"
+    assert redact_query("https://host/a?sig=hush#x") == "https://host/a?..."
+    assert redact_query("https://host/a#hush") == "https://host/a?..."
+    assert redact_query("https://host/a") == "https://host/a"
 
 
 class Several(Exception):
@@ -161,4 +168,4 @@ class One(Exception):
     ],
 )
 def test_the_cause_is_the_innermost_error(error: BaseException | None, words: str) -> None:
-    assert cause(error) == words
+    assert describe_root_cause(error) == words

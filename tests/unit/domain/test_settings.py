@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from domain.config.sources import without_password
+from domain.config.sources import redact_url
 from domain.errors import BadSetting, StoreUnavailable
-from domain.settings import Mode, Rate, examine_settings, find_unknown_settings, read_settings
-from models.db.startup import check_start, open_shared_state
+from domain.settings import Mode, Rate, find_unknown_settings, read_settings, validate_settings
+from models.db.startup import check_startup_settings, open_shared_database
 
 KEY = "0123456789abcdef" * 4
 
@@ -19,7 +19,7 @@ KEY = "0123456789abcdef" * 4
 def test_without_settings_documents_are_parsed_here() -> None:
     settings = read_settings({}, None)
     assert settings.effective_mode is Mode.MOCK
-    check_start(settings)
+    check_startup_settings(settings)
 
 
 @pytest.mark.parametrize(
@@ -59,18 +59,18 @@ def test_the_environment_wins_over_the_file(tmp_path: Path) -> None:
 @pytest.mark.parametrize("mode", ["real", "hybrid"])
 def test_real_money_needs_a_key_and_a_budget(mode: str) -> None:
     with pytest.raises(BadSetting, match="LLAMA_CLOUD_API_KEY"):
-        check_start(read_settings({"PARSEGATE_MODE": mode}, None))
+        check_startup_settings(read_settings({"PARSEGATE_MODE": mode}, None))
     keyed = {"PARSEGATE_MODE": mode, "LLAMA_CLOUD_API_KEY": "llx-x"}
     with pytest.raises(BadSetting, match="PARSEGATE_DAILY_BUDGET_USD"):
-        check_start(read_settings(keyed, None))
-    check_start(read_settings(keyed | {"PARSEGATE_DAILY_BUDGET_USD": "unlimited"}, None))
+        check_startup_settings(read_settings(keyed, None))
+    check_startup_settings(read_settings(keyed | {"PARSEGATE_DAILY_BUDGET_USD": "unlimited"}, None))
 
 
 def test_a_webhook_that_nobody_could_sign_is_not_asked_for() -> None:
     said = {"LLAMA_CLOUD_API_KEY": "llx-x", "PARSEGATE_DAILY_BUDGET_USD": "1", "PARSEGATE_PUBLIC_URL": "https://x.org"}
     with pytest.raises(BadSetting, match="PARSEGATE_SECRET_KEY"):
-        check_start(read_settings(said, None))
-    check_start(read_settings(said | {"PARSEGATE_SECRET_KEY": KEY}, None))
+        check_startup_settings(read_settings(said, None))
+    check_startup_settings(read_settings(said | {"PARSEGATE_SECRET_KEY": KEY}, None))
 
 
 def test_one_process_of_several_names_what_it_lacks() -> None:
@@ -78,10 +78,10 @@ def test_one_process_of_several_names_what_it_lacks() -> None:
     said = {"PARSEGATE_START_WAIT_SECONDS": "0"}
     for name, url in (("AMQP", "amqp://u:hush@127.0.0.1:1/v"), ("DATABASE", "postgresql://u:hush@127.0.0.1:1/d")):
         with pytest.raises(BadSetting, match=f"PARSEGATE_{name}_URL.*parsegate up"):
-            open_shared_state(read_settings(said, None))
+            open_shared_database(read_settings(said, None))
         said[f"PARSEGATE_{name}_URL"] = url
     with pytest.raises(StoreUnavailable, match=r"127\.0\.0\.1:1/d") as refused:
-        open_shared_state(read_settings(said, None))
+        open_shared_database(read_settings(said, None))
     assert "hush" not in str(refused.value)
 
 
@@ -105,7 +105,7 @@ def test_everything_malformed_is_found_and_the_rest_is_in_force(tmp_path: Path) 
         "PARSEGATE_SECRET_KEY_FILE": str(tmp_path / "key"),
         "PARSEGATE_UPLOAD_LIMIT": "7/7",
     }
-    settings, faults = examine_settings(given, None)
+    settings, faults = validate_settings(given, None)
     assert sorted(said.split(":")[0] for said in faults) == [
         "PARSEGATE_DAILY_BUDGET_USD",
         "PARSEGATE_PARSE_LIMIT",
@@ -136,7 +136,7 @@ def test_a_settings_file_that_can_not_be_read_is_said(tmp_path: Path, content: b
         read_settings({}, dotenv)
     assert str(dotenv) in str(refused.value)
     assert words in str(refused.value)
-    assert examine_settings({"PARSEGATE_MODE": "hybrid"}, dotenv)[0].mode is Mode.HYBRID
+    assert validate_settings({"PARSEGATE_MODE": "hybrid"}, dotenv)[0].mode is Mode.HYBRID
 
 
 def test_a_settings_file_may_be_no_file(tmp_path: Path) -> None:
@@ -176,4 +176,4 @@ def test_a_misspelt_name_is_noticed(tmp_path: Path) -> None:
     ],
 )
 def test_a_password_in_a_url_is_not_shown(url: str, shown: str) -> None:
-    assert without_password(url) == shown
+    assert redact_url(url) == shown

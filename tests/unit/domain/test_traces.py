@@ -14,7 +14,7 @@ from opentelemetry.trace import SpanKind, use_span
 
 from domain.errors import BadSetting
 from domain.telemetry import traces
-from domain.telemetry.traces import ADDRESSES, begin_span, configure_traces, in_hand, is_traced
+from domain.telemetry.traces import ENDPOINT_VARIABLES, begin_span, configure_traces, is_traced, trace_correlation_id
 from gateway.http.middleware import RequestLog
 from gateway.http.request_metrics import RequestTimes
 
@@ -22,14 +22,14 @@ from gateway.http.request_metrics import RequestTimes
 @pytest.fixture(autouse=True)
 def tracer(monkeypatch: pytest.MonkeyPatch) -> None:
     """One that records, which the process's own does only with a collector."""
-    for name in ADDRESSES:
+    for name in ENDPOINT_VARIABLES:
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setattr(traces, "tracer", TracerProvider().get_tracer("tests"))
 
 
 def test_a_span_stands_alone_and_began_when_it_is_said_to() -> None:
     with use_span(begin_span("around", None, SpanKind.SERVER, {})):
-        span = begin_span("start_parse", "c-1", SpanKind.CONSUMER, {"tenant": "acme", "tries": 2}, ago_s=5.0)
+        span = begin_span("start_parse", "c-1", SpanKind.CONSUMER, {"tenant": "acme", "tries": 2}, elapsed_s=5.0)
     assert isinstance(span, ReadableSpan)
     assert (span.name, span.kind, span.parent) == ("start_parse", SpanKind.CONSUMER, None)
     assert span.attributes == {"tenant": "acme", "tries": 2}
@@ -42,13 +42,13 @@ def test_the_correlation_id_is_in_hand_only_while_the_trace_begins(monkeypatch: 
 
     class Asking:
         def start_span(self, *_: object, **__: object) -> None:
-            seen.append(in_hand.get())
+            seen.append(trace_correlation_id.get())
             raise OSError
 
     monkeypatch.setattr(traces, "tracer", Asking())
     with pytest.raises(OSError):
         begin_span("x", "c-1", SpanKind.SERVER, {})
-    assert (seen, in_hand.get()) == (["c-1"], None)
+    assert (seen, trace_correlation_id.get()) == (["c-1"], None)
 
 
 def test_without_a_collector_nothing_is_recorded() -> None:

@@ -9,7 +9,7 @@ import pytest
 from pika.adapters.utils.connection_workflow import AMQPConnectionWorkflowFailed, AMQPConnectorSocketConnectError
 from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker, StreamLostError
 
-from domain.config.servers import HEARTBEAT_S, cause
+from domain.config.servers import HEARTBEAT_S, describe_root_cause
 from domain.errors import BadSetting
 from gateway.publishing.amqp_session import amqp_parameters
 from gateway.publishing.publisher import AmqpPublisher
@@ -60,8 +60,8 @@ def test_cause_is_found_inside_pika_s_wrappings() -> None:
     """One line that an operator can go by."""
     refused = ConnectionRefusedError(111, "Connection refused")
     wrapped = AMQPConnectionError(AMQPConnectionWorkflowFailed([AMQPConnectorSocketConnectError(refused)]))
-    assert cause(wrapped) == "ConnectionRefusedError: [Errno 111] Connection refused"
-    assert cause(StreamLostError("gone\n  away")) == "StreamLostError: gone away"
-    assert cause(ChannelClosedByBroker(406, "PRECONDITION_FAILED")) == (
+    assert describe_root_cause(wrapped) == "ConnectionRefusedError: [Errno 111] Connection refused"
+    assert describe_root_cause(StreamLostError("gone\n  away")) == "StreamLostError: gone away"
+    assert describe_root_cause(ChannelClosedByBroker(406, "PRECONDITION_FAILED")) == (
         "ChannelClosedByBroker: (406, 'PRECONDITION_FAILED')"
     )

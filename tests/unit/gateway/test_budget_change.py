@@ -12,7 +12,7 @@ import pytest
 from domain.errors import OrderRefused
 from domain.money.amounts import USD_PER_CREDIT
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key, parse_limit
-from gateway.v1.money.budget_change import BudgetChange, read_change
+from gateway.v1.money.budget_change import BudgetChange, parse_budget_change
 
 UNTIL = "2026-11-25T19:00:00+01:00"
 ACME = parse_budget_key("tenant:acme/month")
@@ -37,11 +37,13 @@ NO_NUMBERS: list[Any] = [None, True, False, "", "12.5", "NaN", [], {}, -1, -0.01
     ],
 )
 def test_what_is_asked_for_is_understood(body: dict[str, Any], change: BudgetChange) -> None:
-    assert read_change(body, USD_PER_CREDIT) == change
+    assert parse_budget_change(body, USD_PER_CREDIT) == change
 
 
 def test_dollars_buy_credits_at_the_price_in_force() -> None:
-    assert read_change({"daily_limit_usd": 1}, Decimal("0.003")).amount == 333_333, "never more than was granted"
+    assert parse_budget_change({"daily_limit_usd": 1}, Decimal("0.003")).amount == 333_333, (
+        "never more than was granted"
+    )
     assert parse_limit("1", Decimal("0.003")) == 333_333
 
 
@@ -49,7 +51,7 @@ def test_dollars_buy_credits_at_the_price_in_force() -> None:
 @pytest.mark.parametrize("value", NO_NUMBERS, ids=lambda value: repr(value)[:20])
 def test_what_is_no_number_is_refused(name: str, value: object) -> None:
     with pytest.raises(OrderRefused, match=rf"{name}.* 0 to \d"):
-        read_change({name: value, "until": UNTIL}, USD_PER_CREDIT)
+        parse_budget_change({name: value, "until": UNTIL}, USD_PER_CREDIT)
 
 
 @pytest.mark.parametrize(
@@ -82,9 +84,9 @@ def test_what_is_no_number_is_refused(name: str, value: object) -> None:
 )
 def test_what_is_malformed_is_refused(body: object, named: str) -> None:
     with pytest.raises(OrderRefused, match=named):
-        read_change(body, USD_PER_CREDIT)
+        parse_budget_change(body, USD_PER_CREDIT)
 
 
 def test_a_user_is_named_by_uuid() -> None:
     body = {"budget": f"user:{UUID(int=7)}", "limit_usd": 1}
-    assert str(read_change(body, USD_PER_CREDIT).key) == f"user:{UUID(int=7)}/day"
+    assert str(parse_budget_change(body, USD_PER_CREDIT).key) == f"user:{UUID(int=7)}/day"

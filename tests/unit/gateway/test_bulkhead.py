@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from gateway.http.bulkhead import Turns
+from gateway.http.bulkhead import Bulkhead
 
 
 async def settled() -> None:
@@ -15,20 +15,20 @@ async def settled() -> None:
 
 def test_a_tenant_leaves_a_turn_to_others_and_who_has_the_fewest_comes_next() -> None:
     async def run() -> list[str]:
-        turns, came = Turns(2), list[str]()
+        turns, came = Bulkhead(2), list[str]()
 
         async def come(tenant: str) -> None:
-            await turns.take(tenant)
+            await turns.acquire(tenant)
             came.append(tenant)
 
         waiting = [asyncio.create_task(come(tenant)) for tenant in ("a", "a", "a", "b", "b", "c")]
         await settled()
         assert came == ["a", "a", "b"], "all are taken"
-        turns.leave("a")
+        turns.release("a")
         await settled()
         assert came == ["a", "a", "b", "c"], "it came last, and has none"
         for tenant in came[1:]:
-            turns.leave(tenant)
+            turns.release(tenant)
         await asyncio.gather(*waiting)
         return came[4:]
 
@@ -39,14 +39,14 @@ def test_who_waits_no_more_leaves_its_turn_to_the_next() -> None:
     """Also at the very moment at which it comes."""
 
     async def run() -> None:
-        turns = Turns(1)
-        await turns.take("a")
-        impatient = [asyncio.create_task(turns.take("a")) for _ in range(2)]
+        turns = Bulkhead(1)
+        await turns.acquire("a")
+        impatient = [asyncio.create_task(turns.acquire("a")) for _ in range(2)]
         await settled()
         impatient[0].cancel()
-        turns.leave("a")
+        turns.release("a")
         impatient[1].cancel()
         await asyncio.gather(*impatient, return_exceptions=True)
-        await asyncio.wait_for(turns.take("a"), 5)
+        await asyncio.wait_for(turns.acquire("a"), 5)
 
     asyncio.run(run())

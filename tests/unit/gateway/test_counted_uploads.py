@@ -17,13 +17,20 @@ from falcon.testing import ASGIRequestEventEmitter, create_scope
 from domain.errors import OrderRefused
 from domain.job.documents import PageCount
 from gateway.http.problems import Problem
-from gateway.v1.money.page_counts import COUNT_S, MOST_A_TOKEN, PLACES, CountingDesk, Counts, counted_by_sender
+from gateway.v1.money.page_counts import (
+    COUNT_TIMEOUT_S,
+    MAX_COUNTS_PER_TENANT,
+    MAX_PER_TOKEN,
+    CountedForm,
+    PageCounter,
+    declared_counts,
+)
 from llamaparse.local.pool import ParserPool
 from models.admin.tokens import Bearer, Scope
 from models.storage.store import Store
 from tests.support.hostile.forms import END, file_part
 
-THREADS = PLACES + 1
+THREADS = MAX_COUNTS_PER_TENANT + 1
 TOKEN = UUID(int=1)
 
 
@@ -65,10 +72,10 @@ def form(files: int = 1, token_id: UUID = TOKEN, tenant: str = "default") -> fal
 def test_who_finds_no_place_is_told_to_come_again_and_takes_no_thread(
     parsers: HeldParsers, threads: ThreadPoolExecutor
 ) -> None:
-    desk = CountingDesk(threads, 1000, parsers, wait_s=0.2)
+    desk = PageCounter(threads, 1000, parsers, wait_s=0.2)
 
-    async def run() -> tuple[list[Counts], list[Counts | BaseException]]:
-        first = [asyncio.create_task(desk.count(form())) for _ in range(PLACES)]
+    async def run() -> tuple[list[CountedForm], list[CountedForm | BaseException]]:
+        first = [asyncio.create_task(desk.count(form())) for _ in range(MAX_COUNTS_PER_TENANT)]
         for _ in first:
             assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
         others = asyncio.gather(*[desk.count(form()) for _ in range(10)], return_exceptions=True)
@@ -79,7 +86,7 @@ def test_who_finds_no_place_is_told_to_come_again_and_takes_no_thread(
         return [*await asyncio.gather(*first), await desk.count(form())], refused
 
     counted, refused = asyncio.run(run())
-    assert [counts.documents[0].pages.guessed for counts in counted] == [False] * (PLACES + 1)
+    assert [counts.documents[0].pages.guessed for counts in counted] == [False] * (MAX_COUNTS_PER_TENANT + 1)
     for problem in refused:
         assert isinstance(problem, Problem)
         assert (problem.status_code, problem.reason, problem.headers) == (503, "counting_busy", {"Retry-After": "5"})
@@ -87,15 +94,15 @@ def test_who_finds_no_place_is_told_to_come_again_and_takes_no_thread(
 
 def test_another_tenants_document_is_counted_at_once(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
     """Though one has more slow ones waiting than are counted at a time."""
-    desk = CountingDesk(threads, 1000, parsers)
+    desk = PageCounter(threads, 1000, parsers)
 
     async def run() -> None:
         slow = [asyncio.create_task(desk.count(form())) for _ in range(10)]
-        for _ in range(PLACES):
+        for _ in range(MAX_COUNTS_PER_TENANT):
             assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
         other = asyncio.create_task(desk.count(form(tenant="another")))
         assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
-        assert len(parsers.limits_s) == PLACES + 1
+        assert len(parsers.limits_s) == MAX_COUNTS_PER_TENANT + 1
         parsers.go.set()
         await asyncio.gather(other, *slow)
 
@@ -104,16 +111,16 @@ def test_another_tenants_document_is_counted_at_once(parsers: HeldParsers, threa
 
 def test_a_form_has_one_time_limit(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
     """Not one for each of its files; and the place is free again afterwards."""
-    desk = CountingDesk(threads, 1000, parsers, form_s=0.3)
+    desk = PageCounter(threads, 1000, parsers, form_s=0.3)
 
-    async def run() -> Counts:
-        for _ in range(PLACES + 1):
+    async def run() -> CountedForm:
+        for _ in range(MAX_COUNTS_PER_TENANT + 1):
             with pytest.raises(OrderRefused, match=r"\b0 s") as refusal:
                 await desk.count(form(files=50))
             assert refusal.value.reason == "counting_takes_too_long"
         parsers.go.set()
         await desk.count(form())
-        return await CountingDesk(threads, 1000, parsers).count(form(files=50))
+        return await PageCounter(threads, 1000, parsers).count(form(files=50))
 
     assert len(asyncio.run(run()).documents) == 50
 
@@ -121,7 +128,7 @@ def test_a_form_has_one_time_limit(parsers: HeldParsers, threads: ThreadPoolExec
 def test_the_first_unknown_field_is_enough() -> None:
     """Pydantic would make a list of all of them first, which takes seconds."""
     with pytest.raises(OrderRefused, match="documents") as refusal:
-        counted_by_sender({"documents": [{"pages": 1} | {str(number): 0 for number in range(1000)}]})
+        declared_counts({"documents": [{"pages": 1} | {str(number): 0 for number in range(1000)}]})
     assert refusal.value.__context__ is None
 
 
@@ -129,7 +136,7 @@ def test_one_document_is_counted_for_a_few_seconds(
     parsers: HeldParsers, threads: ThreadPoolExecutor, tmp_path: Path
 ) -> None:
     """Sent or stored: who asks has an answer within ten, though it be a guess."""
-    desk, store = CountingDesk(threads, 1000, parsers), Store(str(tmp_path))
+    desk, store = PageCounter(threads, 1000, parsers), Store(str(tmp_path))
     store.write_bytes("a.txt", b"A note.")
     parsers.go.set()
 
@@ -138,15 +145,15 @@ def test_one_document_is_counted_for_a_few_seconds(
         await desk.count_stored(store, "a.txt", "a.txt", "default")
 
     asyncio.run(run())
-    assert parsers.limits_s == [COUNT_S, COUNT_S]
-    assert COUNT_S < 10
+    assert parsers.limits_s == [COUNT_TIMEOUT_S, COUNT_TIMEOUT_S]
+    assert COUNT_TIMEOUT_S < 10
 
 
 def test_one_token_has_only_so_many_copies_on_the_disk(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
-    desk = CountingDesk(threads, 1000, parsers)
+    desk = PageCounter(threads, 1000, parsers)
 
     async def run() -> Problem:
-        first = [asyncio.create_task(desk.count(form())) for _ in range(MOST_A_TOKEN)]
+        first = [asyncio.create_task(desk.count(form())) for _ in range(MAX_PER_TOKEN)]
         await asyncio.sleep(0)
         with pytest.raises(Problem) as refusal:
             await desk.count(form())

@@ -16,15 +16,15 @@ from domain.wire.sealing import seal
 from gateway.dashboard.session import (
     COOKIE,
     HOME,
-    LASTS,
     PURPOSE,
+    SESSION_LIFETIME,
     FailedLogins,
     Session,
     Sessions,
-    ask_to_log_in,
     check_origin,
+    login_redirect,
     read_form,
-    safe_next,
+    safe_next_path,
 )
 from gateway.http.problems import Problem
 from models.admin.tokens import Bearer, Scope
@@ -68,7 +68,7 @@ def cookie_of(sessions: Sessions, scheme: str = "http") -> tuple[str, str]:
 
 def test_a_session_says_who_and_since_when() -> None:
     cookie, _ = cookie_of(at(NOON, NEW))
-    session = at(NOON + timedelta(hours=1), NEW).of(asked(cookie=f"{COOKIE}={cookie}"))
+    session = at(NOON + timedelta(hours=1), NEW).from_request(asked(cookie=f"{COOKIE}={cookie}"))
     assert session is not None
     assert (session.token_id, session.logged_in_at) == (BEARER.token_id, NOON)
     assert len(session.form_key) >= 32
@@ -92,8 +92,8 @@ def test_two_sessions_have_different_keys_for_their_forms() -> None:
 
 def test_it_ends_after_twelve_hours() -> None:
     cookie, _ = cookie_of(at(NOON, NEW))
-    assert at(NOON + LASTS - timedelta(seconds=1), NEW).read(cookie) is not None
-    assert at(NOON + LASTS, NEW).read(cookie) is None
+    assert at(NOON + SESSION_LIFETIME - timedelta(seconds=1), NEW).read(cookie) is not None
+    assert at(NOON + SESSION_LIFETIME, NEW).read(cookie) is None
 
 
 def test_one_from_the_future_is_refused() -> None:
@@ -133,8 +133,8 @@ def test_nonsense_is_no_session(cookie: str) -> None:
 
 def test_of_two_cookies_none_counts() -> None:
     cookie, _ = cookie_of(at(NOON, NEW))
-    assert at(NOON, NEW).of(asked(cookie=f"{COOKIE}={cookie}; {COOKIE}={cookie}")) is None
-    assert at(NOON, NEW).of(asked()) is None
+    assert at(NOON, NEW).from_request(asked(cookie=f"{COOKIE}={cookie}; {COOKIE}={cookie}")) is None
+    assert at(NOON, NEW).from_request(asked()) is None
 
 
 @pytest.mark.parametrize(
@@ -237,17 +237,17 @@ def test_a_malformed_form_is_refused(body: bytes, kind: str, status: int) -> Non
     ],
 )
 def test_log_in_leads_nowhere_but_to_the_dashboard(wanted: str | None) -> None:
-    assert safe_next(wanted) == HOME
+    assert safe_next_path(wanted) == HOME
 
 
 @pytest.mark.parametrize("wanted", ["/dashboard", "/dashboard/drifts/12", "/dashboard?explained=3"])
 def test_log_in_leads_back_to_a_page(wanted: str) -> None:
-    assert safe_next(wanted) == wanted
+    assert safe_next_path(wanted) == wanted
 
 
 def test_who_has_no_session_is_sent_to_log_in_and_back() -> None:
     def place(request: falcon.asgi.Request) -> tuple[int, str]:
-        answer = ask_to_log_in(request)
+        answer = login_redirect(request)
         assert answer.headers is not None
         (where,) = dict(answer.headers).values()
         return int(str(answer.status)[:3]), where
@@ -256,23 +256,23 @@ def test_who_has_no_session_is_sent_to_log_in_and_back() -> None:
     assert place(asked(query="explained=3")) == (303, "/dashboard/login?next=/dashboard%3Fexplained%3D3")
     assert place(asked("POST", path="/dashboard/drifts/4")) == (303, "/dashboard/login")
     part = {"hx_request": "true", "hx_current_url": "https://parsegate.example/dashboard/drifts/4"}
-    answer = ask_to_log_in(asked(path="/dashboard/money", **part))
+    answer = login_redirect(asked(path="/dashboard/money", **part))
     assert answer.headers == {"HX-Redirect": "/dashboard/login?next=/dashboard/drifts/4"}
     elsewhere = {"hx_request": "true", "hx_current_url": "https://evil.example/phish"}
-    assert ask_to_log_in(asked(path="/dashboard/money", **elsewhere)).headers == {"HX-Redirect": "/dashboard/login"}
+    assert login_redirect(asked(path="/dashboard/money", **elsewhere)).headers == {"HX-Redirect": "/dashboard/login"}
 
 
 def test_failed_log_ins_are_counted_by_address_and_forgotten() -> None:
     now = [30.0]
     failed = FailedLogins(lambda: now[0])
-    for _ in range(FailedLogins.MOST):
+    for _ in range(FailedLogins.MAX_FAILURES):
         assert failed.wait_s("192.0.2.1") == 0
-        failed.count("192.0.2.1")
+        failed.record_attempt("192.0.2.1")
     assert failed.wait_s("192.0.2.1") == 30
     assert failed.wait_s("192.0.2.200") == 0
-    failed.forgive("192.0.2.1")
+    failed.record_success("192.0.2.1")
     assert failed.wait_s("192.0.2.1") == 0
-    failed.count("192.0.2.1")
+    failed.record_attempt("192.0.2.1")
     assert failed.wait_s("192.0.2.1") == 30
     now[0] = 60.0
     assert failed.wait_s("192.0.2.1") == 0
@@ -280,8 +280,8 @@ def test_failed_log_ins_are_counted_by_address_and_forgotten() -> None:
 
 def test_one_network_of_ipv6_is_one_address() -> None:
     failed = FailedLogins(lambda: 0.0)
-    for number in range(FailedLogins.MOST):
-        failed.count(f"2001:db8:1:2::{number:x}")
+    for number in range(FailedLogins.MAX_FAILURES):
+        failed.record_attempt(f"2001:db8:1:2::{number:x}")
     assert failed.wait_s("2001:db8:1:2:ffff::1") > 0
     assert failed.wait_s("2001:db8:1:3::1") == 0
 
@@ -289,14 +289,14 @@ def test_one_network_of_ipv6_is_one_address() -> None:
 def test_who_comes_over_a_unix_socket_is_counted_too() -> None:
     """A proxy there has no address."""
     failed = FailedLogins(lambda: 0.0)
-    for _ in range(FailedLogins.MOST):
-        failed.count("")
+    for _ in range(FailedLogins.MAX_FAILURES):
+        failed.record_attempt("")
     assert failed.wait_s("") > 0
 
 
 def test_the_count_takes_the_same_memory_however_many_fail() -> None:
     failed = FailedLogins(lambda: 0.0)
     for number in range(20_000):
-        failed.count(f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}")
-    assert len(failed._counts) == FailedLogins.PLACES
-    assert max(failed._counts) == FailedLogins.MOST
+        failed.record_attempt(f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}")
+    assert len(failed._counts) == FailedLogins.BUCKETS
+    assert max(failed._counts) == FailedLogins.MAX_FAILURES

@@ -21,8 +21,8 @@ from domain.wire.signatures import job_secret, lc_signature
 from gateway.http.middleware import RequestLog
 from gateway.http.request_metrics import RequestTimes
 from gateway.server.event_lane import WAIT_S, EventProtocol, Lane, protocol_with, read_request
-from gateway.server.timeouts import Patience
-from gateway.webhooks.intake import Asked, Events
+from gateway.server.timeouts import ConnectionLimits
+from gateway.webhooks.intake import Asked, WebhookIntake
 from tests.unit.gateway.test_strict_http import App, Kept
 
 KEY, JOB = bytes(32), "0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001"
@@ -61,8 +61,8 @@ class Served:
         self.app, self.broker, self.transport = App(), Broker(), Kept()
         config = uvicorn.Config(self.app, lifespan="off", log_config=None, access_log=False)
         config.load()
-        events = Events([KEY], Mock(begin=self.broker.begin), lambda: datetime.now(UTC))
-        protocol = protocol_with(Patience(), Lane(events, RequestLog(time.monotonic, RequestTimes())))
+        events = WebhookIntake([KEY], Mock(begin=self.broker.begin), lambda: datetime.now(UTC))
+        protocol = protocol_with(ConnectionLimits(), Lane(events, RequestLog(time.monotonic, RequestTimes())))
         self.connection: EventProtocol = protocol(config=config, server_state=ServerState(), app_state={})
         self.connection.connection_made(self.transport)
 
@@ -238,7 +238,7 @@ def test_a_mistake_of_ours_leaves_nobody_without_an_answer(monkeypatch: pytest.M
 
 def test_a_forged_event_holds_up_none_that_came_with_it() -> None:
     async def test(served: Served) -> None:
-        events, told = Events([KEY], Mock(begin=served.broker.begin), lambda: datetime.now(UTC)), list[bool]()
+        events, told = WebhookIntake([KEY], Mock(begin=served.broker.begin), lambda: datetime.now(UTC)), list[bool]()
         asked = [Asked(JOB, signature, BODY, "") for signature in (RIGHT, b"sha256=forged", RIGHT)]
         first, forged, last = events.begin(asked, told.append)
         assert forged is None

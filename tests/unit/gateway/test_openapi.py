@@ -18,8 +18,8 @@ import schemathesis
 from domain.settings import Mode, Settings
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
-from gateway.http.auth import Guarded
-from gateway.http.middleware import is_page
+from gateway.http.auth import Resource
+from gateway.http.middleware import is_dashboard
 from gateway.openapi.document import document
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
@@ -28,7 +28,7 @@ METHODS = {"get", "put", "post", "delete", "patch"}
 
 
 @pytest.fixture
-def table(tmp_path: Path) -> dict[str, Guarded]:
+def table(tmp_path: Path) -> dict[str, Resource]:
     dependencies = Dependencies(
         Settings(), RecordingPublisher(), Store(str(tmp_path)), host_now, Mode.MOCK, ThreadPoolExecutor(1)
     )  # fmt: skip
@@ -36,7 +36,7 @@ def table(tmp_path: Path) -> dict[str, Guarded]:
 
 
 @pytest.fixture
-def said(table: dict[str, Guarded]) -> dict[str, Any]:
+def said(table: dict[str, Resource]) -> dict[str, Any]:
     return json.loads(json.dumps(document(table)))  # type: ignore[no-any-return]
 
 
@@ -46,10 +46,10 @@ def operations(said: dict[str, Any]) -> Iterator[tuple[str, str, dict[str, Any]]
             yield path, method, operation
 
 
-def test_every_route_and_method_is_described(table: dict[str, Guarded], said: dict[str, Any]) -> None:
+def test_every_route_and_method_is_described(table: dict[str, Resource], said: dict[str, Any]) -> None:
     served = set()
     for template, resource in table.items():
-        if is_page(template):
+        if is_dashboard(template):
             assert not resource.operations, f"{template} is a page, which the document leaves out"
             continue
         methods = {name.removeprefix("on_") for name, _ in inspect.getmembers(resource) if name.startswith("on_")}
@@ -71,7 +71,7 @@ def test_it_is_valid(said: dict[str, Any]) -> None:
             found = found[part]
 
 
-def test_every_operation_can_be_called_by_what_is_said(table: dict[str, Guarded], said: dict[str, Any]) -> None:
+def test_every_operation_can_be_called_by_what_is_said(table: dict[str, Resource], said: dict[str, Any]) -> None:
     names = [operation["operationId"] for _, _, operation in operations(said)]
     assert len(set(names)) == len(names)
     for path, method, operation in operations(said):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gateway.http.problems import sentence
+from gateway.http.problems import capitalize_detail
 
 
 @pytest.mark.parametrize(
@@ -20,4 +20,4 @@ from gateway.http.problems import sentence
     ],
 )
 def test_a_detail_is_a_sentence_and_a_field_keeps_its_name(detail: str, shown: str) -> None:
-    assert sentence(detail) == shown
+    assert capitalize_detail(detail) == shown

@@ -15,7 +15,7 @@ from domain.settings import Mode, Settings
 from domain.wire import signatures
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
-from gateway.http.auth import Guarded
+from gateway.http.auth import Resource
 from gateway.http.problems import STATUS_BY_REASON, status_of
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
@@ -30,7 +30,7 @@ PUBLIC = {
 
 
 @pytest.fixture
-def table(tmp_path: Path) -> dict[str, Guarded]:
+def table(tmp_path: Path) -> dict[str, Resource]:
     pool = ThreadPoolExecutor(1)
     dependencies = Dependencies(
         Settings(), RecordingPublisher(), Store(str(tmp_path)), host_now, Mode.MOCK, pool
@@ -38,12 +38,12 @@ def table(tmp_path: Path) -> dict[str, Guarded]:
     return routes(dependencies)
 
 
-def test_only_named_routes_are_open_to_everybody(table: dict[str, Guarded]) -> None:
+def test_only_named_routes_are_open_to_everybody(table: dict[str, Resource]) -> None:
     """A new route asks for a token unless somebody decides otherwise here."""
     assert {template for template, resource in table.items() if resource.scopes is None} == PUBLIC
 
 
-def test_every_responder_says_its_scope(table: dict[str, Guarded]) -> None:
+def test_every_responder_says_its_scope(table: dict[str, Resource]) -> None:
     """And no scope is named for what does not exist."""
     for template, resource in table.items():
         responders = {

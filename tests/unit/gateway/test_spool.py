@@ -10,7 +10,7 @@ from uuid import UUID
 import pytest
 
 from gateway.http.problems import Problem
-from gateway.http.spool import Copies
+from gateway.http.spool import Spool
 
 ONE, ANOTHER = UUID(int=1), UUID(int=2)
 
@@ -27,20 +27,20 @@ async def coming(*pieces: bytes) -> AsyncIterator[bytes]:
 
 
 def test_a_token_has_so_many_bytes_of_copies_at_once(threads: ThreadPoolExecutor) -> None:
-    copies = Copies(threads, 60, most_bytes=100)
+    copies = Spool(threads, 60, max_bytes_per_token=100)
 
     async def run() -> Problem:
-        async with copies.of(coming(b"a" * 50), "a.txt", ONE):
+        async with copies.write(coming(b"a" * 50), "a.txt", ONE):
             with pytest.raises(Problem) as refusal:
-                async with copies.of(coming(b"b" * 50, b"b"), "b.txt", ONE):
+                async with copies.write(coming(b"b" * 50, b"b"), "b.txt", ONE):
                     raise AssertionError
             async with (
-                copies.of(coming(b"b" * 50), "b.txt", ONE),
-                copies.of(coming(b"c" * 50), "c.txt", ANOTHER) as copy,
+                copies.write(coming(b"b" * 50), "b.txt", ONE),
+                copies.write(coming(b"c" * 50), "c.txt", ANOTHER) as copy,
             ):
                 copy.seek(0)
                 assert copy.read() == b"c" * 50
-        async with copies.of(coming(b"a" * 60), "a.txt", ONE):
+        async with copies.write(coming(b"a" * 60), "a.txt", ONE):
             return refusal.value
 
     refused = asyncio.run(run())

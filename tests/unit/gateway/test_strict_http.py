@@ -9,7 +9,7 @@ import pytest
 import uvicorn
 from uvicorn.server import ServerState
 
-from gateway.server.strict_http import MOST_FIELDS, MOST_HEAD, StrictProtocol
+from gateway.server.strict_http import MAX_HEAD_BYTES, MAX_HEADERS, StrictProtocol
 
 GOOD = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"
 ODD_HEADS = {
@@ -144,24 +144,24 @@ def test_a_trailer_is_no_header() -> None:
     ids=["head", "line", "extension of a chunk", "trailer"],
 )
 def test_what_is_no_body_has_a_limit(beginning: bytes) -> None:
-    statuses, closed, app = spoken(beginning, *[b"a" * 1024] * (MOST_HEAD // 1024 + 1))
+    statuses, closed, app = spoken(beginning, *[b"a" * 1024] * (MAX_HEAD_BYTES // 1024 + 1))
     assert (statuses, closed, app.seen) == ([b"431"], True, [])
 
 
 def test_a_head_that_comes_in_one_piece_has_that_limit_too() -> None:
-    statuses, closed, app = spoken(b"GET / HTTP/1.1\r\nHost: x\r\nX: " + b"a" * MOST_HEAD + b"\r\n\r\n")
+    statuses, closed, app = spoken(b"GET / HTTP/1.1\r\nHost: x\r\nX: " + b"a" * MAX_HEAD_BYTES + b"\r\n\r\n")
     assert (statuses, closed, app.seen) == ([b"431"], True, [])
 
 
 def test_a_head_may_have_only_so_many_fields() -> None:
     """It is refused before it ends: what is half sent is kept, at twenty times its size if the fields are tiny."""
-    most = b"GET /a HTTP/1.1\r\nHost: x\r\n" + b"a:b\r\n" * (MOST_FIELDS - 1)
+    most = b"GET /a HTTP/1.1\r\nHost: x\r\n" + b"a:b\r\n" * (MAX_HEADERS - 1)
     statuses, closed, app = spoken(most + b"\r\n", most + b"a:b\r\na")
-    assert (statuses, closed, [len(headers) for _, _, headers in app.seen]) == ([b"200", b"431"], True, [MOST_FIELDS])
+    assert (statuses, closed, [len(headers) for _, _, headers in app.seen]) == ([b"200", b"431"], True, [MAX_HEADERS])
 
 
 def test_a_body_larger_than_that_limit_is_read() -> None:
-    length = 3 * MOST_HEAD
+    length = 3 * MAX_HEAD_BYTES
     head = b"POST /b HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % length
     statuses, _, app = spoken(head, *[b"a" * 1024] * (length // 1024))
     assert (statuses, len(app.seen[0][1])) == ([b"200"], length)

@@ -10,8 +10,8 @@ import pytest
 import uvicorn
 from uvicorn.server import ServerState
 
-from gateway.http.middleware import VOUCHED
-from gateway.server.timeouts import Patience, PatientProtocol
+from gateway.http.middleware import ON_AUTHENTICATED
+from gateway.server.timeouts import ConnectionLimits, TimeoutProtocol
 from tests.unit.gateway.test_strict_http import GOOD, Kept
 
 
@@ -35,15 +35,15 @@ class Trickle(Kept):
         return self.left
 
 
-class Connection(PatientProtocol):
-    patience = Patience(rest_s=5.0, look_s=1.0)
+class Connection(TimeoutProtocol):
+    limits = ConnectionLimits(drain_s=5.0, check_interval_s=1.0)
 
 
 @pytest.mark.parametrize("token", [None, UUID(int=1)], ids=["nobody", "a token"])
 def test_who_reads_an_answer_byte_by_byte_makes_room_unless_it_has_shown_a_token(token: UUID | None) -> None:
     async def answering(scope: dict[str, Any], receive: Any, send: Any) -> None:
         if token is not None:
-            scope[VOUCHED](token)
+            scope[ON_AUTHENTICATED](token)
         while (await receive())["type"] != "http.disconnect":
             """It answers for as long as somebody is there."""
 
@@ -58,7 +58,7 @@ def test_who_reads_an_answer_byte_by_byte_makes_room_unless_it_has_shown_a_token
             loop.now += 1
             await asyncio.sleep(0)
             await asyncio.sleep(0)
-            seen.append(connection.is_dispensable)
+            seen.append(connection.is_evictable)
         connection.connection_lost(None)
         await asyncio.gather(*connection.tasks)
         return seen

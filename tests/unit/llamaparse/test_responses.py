@@ -17,7 +17,7 @@ from domain.errors import (
     ProviderBusy,
     ProviderUnavailable,
 )
-from llamaparse.responses import Reply, Rules, json_object, judge, known_secrets
+from llamaparse.responses import RawResponse, ResponsePolicy, json_object, sort_secrets, status_error
 
 KEY = "llx-very-secret"
 HTML = b"<html><h1>Sorry</h1></html>"
@@ -27,7 +27,9 @@ OURS = b'{"detail": "said by the provider"}'
 def judged(
     status: int, body: bytes = OURS, *, paid: bool = False, headers: dict[str, str] | None = None
 ) -> ParsegateError | None:
-    return judge(Reply(status, httpx.Headers(headers or {}), body), Rules(paid=paid, secrets=(KEY,)))
+    return status_error(
+        RawResponse(status, httpx.Headers(headers or {}), body), ResponsePolicy(paid=paid, secrets=(KEY,))
+    )
 
 
 STATUSES: list[tuple[int, type[ParsegateError], type[ParsegateError], type[ParsegateError], type[ParsegateError]]] = [
@@ -154,7 +156,7 @@ def test_an_echoed_key_is_hidden(status: int, paid: bool) -> None:
 )
 def test_retry_after(value: str, seconds: float | None) -> None:
     headers = httpx.Headers({"Date": "Wed, 21 Oct 2026 07:28:00 GMT", "Retry-After": value})
-    error = judge(Reply(429, headers, OURS), Rules(paid=False, secrets=()))
+    error = status_error(RawResponse(429, headers, OURS), ResponsePolicy(paid=False, secrets=()))
     assert isinstance(error, ProviderBusy)
     assert error.retry_after_s == seconds
 
@@ -173,7 +175,7 @@ def test_a_retry_after_without_the_servers_date_counts_from_ours() -> None:
 
 def read(body: bytes, *, paid: bool = False, content_type: str | None = "application/json") -> dict[str, object]:
     headers = {} if content_type is None else {"Content-Type": content_type}
-    return json_object(Reply(200, httpx.Headers(headers), body), Rules(paid=paid, secrets=(KEY,)))
+    return json_object(RawResponse(200, httpx.Headers(headers), body), ResponsePolicy(paid=paid, secrets=(KEY,)))
 
 
 @pytest.mark.parametrize(
@@ -220,5 +222,5 @@ def test_an_echoed_key_is_hidden_in_a_jobs_words_but_not_in_a_documents_text() -
 
 
 def test_a_secret_inside_another_leaves_no_rest() -> None:
-    rules = Rules(paid=False, secrets=known_secrets("abc", None, "", "abcdef"))
-    assert rules.shown("1 abcdef 2 abc 3") == "1 [secret] 2 [secret] 3"
+    rules = ResponsePolicy(paid=False, secrets=sort_secrets("abc", None, "", "abcdef"))
+    assert rules.printable("1 abcdef 2 abc 3") == "1 [secret] 2 [secret] 3"

@@ -26,7 +26,7 @@ from llamaparse.schemas import (
     TextPage,
     Versions,
     WebhookConfiguration,
-    failure,
+    failure_error,
 )
 
 
@@ -197,7 +197,7 @@ def test_what_is_final() -> None:
 
 @pytest.mark.parametrize("reason", PERMANENT_FAILURES)
 def test_a_permanent_failure(reason: str) -> None:
-    error = failure(job(status="FAILED", error_message=f"{reason}: see the documentation"))
+    error = failure_error(job(status="FAILED", error_message=f"{reason}: see the documentation"))
     assert isinstance(error, DocumentRefused)
     assert error.reason == reason
     assert str(error) == PERMANENT_FAILURES[reason]
@@ -205,7 +205,7 @@ def test_a_permanent_failure(reason: str) -> None:
 
 @pytest.mark.parametrize("reason", TRANSIENT_FAILURES)
 def test_a_transient_failure(reason: str) -> None:
-    error = failure(job(status="FAILED", error_message=reason))
+    error = failure_error(job(status="FAILED", error_message=reason))
     assert isinstance(error, Transient)
     assert not isinstance(error, Permanent)
     assert error.reason == reason
@@ -213,7 +213,7 @@ def test_a_transient_failure(reason: str) -> None:
 
 @pytest.mark.parametrize("message", [None, "", "the moon\nis full " + "x" * 500])
 def test_an_unknown_failure_is_permanent_and_keeps_its_evidence(message: str | None) -> None:
-    error = failure(job(status="FAILED", error_message=message))
+    error = failure_error(job(status="FAILED", error_message=message))
     assert isinstance(error, DocumentRefused)
     assert error.reason == "UNKNOWN"
     assert "\n" not in str(error)
@@ -223,7 +223,7 @@ def test_an_unknown_failure_is_permanent_and_keeps_its_evidence(message: str | N
 
 @pytest.mark.parametrize("status", [status for status in JobStatus if status is not JobStatus.FAILED])
 def test_no_other_job_has_failed(status: JobStatus) -> None:
-    assert failure(job(status=status.value, error_message="PDF_IS_BROKEN")) is None
+    assert failure_error(job(status=status.value, error_message="PDF_IS_BROKEN")) is None
 
 
 # Requests

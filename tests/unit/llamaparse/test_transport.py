@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from llamaparse.egress.address_guard import AddressGuard
-from llamaparse.egress.transport import GRACE_S, PACE_S, DeadlineTransport, Pace, Resolver
+from llamaparse.egress.transport import GRACE_S, RATE_WINDOW_S, DeadlineTransport, MinimumRate, Resolver
 from tests.support.system.raw_server import Conversation, RawServer, Script, answering, reply
 
 DEADLINE_S = 0.3
@@ -208,19 +208,19 @@ def test_a_server_that_drips_falls_behind_the_pace(drip: Script) -> None:
         pytest.raises(httpx.ReadTimeout, match="10,240"),
     ):
         client.get(server.url, extensions={"deadline_s": 1e6, "least_bytes_per_s": 10 * 1024})
-    assert next(seconds) < 4 * (GRACE_S + PACE_S)
+    assert next(seconds) < 4 * (GRACE_S + RATE_WINDOW_S)
 
 
 def test_the_pace_is_asked_for_after_a_while_and_again_and_again() -> None:
-    pace = Pace(10)
+    pace = MinimumRate(10)
     for _ in range(30):
-        pace.received(0, 1.0)
+        pace.record(0, 1.0)
     for _ in range(120):
-        pace.received(10, 1.0)
+        pace.record(10, 1.0)
     for _ in range(59):
-        pace.received(9, 1.0)
+        pace.record(9, 1.0)
     with pytest.raises(httpcore.ReadTimeout):
-        pace.received(9, 1.0)
+        pace.record(9, 1.0)
 
 
 def test_a_slow_look_up_is_cut_off() -> None:

@@ -11,23 +11,23 @@ from typing import NoReturn
 import pytest
 
 from domain.errors import BadSetting, StoreUnavailable
-from models.storage.store import LEFTOVER_S, STAGING, Store
+from models.storage.store import MAX_STAGED_AGE_S, STAGING, Store
 
 
 def test_what_was_cut_off_is_removed_after_a_day(tmp_path: Path) -> None:
     now, store = datetime.now(UTC), Store(str(tmp_path))
     staging = tmp_path / STAGING
     staging.mkdir(parents=True)
-    for name, age_s in {"old": LEFTOVER_S + 1, "young": LEFTOVER_S - 60}.items():
+    for name, age_s in {"old": MAX_STAGED_AGE_S + 1, "young": MAX_STAGED_AGE_S - 60}.items():
         (staging / name).write_text(name)
         moment = (now - timedelta(seconds=age_s)).timestamp()
         os.utime(staging / name, (moment, moment))
-    assert store.tidy(now) == 1
+    assert store.delete_stale_staged(now) == 1
     assert [path.name for path in staging.iterdir()] == ["young"]
 
 
 def test_there_may_be_nothing_to_tidy(tmp_path: Path) -> None:
-    assert Store(str(tmp_path)).tidy(datetime.now(UTC)) == 0
+    assert Store(str(tmp_path)).delete_stale_staged(datetime.now(UTC)) == 0
 
 
 class Unreachable:
@@ -46,7 +46,7 @@ class Unreachable:
         lambda store: store.read("a"),
         lambda store: store.write_bytes("a", b"b"),
         lambda store: store.move("a", "b"),
-        lambda store: store.share("a", "b"),
+        lambda store: store.link("a", "b"),
         lambda store: store.delete("a"),
         lambda store: store.exists("a"),
         lambda store: store.delete_staged("a"),

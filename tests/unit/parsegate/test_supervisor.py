@@ -14,7 +14,7 @@ import pytest
 from domain.errors import Misconfigured, ParsegateError, StoreRefused, StoreUnavailable
 from models.db.database import open_database
 from models.db.startup import wait_for
-from parsegate.runtime.supervisor import Part, running_thread, wait_for_signal
+from parsegate.runtime.supervisor import Component, running_thread, wait_for_signal
 
 ROOT = Path(__file__).parents[3]
 
@@ -30,7 +30,7 @@ def own_signals() -> Iterator[None]:
 @pytest.mark.usefixtures("own_signals")
 def test_a_part_that_has_ended_ends_the_wait() -> None:
     with pytest.raises(ParsegateError, match="gateway"):
-        wait_for_signal([Part("the clock", lambda: True), Part("the gateway", lambda: False)])
+        wait_for_signal([Component("the clock", lambda: True), Component("the gateway", lambda: False)])
 
 
 @pytest.mark.usefixtures("own_signals")
@@ -40,15 +40,15 @@ def test_a_signal_ends_the_wait_while_all_goes_on(number: signal.Signals) -> Non
         signal.raise_signal(number)
         return True
 
-    wait_for_signal([Part("the clock", asked)])
+    wait_for_signal([Component("the clock", asked)])
 
 
 TOLD_THRICE = """
 import signal
-from parsegate.runtime.supervisor import Part, wait_for_signal
+from parsegate.runtime.supervisor import Component, wait_for_signal
 
 seconds = iter((5, 5.9, 6.1))
-wait_for_signal([Part("the clock", lambda: signal.raise_signal(NUMBER) or True)], lambda: next(seconds))
+wait_for_signal([Component("the clock", lambda: signal.raise_signal(NUMBER) or True)], lambda: next(seconds))
 signal.raise_signal(NUMBER)
 print("is one wish", flush=True)
 signal.raise_signal(NUMBER)
@@ -123,10 +123,10 @@ def test_what_is_away_is_waited_for_with_a_line_that_says_where(capsys: pytest.C
 
 
 BROKEN = """
-from actors.startup import Boot
+from actors.startup import Startup
 from actors.broker import RabbitBroker
 
-class Broken(Boot):
+class Broken(Startup):
     def start(self, broker, settings):
         raise LookupError("nobody thought of this")
 

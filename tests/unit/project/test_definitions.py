@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import pytest
 
-from domain.wire.messages import DELIVERY_LIMIT, EVENTS_EXCHANGE, MAX_BODY, QUEUES, SUBMIT_EXCHANGE, declarations
-from models.admin.dead_letters import TURN
+from domain.wire.messages import DELIVERY_LIMIT, EVENTS_EXCHANGE, MAX_BODY_BYTES, QUEUES, SUBMIT_EXCHANGE, declarations
+from models.admin.dead_letters import LOCK_QUEUE
 
 ROOT = Path(__file__).parents[3]
 DEFINITIONS: Final[dict[str, list[dict[str, Any]]]] = json.loads((ROOT / "definitions.json").read_text())
@@ -47,9 +47,9 @@ def with_more(rights: Rights, **more: set[str]) -> Rights:
 
 
 ROLES: Final[dict[str, Rights]] = {
-    "gateway": with_more(for_declaring(), configure={TURN}, read=DEAD_LETTERS),
-    "worker": with_more(for_declaring(), configure={TURN}, read=DEAD_LETTERS, write={EVENTS_EXCHANGE}),
-    "clock": with_more(for_declaring(), configure={TURN}, read=DEAD_LETTERS),
+    "gateway": with_more(for_declaring(), configure={LOCK_QUEUE}, read=DEAD_LETTERS),
+    "worker": with_more(for_declaring(), configure={LOCK_QUEUE}, read=DEAD_LETTERS, write={EVENTS_EXCHANGE}),
+    "clock": with_more(for_declaring(), configure={LOCK_QUEUE}, read=DEAD_LETTERS),
     "uploads": with_more({}, write={SUBMIT_EXCHANGE}),
     "events": with_more({}, configure={"events.mine"}, write={"events.mine"}, read={"events.mine", EVENTS_EXCHANGE}),
 }
@@ -59,7 +59,7 @@ gateway, worker and clock in one, and has the worker's user."""
 
 def every_name() -> set[str]:
     """All that there is, what RabbitMQ makes by itself, and names that are nearly ours."""
-    ours = {said.get("queue") or said["exchange"] for _, said in declarations()} | {"events.mine", TURN}
+    ours = {said.get("queue") or said["exchange"] for _, said in declarations()} | {"events.mine", LOCK_QUEUE}
     near = {changed for name in ours for changed in (f"x{name}", f"{name}x", f"{name}.x", name.replace(".", "-"))}
     return ours | (near - {"events.minex", "events.mine.x"}) | {DEFAULT_EXCHANGE, "amq.topic", "amq.gen-x", "events"}
 
@@ -122,4 +122,4 @@ def test_a_message_may_be_buried_in_another_spelling() -> None:
     """Letters that are no ASCII take up to three times the room when a body is written anew."""
     found = re.search(r"^max_message_size = (\d+)$", (ROOT / "rabbitmq.conf").read_text(), re.MULTILINE)
     assert found is not None
-    assert 3 * MAX_BODY <= int(found[1]) <= 4 * MAX_BODY
+    assert 3 * MAX_BODY_BYTES <= int(found[1]) <= 4 * MAX_BODY_BYTES

@@ -15,11 +15,11 @@ import jsonschema_rs
 import pytest
 import yaml
 
-from actors.middleware.failures import MOST_WAIT_S
-from actors.recovery.in_doubt import PAID_CALL_S
-from actors.steps.erase import UPLOAD_ENDS
-from actors.steps.parse_locally import PARSE_S
-from actors.steps.send import CALL_S, FRESH, UPLOAD_S
+from actors.middleware.failures import MAX_WAIT_S
+from actors.recovery.in_doubt import MAX_CREATE_CALL_S
+from actors.steps.erase import MAX_UPLOAD_DURATION
+from actors.steps.parse_locally import PARSE_LEASE_S
+from actors.steps.send import CREATE_TIMEOUT_S, MAX_CLAIM_AGE, UPLOAD_LEASE_S
 from actors.steps.source import DEADLINE_S
 from domain.ratelimit.policy import ABANDONED_AFTER, Route
 from domain.settings import Settings, setting_names
@@ -220,7 +220,7 @@ def test_rabbitmq_waits_for_the_longest_actor() -> None:
     """Else it takes a message back while somebody works at it, or at the one before it."""
     found = re.search(r"^consumer_timeout = (\d+)$", (ROOT / "rabbitmq.conf").read_text(), re.MULTILINE)
     assert found is not None
-    longest_s = max(MOST_WAIT_S, PARSE_S, PAID_CALL_S, DEADLINE_S, Timeouts().upload_deadline_s)
+    longest_s = max(MAX_WAIT_S, PARSE_LEASE_S, MAX_CREATE_CALL_S, DEADLINE_S, Timeouts().upload_deadline_s)
     assert 2 * (longest_s + MARGIN_S) < int(found[1]) / 1000
 
 
@@ -229,9 +229,9 @@ def test_each_wait_outlasts_the_call_that_it_is_for() -> None:
     call = Timeouts()
     longest = {Route.UPLOAD: call.upload_deadline_s, Route.CREATE: call.deadline_s, Route.READ: call.result_deadline_s}
     assert all(ABANDONED_AFTER[route].total_seconds() > seconds for route, seconds in longest.items())
-    assert call.upload_deadline_s < min(UPLOAD_S, UPLOAD_ENDS.total_seconds())
-    assert call.deadline_s <= CALL_S
-    assert CALL_S + FRESH.total_seconds() < PAID_CALL_S
+    assert call.upload_deadline_s < min(UPLOAD_LEASE_S, MAX_UPLOAD_DURATION.total_seconds())
+    assert call.deadline_s <= CREATE_TIMEOUT_S
+    assert CREATE_TIMEOUT_S + MAX_CLAIM_AGE.total_seconds() < MAX_CREATE_CALL_S
 
 
 @pytest.mark.parametrize(

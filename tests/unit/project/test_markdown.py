@@ -14,7 +14,7 @@ import click
 import pytest
 import yaml
 
-from domain.wire.messages import admit
+from domain.wire.messages import validate_message
 from parsegate.cli import cli
 from tests.support.docs.markdown import FILES, blocks_of, tokens_of
 from tests.support.system.servers import ROOT
@@ -36,7 +36,7 @@ def test_every_block_can_be_read_by_whom_it_is_for(kind: str, text: str, monkeyp
         case "json":
             said = json.loads(text)
             if "actor_name" in said:
-                admit(text.encode(), said["queue_name"])
+                validate_message(text.encode(), said["queue_name"])
         case "yaml":
             assert yaml.safe_load(text)
         case "bash":

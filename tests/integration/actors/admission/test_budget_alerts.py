@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from actors.admission.budget_alerts import tell_thresholds
+from actors.admission.budget_alerts import report_thresholds
 from domain.errors import BadSetting
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
@@ -55,12 +55,12 @@ def told(kind: str = "budget.threshold") -> list[dict[str, Any]]:
 
 def test_each_threshold_is_told_once(world: World) -> None:
     world.run_until(order(world, 4))
-    tell_thresholds(world.services)
+    report_thresholds(world.services)
     assert told() == []
     world.run_until(order(world, 1))
     with capture_logs() as lines:
         for _ in range(3):
-            tell_thresholds(world.services)
+            report_thresholds(world.services)
     (half,) = told()
     (line,) = [line for line in lines if "percent" in line]
     assert (line["log_level"], line["budget"], line["percent"]) == ("warning", "global/day", 50)
@@ -68,7 +68,7 @@ def test_each_threshold_is_told_once(world: World) -> None:
     assert (half["percent"], half["budget"], half["limit_credits"], half["spent_credits"]) == (50, "global/day", 30, 15)
     assert half["spent_usd"] == pytest.approx(0.01875)
     world.run_until(order(world, 5))
-    tell_thresholds(world.services)
+    report_thresholds(world.services)
     assert sorted(said["percent"] for said in told()) == [50, 80, 100]
 
 
@@ -77,7 +77,7 @@ def test_what_is_held_counts(world: World) -> None:
     job = order(world, 9)
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
-    tell_thresholds(world.services)
+    report_thresholds(world.services)
     assert sorted(said["percent"] for said in told()) == [50, 80]
     assert {said["reserved_credits"] for said in told()} == {27}
     world.run_until(job)
@@ -87,7 +87,7 @@ def test_a_lowered_limit_reaches_thresholds_too(world: World) -> None:
     world.run_until(order(world, 4))
     zone = world.services.settings.budget_timezone
     set_budget(GLOBAL_DAY, Millicredits(15_000), who="test", now=world.now(), zone=zone)
-    tell_thresholds(world.services)
+    report_thresholds(world.services)
     assert sorted(said["percent"] for said in told()) == [50, 80]
 
 
@@ -97,16 +97,16 @@ def test_every_budget_has_its_own(world: World) -> None:
     set_budget(key, Millicredits(6_000), who="test", now=world.now(), zone=zone)
     set_budget(parse_budget_key("tenant:zero/day"), Millicredits(0), who="test", now=world.now(), zone=zone)
     world.run_until(order(world, 1, tenant="acme"))
-    tell_thresholds(world.services)
+    report_thresholds(world.services)
     assert [(said["budget"], said["percent"]) for said in told()] == [("tenant:acme/month", 50)]
 
 
 def test_a_new_day_tells_anew(world: World) -> None:
     world.run_until(order(world, 5))
-    tell_thresholds(world.services)
+    report_thresholds(world.services)
     world.ahead += timedelta(days=1)
     world.run_until(order(world, 5))
-    tell_thresholds(world.services)
+    report_thresholds(world.services)
     assert [said["percent"] for said in told()] == [50, 50]
     assert len({said["window"] for said in told()}) == 2
 
@@ -114,7 +114,7 @@ def test_a_new_day_tells_anew(world: World) -> None:
 def test_two_clocks_tell_once(world: World) -> None:
     world.run_until(order(world, 5))
     BudgetWindow.update(fired=50).execute()
-    tell_thresholds(world.services)
+    report_thresholds(world.services)
     assert told() == []
 
 

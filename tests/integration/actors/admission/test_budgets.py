@@ -19,7 +19,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from actors.admission import admit as admission_step
-from actors.admission.admit import AHEAD, admit_waiting
+from actors.admission.admit import MAX_UNSENT, admit_waiting
 from actors.scheduler.loop import reprice_budgets, sweep
 from actors.steps import budget_check
 from actors.steps.budget_check import check_budget, check_waiting
@@ -65,7 +65,7 @@ class Making:
 def make(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[Making]:
     with ExitStack() as stack:
         yield Making(request.param, tmp_path, simulator, stack)
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def a_page(world: World, name: str, pages: int = 1) -> Path:
@@ -179,7 +179,7 @@ def test_who_is_rejected_takes_nobody_along(make: Making) -> None:
     world = make(10, PARSEGATE_ON_BUDGET_EXHAUSTED="reject")
     order(world, "a", pages=2)
     large, small = (world.order_file(a_page(world, name, pages)) for name, pages in (("b", 2), ("c", 1)))
-    assert budget_check._enqueue(world.services, records.get_job(large.job_id))
+    assert budget_check._price_and_queue(world.services, records.get_job(large.job_id))
     check_budget(world.services, small.job_id)
     world.drain()
     assert records.get_job(large.job_id).state == JobState.REJECTED
@@ -243,9 +243,9 @@ def test_hundreds_of_budgets_with_a_rest_are_no_deep_question(make: Making) -> N
     world = make(1000)
     blocked = queue.Blocked({BudgetKey(Scope.TENANT, Period.DAY, f"t{n}"): Millicredits(1000) for n in range(600)})
     (job,) = enqueued(world, 1, tenant="t599")
-    assert not queue.heads(blocked)
+    assert not queue.queue_heads(blocked)
     (other,) = enqueued(world, 1, tenant="globex")
-    assert [one.job_id for one in queue.heads(blocked)] == [other.job_id]
+    assert [one.job_id for one in queue.queue_heads(blocked)] == [other.job_id]
     assert job.job_id != other.job_id
 
 
@@ -310,8 +310,8 @@ def test_who_pays_and_can_t_holds_up_nobody_who_is_parsed_here(make: Making) -> 
 def test_who_is_next_is_found_behind_a_backlog(make: Making, monkeypatch: pytest.MonkeyPatch, most: int) -> None:
     """A tenant's documents that came while it had money, and the budget is gone: they are passed all at once."""
     world = make(1000)
-    monkeypatch.setattr(queue, "MOST_HEADS", most)
-    monkeypatch.setattr(queue, "MANY", 3)
+    monkeypatch.setattr(queue, "MAX_HEADS", most)
+    monkeypatch.setattr(queue, "BATCH_SIZE", 3)
     acme = BudgetKey(Scope.TENANT, Period.DAY, "acme")
     budgets.set_budget(acme, Millicredits(CREDITS), who="t", now=world.now(), zone=ZONE)
     backlog = enqueued(world, 8, tenant="acme")
@@ -361,7 +361,7 @@ def test_a_hold_from_before_midnight_is_what_the_new_days_bill_can_be(
     assert [job.state for job in ended] == [JobState.PARSING, state]
     sent = Attempt.get(Attempt.job == found[0].job_id)
     assert (sent.estimate, sent.page_price) == (4000, 4000)
-    assert budgets.balance(GLOBAL_DAY, world.now(), ZONE).reserved == 4000 * (1 + (state == JobState.PARSING))
+    assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).reserved == 4000 * (1 + (state == JobState.PARSING))
 
 
 def test_a_hold_that_the_new_day_has_no_room_for_is_deferred_and_keeps_its_file(make: Making) -> None:
@@ -413,11 +413,11 @@ def test_tenants_take_turns_and_priority_goes_first(make: Making) -> None:
 
 def test_no_more_are_admitted_than_can_soon_be_sent(make: Making) -> None:
     world = make(10_000)
-    waiting = enqueued(world, AHEAD + 3)
+    waiting = enqueued(world, MAX_UNSENT + 3)
     check_budget(world.services, waiting[-1].job_id)
     last = records.get_job(waiting[-1].job_id)
     assert (last.state, re.findall(r"\d+", last.message)) == (JobState.RECEIVED, ["2"])
-    assert LedgerEntry.select().count() == AHEAD
+    assert LedgerEntry.select().count() == MAX_UNSENT
     world.run_until(waiting[0])
     assert records.get_job(waiting[-1].job_id).state != JobState.RECEIVED
 
@@ -463,7 +463,7 @@ def test_a_cost_that_comes_late_keeps_its_hold_until_then(make: Making, tmp_path
     job = world.run_until(order(world, "a"))
     assert (job.state, job.cost) == (JobState.COMPLETED, 0)
     assert order(world, "b").state == JobState.DEFERRED
-    budget = budgets.balance(GLOBAL_DAY, world.now(), ZONE)
+    budget = budgets.get_balance(GLOBAL_DAY, world.now(), ZONE)
     assert (budget.reserved, budget.spent) == (CREDITS, 0)
 
 
@@ -484,7 +484,7 @@ def test_a_failed_job_is_settled_at_what_was_billed(make: Making) -> None:
     assert (job.state, job.cost, billed(world)) == (JobState.FAILED, CREDITS, CREDITS)
     world.faults(job_fails=1, failure_billed=0)
     assert world.run_until(order(world, "b")).cost == 0
-    budget = budgets.balance(GLOBAL_DAY, world.now(), ZONE)
+    budget = budgets.get_balance(GLOBAL_DAY, world.now(), ZONE)
     assert (budget.reserved, budget.spent) == (0, CREDITS)
     assert not Drift.select().exists()
 
@@ -494,7 +494,7 @@ def test_the_money_of_a_failed_job_is_held_until_the_provider_tells(make: Making
     world.faults(job_fails=1, failure_billed=1, usage_never=1)
     job = world.run_until(order(world, "a"))
     assert (job.state, job.cost) == (JobState.FAILED, 0)
-    budget = budgets.balance(GLOBAL_DAY, world.now(), ZONE)
+    budget = budgets.get_balance(GLOBAL_DAY, world.now(), ZONE)
     assert (budget.reserved, budget.spent) == (CREDITS, 0)
     assert world.run_until(order(world, "b"), JobState.DEFERRED).state == JobState.DEFERRED
     run_on(world, lambda: bool(records.get_job(job.job_id).cost))
@@ -507,11 +507,11 @@ def test_a_job_that_was_cancelled_at_the_provider_keeps_its_hold_until_that_is_k
     job = world.run_until(order(world, "a"), JobState.PARSING)
     cancel = f"{world.simulator.base_url}/api/v2/parse/{Attempt.get().provider_job_id}/cancel"
     assert httpx.post(cancel, headers={"Authorization": f"Bearer {KEY}"}).status_code == 200
-    assert budgets.balance(GLOBAL_DAY, world.now(), ZONE).reserved == CREDITS
+    assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).reserved == CREDITS
     ended = world.run_until(job)
     assert (ended.state, ended.reason, ended.cost) == (JobState.FAILED, "cancelled_at_provider", 0)
     assert (Attempt.get().state, Attempt.get().billed) == (AttemptState.CANCELLED, 0)
-    assert budgets.balance(GLOBAL_DAY, world.now(), ZONE).free == CREDITS
+    assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).remaining == CREDITS
 
 
 def test_an_unexplained_zero_is_not_believed(make: Making) -> None:
@@ -555,7 +555,7 @@ def test_a_bill_over_the_reservation_is_settled_and_on_record(make: Making) -> N
     assert [(row.kind, row.priced, row.billed) for row in Drift.select()] == [
         ("over_reservation", CREDITS, 2 * CREDITS)
     ]
-    assert budgets.balance(GLOBAL_DAY, world.now(), ZONE).spent == 2 * CREDITS
+    assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).spent == 2 * CREDITS
 
 
 def test_the_providers_cache_costs_nothing_and_is_called_by_its_name(make: Making) -> None:
@@ -576,14 +576,14 @@ def test_a_zero_that_is_explained_later_is_corrected(make: Making) -> None:
     month = BudgetKey(Scope.GLOBAL, Period.MONTH)
     budgets.set_budget(month, Millicredits(90_000), who="test", now=world.now(), zone=ZONE)
     for key in (GLOBAL_DAY, month):
-        assert budgets.balance(key, world.now(), ZONE).spent == CREDITS
+        assert budgets.get_balance(key, world.now(), ZONE).spent == CREDITS
     told = httpx.get(f"{world.simulator.base_url}/_sim/stats").json()
     attempt = Attempt.get()
     assert told["credits_by_job"][str(job.job_id)] == CREDITS / 1000
     assert attempts.correct(attempt, Millicredits(5000), now=world.now(), why="told")
     assert not attempts.correct(attempt, Millicredits(5000), now=world.now(), why="told again")
     for key in (GLOBAL_DAY, month):
-        assert budgets.balance(key, world.now(), ZONE).spent == 5000
+        assert budgets.get_balance(key, world.now(), ZONE).spent == 5000
     assert records.get_job(job.job_id).cost == 5000
     assert [row.amount for row in LedgerEntry.select().where(LedgerEntry.kind == "adjust")] == [3000, 2000, 2000]
 
@@ -601,7 +601,7 @@ def test_a_zero_that_the_provider_takes_back_is_corrected_and_explained(make: Ma
     sweep(world.services)
     world.drain()
     assert (records.get_job(job.job_id).cost, Attempt.get().assumed) == (CREDITS, False)
-    assert budgets.balance(GLOBAL_DAY, world.now(), ZONE).spent == CREDITS
+    assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).spent == CREDITS
     drift = Drift.get()
     assert ("3 credits" in drift.explanation, drift.explained_by) == (True, None)
 
@@ -629,7 +629,7 @@ def test_who_waited_is_held_at_the_price_of_the_day_it_goes(make: Making) -> Non
     sweep(world.services)
     world.run_until(waiting, JobState.PARSING)
     assert Attempt.get(Attempt.job == waiting.job_id).estimate == 4000
-    assert budgets.balance(GLOBAL_DAY, world.now(), ZONE).reserved == 4000
+    assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).reserved == 4000
     world.run_until(waiting)
 
 
@@ -647,7 +647,7 @@ def test_a_limit_in_dollars_buys_at_the_price_of_the_day(make: Making) -> None:
     waiting = world.run_until(order(world, "d"), JobState.DEFERRED)
     assert "0 of 3 credits" in (waiting.message or "")
     reprice_budgets(world.services)
-    found = [budgets.balance(key, world.now(), ZONE) for key in (GLOBAL_DAY, month)]
+    found = [budgets.get_balance(key, world.now(), ZONE) for key in (GLOBAL_DAY, month)]
     assert [(balance.amount, balance.usd) for balance in found] == [(CREDITS, Decimal("0.0075")), (100_000, usd)]
     assert BudgetWindow.get(BudgetWindow.window_name == f"{NOON:%Y-%m-%d}").amount == 2 * CREDITS
     assert [balance.changed_by for balance in found] == ["setting", "test"]
@@ -661,9 +661,9 @@ def test_a_limit_that_was_changed_while_running_outlives_a_restart_and_a_new_pri
     world.ahead += timedelta(days=1)
     configure_budget(settings, world.now())
     reprice_budgets(world.services)
-    assert budgets.balance(GLOBAL_DAY, world.now(), ZONE).amount == CREDITS
+    assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).amount == CREDITS
     configure_budget(settings.model_copy(update={"daily_budget_usd": Decimal("0.01")}), world.now())
-    assert budgets.balance(GLOBAL_DAY, world.now(), ZONE).amount == 4000
+    assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).amount == 4000
 
 
 def test_a_process_that_was_told_no_budget_changes_none(make: Making) -> None:
@@ -673,11 +673,11 @@ def test_a_process_that_was_told_no_budget_changes_none(make: Making) -> None:
     untold = read_settings({}, None)
     assert not untold.budget_is_set
     configure_budget(untold, world.now())
-    assert budgets.balance(GLOBAL_DAY, *day).amount == 6000
+    assert budgets.get_balance(GLOBAL_DAY, *day).amount == 6000
     budgets.set_budget(GLOBAL_DAY, Millicredits(CREDITS), who="me", now=world.now(), zone=ZONE)
     for settings in (untold, told):
         configure_budget(settings, world.now())
-        assert budgets.balance(GLOBAL_DAY, *day).amount == CREDITS
+        assert budgets.get_balance(GLOBAL_DAY, *day).amount == CREDITS
 
 
 def test_a_price_that_falls_wakes_who_waits(make: Making) -> None:
@@ -757,7 +757,9 @@ def test_all_that_a_lowered_limit_can_never_admit_are_told_at_once(make: Making)
     world = make(3)
     world.run_until(order(world, "spent"))
     waiting = world.run_until(order(world, "waiting"), JobState.DEFERRED)
-    found = [records.accept_order(an_order(), who="test", now=world.now(), due_at=world.now()).job for _ in range(5)]
+    found = [
+        records.accept_submission(an_order(), who="test", now=world.now(), due_at=world.now()).job for _ in range(5)
+    ]
     for job in found:
         queue.enqueue(
             job, pages=1, pages_guessed=False, estimate=Millicredits(CREDITS), work_key=None, due_at=world.now()
@@ -777,8 +779,8 @@ def test_a_window_that_is_open_gets_no_more_by_a_cheaper_credit(make: Making) ->
     world.run_until(order(world, "a"))
     price = Decimal("0.000625")
     assert budgets.reprice(price, now=world.now(), zone=ZONE)
-    found = budgets.balance(month, world.now(), ZONE)
-    assert (found.limit, found.free, found.usd) == (CREDITS, 0, usd)
+    found = budgets.get_balance(month, world.now(), ZONE)
+    assert (found.limit, found.remaining, found.usd) == (CREDITS, 0, usd)
     assert not budgets.reprice(price, now=world.now(), zone=ZONE)
     with transaction():
         ledger.open_window(str(month), "2030-05", price)

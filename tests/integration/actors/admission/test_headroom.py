@@ -53,7 +53,7 @@ def long_text(world, **more):
 def test_a_tight_budget_reduces_only_the_headroom(world, credits, page_limit):
     limit(GLOBAL_DAY, credits)
     job = finish(world)
-    (attempt,) = attempts.attempts_of(job.job_id)
+    (attempt,) = attempts.for_job(job.job_id)
     assert (job.pages, attempt.page_limit, attempt.estimate) == (page_limit, page_limit, page_limit * 1000)
     assert (job.parsed_pages, job.truncated, job.cost) == (10, False, 10_000)
 
@@ -142,7 +142,7 @@ def test_a_retry_takes_the_headroom_that_is_left(world):
     world.faults(job_timeout=0)
     limit(GLOBAL_DAY, 12)
     job = world.run_until(job)
-    assert [attempt.page_limit for attempt in attempts.attempts_of(job.job_id)] == [23, 12]
+    assert [attempt.page_limit for attempt in attempts.for_job(job.job_id)] == [23, 12]
     assert (job.parsed_pages, job.truncated) == (10, False)
 
 
@@ -184,4 +184,4 @@ def test_a_mixed_bill_is_not_a_drift(world):
 
 def test_a_message_with_an_option_out_of_range_fails_unpaid(world):
     job = finish(world, options={"crop_box": {"top": 2}})
-    assert (job.state, list(attempts.attempts_of(job.job_id))) == (JobState.FAILED, [])
+    assert (job.state, list(attempts.for_job(job.job_id))) == (JobState.FAILED, [])

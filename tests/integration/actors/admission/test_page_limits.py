@@ -10,7 +10,7 @@ from uuid import uuid4
 import pytest
 
 from actors.results.truncation import is_truncated
-from actors.steps.create_request import parse_request
+from actors.steps.create_request import build_parse_request
 from domain.money.amounts import Millicredits
 from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts
@@ -63,7 +63,7 @@ def test_the_provider_is_told_what_was_held(
     world: World, pages: int, options: dict[str, Any], most: int | None, target: str | None
 ) -> None:
     job = Job(job_id=uuid4(), document=Document(), pages=pages, tier="fast", options=options)
-    request = parse_request(world.services, job, Attempt(attempt_id=uuid4(), file_id="dfl-1"))
+    request = build_parse_request(world.services, job, Attempt(attempt_id=uuid4(), file_id="dfl-1"))
     assert (request.max_pages, request.target_pages) == (most, target)
 
 
@@ -80,7 +80,7 @@ def test_a_count_that_was_too_low_costs_no_more_and_shows(world: World) -> None:
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     Job.update(pages=2, pages_guessed=True).where(Job.job_id == job.job_id).execute()
-    attempt = attempts.attempt_under_way(job.job_id)
+    attempt = attempts.active_attempt(job.job_id)
     assert attempt is not None
     attempts.set_attempt(attempt, estimate=Millicredits(6000))
     ended = world.run_until(job)

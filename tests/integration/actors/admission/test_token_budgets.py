@@ -17,13 +17,13 @@ from actors.admission.admit import admit_waiting
 from domain.errors import OrderRefused
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable, parse_budget_key
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable_budgets, parse_budget_key
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator
 from models.admin.tokens import Scope as Allowed
 from models.admin.tokens import create_token
 from models.jobs import queue, records
-from models.jobs.redo import open_redo
+from models.jobs.redo import create_redo
 from models.money import budgets
 from models.tables import Job, LedgerEntry
 from tests.support.database import KINDS, state_of
@@ -95,7 +95,7 @@ def test_who_retries_does_so_in_its_own_budget(gateway: Gateway, first: str | No
 
 def test_what_is_done_again_for_real_stays_in_the_same_budget(gateway: Gateway) -> None:
     job = a_job(host_now(), token="uploads")
-    again = open_redo(job, who="me", now=host_now(), due_at=host_now())
+    again = create_redo(job, who="me", now=host_now(), due_at=host_now())
     assert again is not None
     assert records.get_job(again).token == "uploads"
 
@@ -153,7 +153,7 @@ def test_a_new_budget_counts_what_its_token_holds_and_has_spent(kind: str, tmp_p
         hold(7, token="other")
         hold(9)
         limit(UPLOADS, 100)
-        found = budgets.balance(UPLOADS, host_now(), ZONE)
+        found = budgets.get_balance(UPLOADS, host_now(), ZONE)
         assert (found.reserved, found.spent) == (3000, 4000)
 
 
@@ -214,7 +214,7 @@ def test_a_budget_that_is_used_up_holds_up_its_own_alone(world: World, name: str
 
 def test_a_raised_limit_wakes_everybody_who_waits(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """In pieces: others need the rows too."""
-    monkeypatch.setattr(queue, "MANY", 2)
+    monkeypatch.setattr(queue, "BATCH_SIZE", 2)
     later = world.now() + timedelta(days=1)
     for turn in range(5):
         defer(a_job(world.now()), later, turn=turn + 1)
@@ -237,10 +237,10 @@ def test_who_is_beyond_the_whole_budget_stops_nobody(world: World) -> None:
 
 
 def test_the_order_of_locks_is_that_of_their_names() -> None:
-    keys = [str(key) for key in applicable("acme", UUID(int=1), "uploads")]
+    keys = [str(key) for key in applicable_budgets("acme", UUID(int=1), "uploads")]
     assert (keys, len(keys)) == (sorted(keys), 8)
-    assert applicable("acme", UUID(int=1), None) == [
-        key for key in applicable("acme", UUID(int=1), "x") if key.scope is not Scope.TOKEN
+    assert applicable_budgets("acme", UUID(int=1), None) == [
+        key for key in applicable_budgets("acme", UUID(int=1), "x") if key.scope is not Scope.TOKEN
     ]
 
 

@@ -35,7 +35,7 @@ def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, PARSEGATE_PRICES=prices) as built:
         built.ahead = NOON - datetime.now(UTC)
         yield built
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def order(world: World, text: str, **said: Any) -> Job:

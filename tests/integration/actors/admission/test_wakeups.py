@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from actors.admission import admit as admission_step
-from actors.admission.admission_pass import Round
+from actors.admission.admission_pass import AdmissionPass
 from actors.admission.admit import admit_after, admit_waiting
-from actors.context import LEASE, Services
+from actors.context import LEASE, Context
 from actors.steps import budget_check
 from actors.steps.budget_check import check_budget, check_waiting
 from domain.job.states import AttemptState, JobState
@@ -60,7 +60,7 @@ def is_due(world: World, job: Job) -> bool:
 def test_who_is_woken_while_he_is_refused_stays_due(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """The round has refused him; before that is written down, the budget is raised."""
 
-    def interrupted(services: Services, **said: Any) -> Round:
+    def interrupted(services: Context, **said: Any) -> AdmissionPass:
         done = admit_waiting(services, **said)
         queue.wake_deferred(services.clock())
         return done
@@ -84,7 +84,7 @@ def test_what_was_never_made_makes_way(world: World) -> None:
 
 def test_many_who_send_at_once_let_the_next_ones_in(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """None of them sees that half are sent: when the first one looks, all are."""
-    monkeypatch.setattr(admission_step, "AHEAD", 4)
+    monkeypatch.setattr(admission_step, "MAX_UNSENT", 4)
     limit(GLOBAL_DAY, None)
     first, *_ = admitted_of(world, 6)
     assert Attempt.select().count() == 4
@@ -95,7 +95,7 @@ def test_many_who_send_at_once_let_the_next_ones_in(world: World, monkeypatch: p
 
 def test_whom_a_raised_budget_lets_in_later_is_not_forgotten(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """They were deferred, and wait only because so many are on their way: when those are sent, they go."""
-    monkeypatch.setattr(admission_step, "AHEAD", 4)
+    monkeypatch.setattr(admission_step, "MAX_UNSENT", 4)
     first, *_ = admitted_of(world, 6)
     assert Attempt.select().count() == 1
     limit(GLOBAL_DAY, None)

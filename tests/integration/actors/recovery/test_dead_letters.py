@@ -17,20 +17,20 @@ from click.testing import CliRunner
 from peewee import DataError
 
 from actors.recovery import dead_letters
-from actors.recovery.dead_letters import DeadOrders
+from actors.recovery.dead_letters import DeadLetterMonitor
 from domain.errors import OrderConflict, StoreUnavailable
 from domain.job.states import JobState
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.money.amounts import Millicredits
-from domain.wire.dead_letters import DEAD_ORDER, MALFORMED_ORDER, DeadLetter
+from domain.wire.dead_letters import DEAD_SUBMISSION, MALFORMED_SUBMISSION, DeadLetter
 from domain.wire.messages import Message
 from gateway.dependencies import host_now
-from gateway.v1.admin.dead_letters import Seen, replay_of
+from gateway.v1.admin.dead_letters import LetterSummary, estimate_replay
 from llamaparse.simulator import RunningSimulator
-from models.admin.dead_letters import TURN, looking
+from models.admin.dead_letters import LOCK_QUEUE, open_dead_letters
 from models.admin.tokens import Scope
 from models.jobs import records
-from models.jobs.redo import open_retry
+from models.jobs.redo import create_retry
 from models.tables import Delivery, Job
 from parsegate.cli import cli
 from tests.support.database import an_order, state_of
@@ -89,7 +89,7 @@ def test_many_who_look_at_once_all_see_everything(graves: Graves, fresh_amqp_url
         graves.bury("parse", f"{number}".encode(), "r")
 
     def look(_: int) -> int:
-        with looking(fresh_amqp_url) as letters:
+        with open_dead_letters(fresh_amqp_url) as letters:
             return len({held.letter.body for held in letters.take("parse")})
 
     with ThreadPoolExecutor(4) as pool:
@@ -182,7 +182,7 @@ def test_nothing_is_lost_if_the_queue_of_a_replay_is_gone(graves: Graves, gatewa
 def test_a_replay_says_what_its_jobs_next_attempt_can_cost(graves: Graves, gateway: Gateway) -> None:
     now = host_now()
     waiting, counted, ended = (
-        records.accept_order(an_order(), who="test", now=now, due_at=now).job.job_id for _ in range(3)
+        records.accept_submission(an_order(), who="test", now=now, due_at=now).job.job_id for _ in range(3)
     )
     Job.update(estimate=Millicredits(3000)).where(Job.job_id == counted).execute()
     assert records.step(ended, JobState.RECEIVED, JobState.CANCELLED, who="test", why="test", now=now, due_at=None)
@@ -204,19 +204,21 @@ def test_a_replay_says_what_its_jobs_next_attempt_can_cost(graves: Graves, gatew
 def test_a_replay_of_an_order_costs_only_what_was_never_taken_in(tmp_path: Path) -> None:
     now, order = host_now(), an_order()
 
-    def costs(again: Order) -> tuple[int | None, str]:
+    def costs(again: Submission) -> tuple[int | None, str]:
         kwargs = again.model_dump(mode="json", exclude_unset=True)
-        found = replay_of(Seen("submit-1", "submit", "r", None, Message("submit_document", kwargs, "m", 1), uuid4()))
+        found = estimate_replay(
+            LetterSummary("submit-1", "submit", "r", None, Message("submit_document", kwargs, "m", 1), uuid4())
+        )
         assert found.document_id == order.document_id
-        return found.most, found.words
+        return found.max_cost, found.explanation
 
     with state_of("sqlite", tmp_path):
         assert costs(order)[0] is None
-        job = records.accept_order(order, who="test", now=now, due_at=now).job
+        job = records.accept_submission(order, who="test", now=now, due_at=now).job
         assert costs(order)[0] == 0
         most, words = costs(order.model_copy(update={"tier": "fast"}))
         assert (most, words != costs(order)[1]) == (0, True), "a conflict is told apart from a duplicate"
-        said = {"reason": DEAD_ORDER, "message": "t"}
+        said = {"reason": DEAD_SUBMISSION, "message": "t"}
         records.step(job.job_id, JobState.RECEIVED, JobState.FAILED, who="t", why="t", now=now, due_at=None, **said)
         assert costs(order)[0] is None
 
@@ -261,9 +263,9 @@ def test_an_order_among_the_dead_letters_is_a_failed_job_once_and_told(world: Wo
     graves.wear_out("submit", order_message(document_id, callback_url="https://example.org/hook"))
     graves.bury("submit", Message("fetch_source", {"job_id": str(uuid4())}, "m", 1).encode(), "r")
     for _ in range(2):
-        DeadOrders(world.services).look(Event())
+        DeadLetterMonitor(world.services).scan(Event())
         (job,) = Job.select()
-        assert (job.document_id, job.state, job.reason) == (document_id, JobState.FAILED, DEAD_ORDER)
+        assert (job.document_id, job.state, job.reason) == (document_id, JobState.FAILED, DEAD_SUBMISSION)
         assert "delivery_limit" in (job.message or "")
         told = [(row.event_type, row.target) for row in Delivery.select()]
         assert sorted(told) == [("document.failed", "events"), ("document.failed", "https://example.org/hook")]
@@ -279,17 +281,19 @@ def test_a_malformed_order_is_a_failed_job_and_leaves_its_id_to_the_mended_one(w
     document_id, source, hook = uuid4(), sample(world), "https://example.org/hook"
     graves.bury("submit", malformed(document_id, tenant="acme", priority="high", callback_url=hook), "r")
     for _ in range(2):
-        DeadOrders(world.services).look(Event())
+        DeadLetterMonitor(world.services).scan(Event())
     (failed,) = Job.select().where(Job.tenant == "acme")
-    assert (failed.state, failed.reason, failed.correlation_id) == (JobState.FAILED, MALFORMED_ORDER, document_id)
+    assert (failed.state, failed.reason, failed.correlation_id) == (JobState.FAILED, MALFORMED_SUBMISSION, document_id)
     assert str(document_id) in (failed.message or "")
     assert "priority" in (failed.message or "")
     told = [(row.event_type, row.target) for row in Delivery.select()]
     assert sorted(told) == [("document.failed", "events"), ("document.failed", hook)]
-    with looking(world.services.settings.amqp_url_with_vhost()) as letters:
-        assert [replay_of(Seen.of(held.letter)).job_id for held in letters.take("submit")] == [failed.job_id]
+    with open_dead_letters(world.services.settings.amqp_url_with_vhost()) as letters:
+        assert [estimate_replay(LetterSummary.from_letter(held.letter)).job_id for held in letters.take("submit")] == [
+            failed.job_id
+        ]
     with raises_reason(OrderConflict, "nothing_to_retry"):
-        open_retry(failed, who="test", token=None, now=world.now(), due_at=world.now())
+        create_retry(failed, who="test", token=None, now=world.now(), due_at=world.now())
     world.handle(Message("submit_document", {"document_id": str(document_id), "source": source}, "m", 1))
     assert world.run_until(Job.get(Job.document == document_id)).state == JobState.COMPLETED
 
@@ -300,7 +304,7 @@ def test_the_usual_mistakes_leave_an_order_its_tenant(world: World, graves: Grav
     bodies += [malformed(uuid4(), tenant="acme", filename=odd) for odd in (float("nan"), "\ud800", "\0")]
     for body in bodies:
         graves.bury("submit", body, "r")
-    DeadOrders(world.services).look(Event())
+    DeadLetterMonitor(world.services).scan(Event())
     assert [job.tenant for job in Job.select()] == ["acme"] * len(bodies)
 
 
@@ -317,8 +321,8 @@ def test_whatever_lies_among_the_dead_orders_is_seen_without_its_secrets(world: 
     for body in bodies:
         graves.bury("submit", body, "r")
         graves.bury("submit", body, "replayed, and refused in other words")
-    DeadOrders(world.services).look(Event())
-    assert [(job.tenant, job.reason) for job in Job.select()] == [("default", MALFORMED_ORDER)] * len(bodies)
+    DeadLetterMonitor(world.services).scan(Event())
+    assert [(job.tenant, job.reason) for job in Job.select()] == [("default", MALFORMED_SUBMISSION)] * len(bodies)
     assert all(job.message and "secret" not in job.message and len(job.message) < 500 for job in Job.select())
 
 
@@ -327,7 +331,7 @@ def test_what_was_ordered_otherwise_is_left_alone(world: World, graves: Graves) 
     graves.bury("submit", order_message(job.document_id, tier="fast"), "order_conflict: r")
     graves.bury("submit", malformed(job.document_id, priority="high"), "message_refused: r")
     graves.bury("submit", order_message(job.document_id, source=job.document.source), "LookupError: r")
-    DeadOrders(world.services).look(Event())
+    DeadLetterMonitor(world.services).scan(Event())
     assert [(row.job_id, row.state) for row in Job.select()] == [(job.job_id, JobState.RECEIVED)]
 
 
@@ -335,7 +339,7 @@ def test_a_dead_order_that_comes_again_is_parsed(world: World, graves: Graves) -
     """However it comes: by a replay, or moved back by hand."""
     source, document_id = sample(world), uuid4()
     graves.wear_out("submit", order_message(document_id, source=source))
-    DeadOrders(world.services).look(Event())
+    DeadLetterMonitor(world.services).scan(Event())
     failed = Job.select().where(Job.document == document_id).get()
     (body,) = graves.bodies("submit.XQ")
     order = json.loads(body)["kwargs"]
@@ -351,67 +355,67 @@ def test_while_there_are_as_many_as_before_they_are_only_counted(
     world: World, graves: Graves, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked: list[DeadLetter] = []
-    monkeypatch.setattr(dead_letters, "fail_dead_order", lambda services, letter: looked.append(letter))
-    orders = DeadOrders(world.services)
+    monkeypatch.setattr(dead_letters, "fail_dead_submission", lambda services, letter: looked.append(letter))
+    orders = DeadLetterMonitor(world.services)
     graves.bury("submit", b"a", "r")
     for _ in range(3):
-        orders.look(Event())
+        orders.scan(Event())
     assert len(looked) == 1
     graves.bury("submit", b"b", "r")
-    orders.look(Event())
+    orders.scan(Event())
     assert len(looked) == 3
-    world.ahead += dead_letters.LOOK_AGAIN
-    orders.look(Event())
+    world.ahead += dead_letters.RESCAN_AFTER
+    orders.scan(Event())
     assert len(looked) == 5
 
 
 def test_one_that_the_database_refuses_ends_neither_the_clock_nor_the_others(
     world: World, graves: Graves, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    accept, bad = records.accept_order, uuid4()
+    accept, bad = records.accept_submission, uuid4()
 
     def fail_one(order: Any, **said: Any) -> Any:
         if order.document_id == bad:
             raise DataError("a value that no column takes")
         return accept(order, **said)
 
-    monkeypatch.setattr(records, "accept_order", fail_one)
+    monkeypatch.setattr(records, "accept_submission", fail_one)
     graves.bury("submit", order_message(bad), "DataError: r")
     graves.bury("submit", order_message(), "LookupError: r")
-    DeadOrders(world.services).look(Event())
-    assert [job.reason for job in Job.select()] == [DEAD_ORDER]
+    DeadLetterMonitor(world.services).scan(Event())
+    assert [job.reason for job in Job.select()] == [DEAD_SUBMISSION]
 
 
 def test_a_clock_that_stops_leaves_the_letters_to_the_next_one(world: World, graves: Graves) -> None:
     graves.bury("submit", order_message(), "LookupError: r")
-    stopped, orders = Event(), DeadOrders(world.services)
+    stopped, orders = Event(), DeadLetterMonitor(world.services)
     stopped.set()
-    orders.look(stopped)
+    orders.scan(stopped)
     assert Job.select().count() == 0
-    orders.look(Event())
-    assert [job.reason for job in Job.select()] == [DEAD_ORDER]
+    orders.scan(Event())
+    assert [job.reason for job in Job.select()] == [DEAD_SUBMISSION]
 
 
 def test_a_turn_ends_with_whoever_has_it(graves: Graves, fresh_amqp_url: str) -> None:
-    with pytest.raises(LookupError), looking(fresh_amqp_url) as letters:
+    with pytest.raises(LookupError), open_dead_letters(fresh_amqp_url) as letters:
         assert letters.count("submit") == 0
         raise LookupError
-    graves.channel.queue_declare(TURN, exclusive=True)
+    graves.channel.queue_declare(LOCK_QUEUE, exclusive=True)
 
 
 def test_who_waits_long_for_a_turn_is_told(
     graves: Graves, fresh_amqp_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("models.admin.dead_letters.TURN_S", 0.5)
-    with looking(fresh_amqp_url), pytest.raises(StoreUnavailable, match="dead letters"):
-        looking(fresh_amqp_url).__enter__()
+    monkeypatch.setattr("models.admin.dead_letters.LOCK_TIMEOUT_S", 0.5)
+    with open_dead_letters(fresh_amqp_url), pytest.raises(StoreUnavailable, match="dead letters"):
+        open_dead_letters(fresh_amqp_url).__enter__()
 
 
 def test_a_queue_that_is_deleted_meanwhile_holds_up_nobody(graves: Graves, fresh_amqp_url: str) -> None:
     graves.bury("parse", b"kept", "r")
-    with pytest.raises(StoreUnavailable, match="NOT_FOUND"), looking(fresh_amqp_url) as letters:
+    with pytest.raises(StoreUnavailable, match="NOT_FOUND"), open_dead_letters(fresh_amqp_url) as letters:
         assert len(list(letters.take("parse"))) == 1
         graves.channel.queue_delete("submit.XQ")
         letters.count("submit")
-    with looking(fresh_amqp_url) as letters:
+    with open_dead_letters(fresh_amqp_url) as letters:
         assert (letters.count("submit"), letters.count("parse")) == (0, 1)

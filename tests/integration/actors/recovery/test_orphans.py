@@ -13,15 +13,15 @@ import pytest
 
 from actors.recovery.in_doubt import search_in_doubt
 from actors.recovery.reconcile import reconcile
-from actors.scheduler.loop import TOGETHER, look_round, sweep
+from actors.scheduler.loop import BATCH_POLL_THRESHOLD, schedule_reconciliation, sweep
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import SimulatorSettings, serve
-from models.admin.audit_log import What, list_changes
+from models.admin.audit_log import ChangeKind, list_changes
 from models.jobs import records
 from models.jobs.schedule import wake_all
-from models.recovery.checkpoint import EVERY, read_restored
+from models.recovery.checkpoint import SCAN_INTERVAL, read_restored
 from models.tables import Attempt, Drift
 from tests.support.orphan_jobs import letters, look, made_there, restore, search, states
 from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, answering, nothing, once
@@ -60,9 +60,9 @@ def test_the_hourly_look_may_find_who_is_in_doubt_before_his_own_search(world: W
     world.faults(create_answer_lost=1)
     job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
-    world.ahead += EVERY
+    world.ahead += SCAN_INTERVAL
     sweep(world.services)
-    look_round(world.services)
+    schedule_reconciliation(world.services)
     assert [message.actor_name for message in world.queue] == ["search_in_doubt", "reconcile"]
     world.handle(world.queue.pop())
     assert records.get_job(job.job_id).state == JobState.PARSING
@@ -75,12 +75,12 @@ def test_who_was_found_while_another_ones_stray_was_stopped_is_no_stray(world: W
     job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
     stray = made_there(world, job, **{f"parsegate_{name}": str(uuid4()) for name in ("job", "document", "attempt")})
-    world.ahead += EVERY
+    world.ahead += SCAN_INTERVAL
     sweep(world.services)
     world.queue.clear()
     hands.ask = once("POST", f"{PARSE}/{stray.id}/cancel", lambda: search_in_doubt(world.services, job.job_id))
     reconcile(world.services)
-    assert [change.subject for change in list_changes(9, what=What.STRAY_JOB)] == [stray.id]
+    assert [change.subject for change in list_changes(9, what=ChangeKind.ORPHAN_JOB)] == [stray.id]
     assert (records.get_job(job.job_id).state, Drift.select().count()) == (JobState.PARSING, 0)
     assert world.stats()["jobs"]["CANCELLED"] == 1
 
@@ -109,7 +109,7 @@ def test_a_job_whose_mark_is_half_of_one_is_nobodys(world: World) -> None:
     (job,) = letters(world, 1)
     stray = made_there(world, job, parsegate_attempt="an attempt", parsegate_job="a job")
     look(world)
-    assert [change.subject for change in list_changes(9, what=What.STRAY_JOB)] == [stray.id]
+    assert [change.subject for change in list_changes(9, what=ChangeKind.ORPHAN_JOB)] == [stray.id]
 
 
 def test_a_restored_copy_waits_for_the_address_where_it_has_paid(world: World) -> None:
@@ -119,7 +119,7 @@ def test_a_restored_copy_waits_for_the_address_where_it_has_paid(world: World) -
     restore(world)
     with using(world, world.simulator.base_url):
         world.ahead += timedelta(minutes=5)
-        look_round(world.services)
+        schedule_reconciliation(world.services)
         world.drain()
         assert read_restored() is not None
     search(world)
@@ -141,12 +141,12 @@ def test_without_a_key_nobody_is_listed_and_each_is_told_so(world: World) -> Non
     orders = letters(world)
     world.settle_simulator()
     with using(world, None):
-        assert look_at_all(world) == ["reconcile", *["ingest_result"] * TOGETHER]
+        assert look_at_all(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
         assert states(orders) == {JobState.PARSING}
         assert Attempt.get().base_url in str(records.get_job(orders[0].job_id).message)
     for job in orders:
         assert world.run_until(job).state == JobState.COMPLETED
-    assert world.stats()["jobs_created"] == TOGETHER
+    assert world.stats()["jobs_created"] == BATCH_POLL_THRESHOLD
 
 
 def test_many_in_doubt_are_held_while_another_address_is_used(world: World) -> None:
@@ -163,14 +163,14 @@ def test_many_in_doubt_are_held_while_another_address_is_used(world: World) -> N
     elsewhere.stop()
     for job in orders:
         assert world.run_until(job).state == JobState.COMPLETED
-    assert (world.stats()["jobs_created"], Attempt.select().count()) == (TOGETHER, TOGETHER)
+    assert (world.stats()["jobs_created"], Attempt.select().count()) == (BATCH_POLL_THRESHOLD, BATCH_POLL_THRESHOLD)
 
 
 def test_those_that_the_list_does_not_show_yet_are_asked_for_one_by_one(world: World) -> None:
     world.faults(list_lag=1)
     orders = letters(world)
     world.settle_simulator()
-    assert look_at_all(world) == ["reconcile", *["ingest_result"] * TOGETHER]
+    assert look_at_all(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
     assert states(orders) == {JobState.COMPLETED}
 
 
@@ -184,7 +184,7 @@ def test_a_row_that_can_not_be_read_holds_up_nobody(world: World, hands: Hands) 
     orders = letters(world)
     world.settle_simulator()
     hands.tell = garble
-    assert look_at_all(world) == ["reconcile", *["ingest_result"] * TOGETHER]
+    assert look_at_all(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
     assert states(orders) == {JobState.COMPLETED}
 
 
@@ -208,4 +208,4 @@ def test_many_in_doubt_are_held_while_the_list_is_another_projects(
     hands.ask = nothing
     for job in orders:
         assert world.run_until(job).state == JobState.COMPLETED
-    assert Attempt.select().where(Attempt.state == AttemptState.NEVER_MADE).count() == TOGETHER
+    assert Attempt.select().where(Attempt.state == AttemptState.NEVER_MADE).count() == BATCH_POLL_THRESHOLD

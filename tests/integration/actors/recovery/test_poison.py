@@ -12,8 +12,8 @@ import peewee
 import pytest
 
 from actors.admission import admit as admission_step
-from actors.admission.admission_pass import Round
-from actors.recovery.poison import MOST_FAILURES, AboutJob, unexpected
+from actors.admission.admission_pass import AdmissionPass
+from actors.recovery.poison import MAX_FAILURES, JobCrash, record_crash
 from actors.scheduler.loop import sweep
 from actors.steps import budget_check
 from domain.errors import StoreUnavailable
@@ -48,7 +48,7 @@ def ordered(world: World) -> Job:
 
 
 def fails(world: World, job: Job) -> Job:
-    unexpected(world.services, {"job_id": str(job.job_id)}, ERROR)
+    record_crash(world.services, {"job_id": str(job.job_id)}, ERROR)
     return records.get_job(job.job_id)
 
 
@@ -58,7 +58,7 @@ def test_a_job_that_fails_unexpectedly_five_times_fails(world: World, state: Job
     while records.get_job(job.job_id).state != state:
         world.handle(world.queue.popleft())
     waits = []
-    for _ in range(MOST_FAILURES - 1):
+    for _ in range(MAX_FAILURES - 1):
         job = fails(world, job)
         assert job.state == state
         assert job.due_at is not None
@@ -70,10 +70,10 @@ def test_a_job_that_fails_unexpectedly_five_times_fails(world: World, state: Job
     assert "LookupError" in (job.message or "")
     for attempt in Attempt.select().where(Attempt.job == job.job_id):
         assert (attempt.state, attempt.billed) == (AttemptState.NEVER_MADE, 0)
-        assert not ledger.is_held(attempt.attempt_id)
+        assert not ledger.is_reserved(attempt.attempt_id)
     assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
     told = [row.why for row in records.history(job.job_id) if row.before == row.after]
-    assert told == ["LookupError"] * MOST_FAILURES, "the text may hold what is nobody's business"
+    assert told == ["LookupError"] * MAX_FAILURES, "the text may hold what is nobody's business"
 
 
 def test_a_look_at_all_that_wait_counts_its_failure_on_the_one_it_was_about(
@@ -87,15 +87,15 @@ def test_a_look_at_all_that_wait_counts_its_failure_on_the_one_it_was_about(
     )
     budgets.set_budget(GLOBAL_DAY, ZERO, who="test", now=world.now(), zone=world.services.settings.budget_timezone)
     Job.update(estimate=1000, due_at=world.now()).execute()
-    monkeypatch.setattr(budget_check, "admit_waiting", lambda services: Round())
+    monkeypatch.setattr(budget_check, "admit_waiting", lambda services: AdmissionPass())
 
     def fail(*said: object) -> None:
         raise ERROR
 
-    monkeypatch.setattr(budget_check, "_wait_on", fail)
-    with pytest.raises(AboutJob) as raised:
+    monkeypatch.setattr(budget_check, "_handle_not_admitted", fail)
+    with pytest.raises(JobCrash) as raised:
         budget_check.check_waiting(world.services)
-    unexpected(world.services, {}, raised.value)
+    record_crash(world.services, {}, raised.value)
     assert re.findall(r"LookupError|\d+", records.get_job(job.job_id).message) == ["LookupError", "1"]
 
 
@@ -112,10 +112,10 @@ def test_a_failure_within_an_admission_counts_on_the_one_that_was_to_be_admitted
         def raising(*said: object) -> None:
             raise error
 
-        monkeypatch.setattr(admission_step, "_goes_with_twin", raising)
+        monkeypatch.setattr(admission_step, "_follows_duplicate", raising)
 
     fail(ERROR)
-    with pytest.raises(AboutJob) as raised:
+    with pytest.raises(JobCrash) as raised:
         admission_step.admit_waiting(world.services)
     assert raised.value.job_id == job.job_id
     fail(peewee.OperationalError("canceling statement due to lock timeout"))
@@ -126,7 +126,7 @@ def test_a_failure_within_an_admission_counts_on_the_one_that_was_to_be_admitted
 def test_a_job_that_may_be_paid_for_goes_on_until_it_can_end(world: World) -> None:
     job = world.run_until(ordered(world), JobState.PARSING)
     waits = []
-    for _ in range(MOST_FAILURES + 3):
+    for _ in range(MAX_FAILURES + 3):
         job = fails(world, job)
         assert job.due_at is not None
         waits.append(job.due_at - world.now())
@@ -158,15 +158,15 @@ def test_what_is_open_after_the_end_is_asked_ever_later(world: World) -> None:
 
 def test_an_event_that_fails_unexpectedly_is_tried_ever_later_and_given_up_in_the_end(world: World) -> None:
     job = world.run_until(ordered(world))
-    about = deliveries.About(job.tenant, job.job_id)
+    about = deliveries.EventSubject(job.tenant, job.job_id)
     (delivery_id,) = deliveries.add_deliveries(about, "document.parsed", {"https://a.example": "{}"}, world.now())
     for _ in range(3):
-        unexpected(world.services, {"delivery_id": str(delivery_id)}, ERROR)
+        record_crash(world.services, {"delivery_id": str(delivery_id)}, ERROR)
     row = Delivery.get_by_id(delivery_id)
     assert (row.tries, row.last_error) == (3, "LookupError: nobody thought of this")
     assert row.due_at is not None
     world.ahead += timedelta(days=4)
-    unexpected(world.services, {"delivery_id": str(delivery_id)}, ERROR)
+    record_crash(world.services, {"delivery_id": str(delivery_id)}, ERROR)
     assert deliveries.find_open(delivery_id) is None
 
 
@@ -174,7 +174,7 @@ def test_a_deletion_that_fails_unexpectedly_is_tried_ever_later(world: World) ->
     job, waits = world.run_until(ordered(world)), list[timedelta]()
     erasures.open_erasure(job.document_id, who="me", why="w", now=world.now(), instance="i", exchange=True)
     for _ in range(3):
-        unexpected(world.services, {"document_id": str(job.document_id)}, ERROR)
+        record_crash(world.services, {"document_id": str(job.document_id)}, ERROR)
         erasure = Erasure.get()
         assert erasure.last_error == "LookupError: nobody thought of this"
         assert erasure.due_at is not None
@@ -202,7 +202,7 @@ def test_a_cost_whose_question_fails_unexpectedly_is_asked_for_later(world: Worl
     ],
 )
 def test_a_failure_of_nothing_that_is_known_changes_nothing(world: World, said: dict[str, str]) -> None:
-    unexpected(world.services, said, ERROR)
+    record_crash(world.services, said, ERROR)
 
 
 def test_the_clock_and_the_steps_take_no_count_for_a_step(world: World) -> None:

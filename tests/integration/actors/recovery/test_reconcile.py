@@ -13,18 +13,18 @@ from zoneinfo import ZoneInfo
 import httpx
 import pytest
 
-from actors.scheduler.loop import TOGETHER, look_round, sweep
+from actors.scheduler.loop import BATCH_POLL_THRESHOLD, schedule_reconciliation, sweep
 from domain.errors import ProviderUnavailable
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
-from models.admin.audit_log import What, list_changes
+from models.admin.audit_log import ChangeKind, list_changes
 from models.jobs import attempts, records
 from models.jobs.schedule import wake_all
 from models.money import budgets, ledger_check
-from models.recovery.checkpoint import EVERY, mark_restored, read_restored
+from models.recovery.checkpoint import SCAN_INTERVAL, mark_restored, read_restored
 from models.tables import Attempt, Drift, Job
 from tests.support.database import KINDS, state_of
 from tests.support.orphan_jobs import letters, look, made_there, restore, search, states
@@ -40,7 +40,7 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         world_of(simulator, tmp_path, PARSEGATE_STUCK_AFTER_SECONDS="86400") as built,
     ):
         yield built
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def reserved(world: World, job: Job) -> Job:
@@ -100,8 +100,8 @@ def test_those_of_a_paused_provider_are_taken_in_once_it_goes_on(world: World) -
 
 def test_a_few_are_asked_for_one_by_one(world: World) -> None:
     world.faults(job_stuck=1)
-    letters(world, TOGETHER - 1)
-    assert pass_time(world, 30) == ["ingest_result"] * (TOGETHER - 1)
+    letters(world, BATCH_POLL_THRESHOLD - 1)
+    assert pass_time(world, 30) == ["ingest_result"] * (BATCH_POLL_THRESHOLD - 1)
 
 
 def test_many_results_that_could_not_be_had_are_asked_for_soon(world: World) -> None:
@@ -165,7 +165,7 @@ def test_a_job_that_nobody_knows_is_stopped_and_put_on_record_once(world: World)
     for _ in range(2):
         look(world)
         letters(world, 1)
-    (change,) = list_changes(10, what=What.STRAY_JOB)
+    (change,) = list_changes(10, what=ChangeKind.ORPHAN_JOB)
     assert (change.subject, change.who) == (stray.id, "reconciler")
     assert world.services.provider is not None
     assert world.services.provider.get_job(stray.id).job.status.value == "CANCELLED"
@@ -173,11 +173,11 @@ def test_a_job_that_nobody_knows_is_stopped_and_put_on_record_once(world: World)
 
 
 def test_strays_are_found_wherever_they_stand_in_a_long_list(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("actors.recovery.reconcile.SIFTED", 3)
+    monkeypatch.setattr("actors.recovery.reconcile.LOOKUP_BATCH", 3)
     world.faults(job_stuck=1)
     for _ in range(4):
         made_there(world, *letters(world, 1))
-    Job.update(due_at=world.now() + 2 * EVERY).execute()
+    Job.update(due_at=world.now() + 2 * SCAN_INTERVAL).execute()
     look(world)
     there = world.stats()["jobs"]
     assert (there["CANCELLED"], there["PENDING"], Drift.select().count()) == (4, 4, 4)
@@ -228,7 +228,7 @@ def test_what_could_not_be_stopped_is_stopped_the_next_time(
     assert not provider.get_job(stray.id).job.status.is_final
     look(world)
     assert provider.get_job(stray.id).job.status.value == "CANCELLED"
-    assert Drift.select().count() + len(list_changes(10, what=What.STRAY_JOB)) == 1
+    assert Drift.select().count() + len(list_changes(10, what=ChangeKind.ORPHAN_JOB)) == 1
 
 
 def test_what_was_said_not_to_be_made_is_adopted(world: World) -> None:
@@ -252,7 +252,7 @@ def test_what_surfaces_after_it_was_proved_not_to_be_made_is_not_paid_again(worl
     first = Attempt.get()
     while records.get_job(job.job_id).state == JobState.IN_DOUBT:
         world.ahead += timedelta(seconds=5)
-        world.services.nudge("search_in_doubt", job_id=job.job_id)
+        world.services.enqueue("search_in_doubt", job_id=job.job_id)
         world.handle(world.queue.popleft())
     world.queue.clear()
     made_there(world, reserved(world, job), parsegate_attempt=str(first.attempt_id))
@@ -302,10 +302,10 @@ def test_a_restored_copy_pays_nothing_before_it_has_looked(world: World, state: 
     world.drain()
     found = records.get_job(job.job_id)
     assert (found.state, "restored" in (found.message or "")) == (JobState.RESERVED, True)
-    look_round(world.services)
+    schedule_reconciliation(world.services)
     assert not world.queue, "a slow request of the last processes could still land"
     search(world)
-    assert attempts.attempt_under_way(job.job_id).provider_job_id == made.id  # type: ignore[union-attr]
+    assert attempts.active_attempt(job.job_id).provider_job_id == made.id  # type: ignore[union-attr]
     done = world.run_until(found)
     assert (done.state, done.cost, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3000, 2)
 
@@ -326,7 +326,7 @@ def test_one_listing_is_not_enough_after_a_restore(world: World, monkeypatch: py
     made = made_there(world, records.get_job(job.job_id), parsegate_attempt=str(uuid4()))
     monkeypatch.setattr(there, "listed", miss_them_once)
     search(world)
-    assert attempts.attempt_under_way(job.job_id).provider_job_id == made.id  # type: ignore[union-attr]
+    assert attempts.active_attempt(job.job_id).provider_job_id == made.id  # type: ignore[union-attr]
 
 
 def test_the_list_of_another_project_ends_no_search_after_a_restore(world: World) -> None:
@@ -340,13 +340,13 @@ def test_the_list_of_another_project_ends_no_search_after_a_restore(world: World
         world.services = replace(right, provider=other)
         made_there(world, paid)
         for _ in range(2):
-            look_round(world.services)
+            schedule_reconciliation(world.services)
             world.drain()
             assert read_restored() is not None
             world.ahead += timedelta(minutes=5)
     world.services = right
     world.ahead += timedelta(minutes=5)
-    look_round(right)
+    schedule_reconciliation(right)
     world.drain()
     assert read_restored() is None
 
@@ -415,7 +415,7 @@ def test_an_older_copy_that_knows_nothing_of_the_provider_goes_on(world: World) 
     assert states([job]) == {JobState.RESERVED}
     search(world)
     assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
-    assert list_changes(1, what=What.RESTORED)
+    assert list_changes(1, what=ChangeKind.RESTORED)
 
 
 @pytest.mark.parametrize("doubtful", [0, 1, MANY], ids=["the hourly one", "for one in doubt", "for many in doubt"])
@@ -428,7 +428,7 @@ def test_no_listing_begins_beside_one_that_takes_long(
     look(world)
     if not doubtful:
         letters(world, 1)
-        world.ahead += EVERY
+        world.ahead += SCAN_INTERVAL
     world.faults(create_500_before=1)
     letters(world, doubtful)
     iterate, reading, beside = LlamaParseClient.iterate_jobs, list[int](), list[int]()
@@ -438,12 +438,12 @@ def test_no_listing_begins_beside_one_that_takes_long(
         reading.append(1)
         for made in iterate(client, **said):
             if len(reading) == 1:
-                look_round(world.services)
+                schedule_reconciliation(world.services)
                 pass_time(world, 20)
             yield made
         reading.pop()
 
     monkeypatch.setattr(LlamaParseClient, "iterate_jobs", slowly)
-    look_round(world.services)
+    schedule_reconciliation(world.services)
     pass_time(world, 2)
     assert set(beside) == {0}

@@ -15,17 +15,17 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from actors.recovery.salvage import MOST_IN_VAIN
-from actors.scheduler.loop import look_round, sweep
+from actors.recovery.salvage import MAX_FAILED_FETCHES
+from actors.scheduler.loop import schedule_reconciliation, sweep
 from actors.steps.send import start_parse
 from domain.job.states import FINAL, JobState
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import JobStatus, ParseResult
 from llamaparse.simulator import RunningSimulator
-from models.admin.audit_log import What, find_strays, list_changes
+from models.admin.audit_log import ChangeKind, find_orphans, list_changes
 from models.db.database import close_connection, open_database
-from models.jobs.redo import open_retry
+from models.jobs.redo import create_retry
 from models.money import ledger_check
 from models.recovery.checkpoint import mark_restored, read_restored, unmark_restored
 from models.storage.erasures import open_erasure
@@ -65,13 +65,13 @@ def order(world: World, document_id: UUID, content: bytes | None = None) -> Job:
     """What the upload service sends, and sends again."""
     path = world.folder / f"{document_id}.txt"
     path.write_bytes(text_of(document_id).encode() if content is None else content)
-    return world.submit(Order.model_validate({"document_id": document_id, "source": path.as_uri()}))
+    return world.submit(Submission.model_validate({"document_id": document_id, "source": path.as_uri()}))
 
 
 def retry(world: World) -> None:
     """Order the one document again, which failed."""
     job = Job.select().order_by(Job.created_at.desc()).first()
-    open_retry(job, who="test", token=None, now=world.now(), due_at=world.now())
+    create_retry(job, who="test", token=None, now=world.now(), due_at=world.now())
     go_on(world)
 
 
@@ -92,7 +92,7 @@ def go_on(world: World) -> None:
         world.ahead += timedelta(seconds=3)
         world.settle_simulator()
         sweep(world.services)
-        look_round(world.services)
+        schedule_reconciliation(world.services)
     unfinished = [(job.state, job.message) for job in Job.select().where(Job.state.not_in(list(FINAL)))]
     raise AssertionError(unfinished)
 
@@ -137,7 +137,7 @@ def put_back(world: World, copy: str) -> None:
     shutil.move(world.folder / "store-copy", world.folder / "store")
     world.queue.clear()
     mark_restored(world.now())
-    world.services.restored.forget()
+    world.services.restored.invalidate()
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -166,7 +166,7 @@ def test_an_older_copy_goes_on_without_paying_twice(kind: str, tmp_path: Path, s
                 document_id = Job.get_by_id(result.job_id).document_id
                 assert text_of(document_id) in world.services.store.read(result.markdown_path).decode()
             assert Attempt.select().where(Attempt.billed > 0).count() == paid
-            assert (read_restored(), ledger_check.find_faults()) == (None, [])
+            assert (read_restored(), ledger_check.find_ledger_inconsistencies()) == (None, [])
             close_connection()
 
 
@@ -191,7 +191,7 @@ def test_a_deletion_reaches_what_was_paid_since(
             world.drain()
             assert len(provider.list_jobs().items) == 1
             assert bool(provider.list_files(external_file_id=upload).items) is (next_step != "start_parse")
-            look_round(world.services)
+            schedule_reconciliation(world.services)
             world.drain()
             for _ in ("its cost", "its removal"):
                 world.ahead += HOUR
@@ -221,12 +221,12 @@ def losing(
             retry(world)
         put_back(world, copy)
         world.ahead += HOUR
-        look_round(world.services)
+        schedule_reconciliation(world.services)
         world.drain()
         assert read_restored() is None
-        assert len(find_strays(document_id)) == tries
+        assert len(find_orphans(document_id)) == tries
         yield world, document_id
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
         close_connection()
 
 
@@ -273,7 +273,7 @@ def test_another_document_under_the_same_id_gets_its_own_text(lost: tuple[World,
     path = world.folder / "other.txt"
     path.write_text("Another tenant's text.")
     said = {"document_id": document_id, "source": path.as_uri(), "tenant": "another"}
-    world.submit(Order.model_validate(said))
+    world.submit(Submission.model_validate(said))
     go_on(world)
     assert "Another tenant's text." in world.services.store.read(Result.get().markdown_path).decode()
     assert world.stats()["jobs_created"] == 2
@@ -288,13 +288,13 @@ def test_deleting_another_document_under_the_same_id_leaves_the_lost_one(lost: t
     sweep(world.services)
     world.drain()
     assert world.services.provider is not None
-    assert [job.id for job in world.services.provider.list_jobs().items] == list(find_strays(document_id))
+    assert [job.id for job in world.services.provider.list_jobs().items] == list(find_orphans(document_id))
 
 
 def test_what_is_gone_at_the_provider_is_paid_again(lost: tuple[World, UUID]) -> None:
     world, document_id = lost
     assert world.services.provider is not None
-    world.services.provider.delete_job(*find_strays(document_id))
+    world.services.provider.delete_job(*find_orphans(document_id))
     order(world, document_id)
     go_on(world)
     assert Job.get().state == JobState.COMPLETED
@@ -305,8 +305,8 @@ def test_a_failure_counts_for_nothing_beside_what_was_completed_and_is_gone(
     lost: tuple[World, UUID], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world, document_id = lost
-    ask, [(stray, said)] = LlamaParseClient.get_result, find_strays(document_id).items()
-    monkeypatch.setattr("actors.recovery.salvage.find_strays", lambda *_: dict.fromkeys(["a failed one", stray], said))
+    ask, [(stray, said)] = LlamaParseClient.get_result, find_orphans(document_id).items()
+    monkeypatch.setattr("actors.recovery.salvage.find_orphans", lambda *_: dict.fromkeys(["a failed one", stray], said))
 
     def get_result(client: LlamaParseClient, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
         if job_id != "a failed one":
@@ -324,7 +324,7 @@ def test_a_failure_counts_for_nothing_beside_what_was_completed_and_is_gone(
 
 def test_what_has_no_pages_any_more_is_paid_again(lost: tuple[World, UUID], monkeypatch: pytest.MonkeyPatch) -> None:
     world, document_id = lost
-    ask, [stray] = LlamaParseClient.get_result, find_strays(document_id)
+    ask, [stray] = LlamaParseClient.get_result, find_orphans(document_id)
 
     def get_result(client: LlamaParseClient, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
         answer = ask(client, job_id, expand)
@@ -333,7 +333,7 @@ def test_what_has_no_pages_any_more_is_paid_again(lost: tuple[World, UUID], monk
     monkeypatch.setattr(LlamaParseClient, "get_result", get_result)
     job = order(world, document_id)
     world.drain()
-    for _ in range(MOST_IN_VAIN - 1):
+    for _ in range(MAX_FAILED_FETCHES - 1):
         assert world.stats()["jobs_created"] == 1
         start_parse(world.services, job.job_id)
     go_on(world)
@@ -349,5 +349,5 @@ def test_who_has_restored_nothing_after_all_takes_it_back(kind: str, tmp_path: P
         assert read_restored() == copy
         assert [unmark_restored(now), unmark_restored(now)] == [True, False]
         assert read_restored() is None
-        undone, said = list_changes(10, what=What.RESTORED)
+        undone, said = list_changes(10, what=ChangeKind.RESTORED)
         assert undone.before == said.after

@@ -12,13 +12,13 @@ from uuid import uuid4
 
 import pytest
 
-from actors.recovery.dead_letters import fail_dead_order
-from actors.scheduler.loop import look_round
+from actors.recovery.dead_letters import fail_dead_submission
+from actors.scheduler.loop import schedule_reconciliation
 from actors.steps.erase import erase_document
 from actors.steps.submit import fetch_source
 from domain.errors import OrderConflict
 from domain.job.states import JobState, Provenance
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.wire.dead_letters import REASON_HEADER, read_dead_letter
 from domain.wire.messages import Message
 from llamaparse.simulator import RunningSimulator
@@ -53,7 +53,7 @@ class Copies:
             (world.folder / "store").mkdir(exist_ok=True)
             shutil.copytree(world.folder / "store", world.folder / "store-copy")
             yield copy
-            assert ledger_check.find_faults() == []
+            assert ledger_check.find_ledger_inconsistencies() == []
             close_connection()
 
 
@@ -72,21 +72,21 @@ def copies(
 def compare(world: World, after: timedelta = HOUR) -> None:
     """The provider's list is compared before anything else is done."""
     world.ahead += after
-    look_round(world.services)
+    schedule_reconciliation(world.services)
     world.drain()
     assert read_restored() is None
-    world.services.restored.forget()
+    world.services.restored.invalidate()
 
 
 @pytest.mark.parametrize("is_fetched", [True, False])
 def test_what_is_adopted_uncounted_and_fails_is_counted_and_sent_whole(copies: Copies, is_fetched: bool) -> None:
     world, path = copies.world, copies.world.folder / "ten.pdf"
     path.write_bytes(pdf(10))
-    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
+    said = Submission.model_validate({"document_id": uuid4(), "source": path.as_uri()})
     job = (
         world.submit(said)
         if is_fetched
-        else records.accept_order(said, who="t", now=world.now(), due_at=world.now()).job
+        else records.accept_submission(said, who="t", now=world.now(), due_at=world.now()).job
     )
     with copies.of_now() as copy:
         world.faults(job_timeout=1)
@@ -184,8 +184,8 @@ def test_a_deletion_takes_nothing_away_that_a_twin_waits_for(copies: Copies, is_
 
 def test_a_source_that_has_changed_since_does_not_get_the_old_text(copies: Copies) -> None:
     world, path = copies.world, copies.world.folder / "letter.txt"
-    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
-    records.accept_order(said, who="test", now=world.now(), due_at=world.now())
+    said = Submission.model_validate({"document_id": uuid4(), "source": path.as_uri()})
+    records.accept_submission(said, who="test", now=world.now(), due_at=world.now())
     with copies.of_now() as copy:
         path.write_text("Old words.")
         world.run_until(world.submit(said))
@@ -201,7 +201,7 @@ def after_the_next_write(monkeypatch: pytest.MonkeyPatch, act: Callable[[], obje
     """Somebody else acts when a source's bytes are staged, and not yet on record."""
     write = Store.write
 
-    def overtaken(store: Store, *arguments: Any, **options: Any) -> records.Content:
+    def overtaken(store: Store, *arguments: Any, **options: Any) -> records.StoredFile:
         monkeypatch.undo()
         content = write(store, *arguments, **options)
         act()
@@ -215,8 +215,8 @@ def test_what_is_adopted_while_it_is_fetched_does_not_keep_other_bytes(
 ) -> None:
     """Its text is that of the bytes that were paid for, and nobody can tell any more whether these are the same."""
     world, path = copies.world, copies.world.folder / "letter.txt"
-    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
-    job = records.accept_order(said, who="test", now=world.now(), due_at=world.now()).job
+    said = Submission.model_validate({"document_id": uuid4(), "source": path.as_uri()})
+    job = records.accept_submission(said, who="test", now=world.now(), due_at=world.now()).job
     with copies.of_now() as copy:
         path.write_text("Old words.")
         world.run_until(world.submit(said))
@@ -236,8 +236,8 @@ def test_what_is_only_cancelled_while_it_is_fetched_keeps_its_bytes(
     """Its source may be gone when it is tried again."""
     world, path = copies.world, copies.world.folder / "letter.txt"
     path.write_bytes(SAME)
-    said = Order.model_validate({"document_id": uuid4(), "source": path.as_uri()})
-    job = records.accept_order(said, who="test", now=world.now(), due_at=world.now()).job
+    said = Submission.model_validate({"document_id": uuid4(), "source": path.as_uri()})
+    job = records.accept_submission(said, who="test", now=world.now(), due_at=world.now()).job
     after_the_next_write(monkeypatch, lambda: world.cancel(job))
     fetch_source(world.services, job.job_id)
     path.unlink()
@@ -254,5 +254,5 @@ def test_a_dead_letter_that_was_in_conflict_does_not_take_the_id_of_a_lost_order
             world.handle(other)
         put_back(world, copy)
         reason = {REASON_HEADER: f"{refused.value.reason}: {refused.value}"}
-        assert not fail_dead_order(world.services, read_dead_letter("submit", other.encode(), reason))
+        assert not fail_dead_submission(world.services, read_dead_letter("submit", other.encode(), reason))
         assert order(world, document_id).state == JobState.RECEIVED

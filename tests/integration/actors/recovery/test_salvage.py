@@ -9,14 +9,14 @@ from uuid import uuid4
 import pytest
 
 from actors.recovery.in_doubt import search_in_doubt
-from actors.recovery.salvage import MOST_IN_VAIN
+from actors.recovery.salvage import MAX_FAILED_FETCHES
 from actors.scheduler.loop import sweep
 from actors.steps.send import start_parse
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.wire.messages import EventMessage
 from llamaparse.client import LlamaParseClient
 from models.jobs import attempts, records
-from models.jobs.redo import open_retry
+from models.jobs.redo import create_retry
 from models.tables import Attempt, Job
 from tests.support.orphan_jobs import letters, look, made_and_never_listed, made_there
 from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing, once
@@ -38,9 +38,9 @@ def cancelled_too_late(world: World) -> tuple[Job, str]:
         world.ahead += timedelta(minutes=1)
         sweep(world.services)
         world.drain()
-    (paid,) = attempts.attempts_of(job.job_id)
+    (paid,) = attempts.for_job(job.job_id)
     assert (paid.state, paid.billed) == (AttemptState.COMPLETED, 3000)
-    again = open_retry(records.get_job(job.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+    again = create_retry(records.get_job(job.job_id), who="me", token=None, now=world.now(), due_at=world.now())
     sweep(world.services)
     return until_paid_call(world, again), str(paid.provider_job_id)
 
@@ -56,14 +56,14 @@ def test_of_two_that_are_about_to_pay_one_does_at_most(world: World, hands: Hand
     start_parse(world.services, job.job_id)
     ended = world.run_until(job)
     assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.REAL if is_gone else Provenance.CACHED)
-    assert len(attempts.attempts_of(job.job_id)) == 1
+    assert len(attempts.for_job(job.job_id)) == 1
     assert world.stats()["jobs_created"] == (2 if is_gone else 1)
 
 
 def test_a_result_that_can_not_be_had_is_asked_for_a_while_and_then_paid_for_again(world: World, hands: Hands) -> None:
     job, paid = cancelled_too_late(world)
     hands.ask = answering("GET", f"{PARSE}/{paid}", 500)
-    for _ in range(MOST_IN_VAIN - 1):
+    for _ in range(MAX_FAILED_FETCHES - 1):
         start_parse(world.services, job.job_id)
     waiting = records.get_job(job.job_id)
     assert (waiting.state, "500" in waiting.message) == (JobState.RESERVED, True)
@@ -73,7 +73,7 @@ def test_a_result_that_can_not_be_had_is_asked_for_a_while_and_then_paid_for_aga
     assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)
 
 
-@pytest.mark.parametrize(("path", "times"), [(PARSE, 1), ("/", 2 * MOST_IN_VAIN)], ids=["once", "an outage"])
+@pytest.mark.parametrize(("path", "times"), [(PARSE, 1), ("/", 2 * MAX_FAILED_FETCHES)], ids=["once", "an outage"])
 def test_neither_waiting_nor_an_outage_uses_up_the_asking(world: World, hands: Hands, path: str, times: int) -> None:
     job, _ = cancelled_too_late(world)
     world.ahead += timedelta(hours=1)
@@ -94,7 +94,7 @@ def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_f
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
     hands.ask = nothing
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
-    assert len(attempts.attempts_of(job.job_id)) == 1
+    assert len(attempts.for_job(job.job_id)) == 1
 
 
 def test_a_job_that_an_event_has_named_and_that_is_never_had_holds_nothing_for_ever(world: World, hands: Hands) -> None:
@@ -117,7 +117,7 @@ def test_an_event_about_an_attempt_that_was_given_up_keeps_the_next_from_paying(
     assert records.get_job(job.job_id).state == JobState.RESERVED
     world.handle_event(event)
     if whose == "a retry's":
-        job = open_retry(world.cancel(job), who="me", token=None, now=world.now(), due_at=world.now())
+        job = create_retry(world.cancel(job), who="me", token=None, now=world.now(), due_at=world.now())
     elif whose == "a twin's":
         world.cancel(job)
         job = world.order_file(world.folder / "0.txt")
@@ -144,7 +144,7 @@ def test_an_event_about_a_call_that_was_said_to_be_refused_keeps_it_from_being_r
 
 def test_an_event_that_names_a_neighbours_job_gives_nobody_its_text(world: World) -> None:
     (neighbour,) = letters(world, 1)
-    named = attempts.attempts_of(neighbour.job_id)[0].provider_job_id
+    named = attempts.for_job(neighbour.job_id)[0].provider_job_id
     world.faults(create_500_before=1)
     (job,) = letters(world, 1)
     world.faults(create_500_before=0)

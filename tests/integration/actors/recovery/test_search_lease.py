@@ -11,8 +11,8 @@ import pytest
 
 from actors.context import LEASE
 from actors.recovery import search_lease
-from actors.recovery.in_doubt import recover
-from actors.scheduler.loop import TOGETHER, sweep
+from actors.recovery.in_doubt import recover_after_restart
+from actors.scheduler.loop import BATCH_POLL_THRESHOLD, sweep
 from domain.job.states import AttemptState, JobState
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
@@ -66,7 +66,7 @@ def during_first_listing(monkeypatch: pytest.MonkeyPatch, with_each_row: Callabl
     return listings
 
 
-@pytest.mark.parametrize("first", [1, TOGETHER], ids=["read for one", "read for many"])
+@pytest.mark.parametrize("first", [1, BATCH_POLL_THRESHOLD], ids=["read for one", "read for many"])
 def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
     world: World, monkeypatch: pytest.MonkeyPatch, first: int
 ) -> None:
@@ -74,12 +74,12 @@ def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
     letters(world, 1)
     look(world)  # the hourly comparison, which would find them as well
     orders, later = in_doubt(world, first), list[Job]()
-    for _ in range(TOGETHER):
+    for _ in range(BATCH_POLL_THRESHOLD):
         assert states(letters(world, 1)) == {JobState.PARSING}  # rows that come before the one that is sought
     Job.update(due_at=world.now() + timedelta(hours=1)).where(Job.state == JobState.PARSING).execute()
 
     def one_more() -> None:
-        if len(later) <= TOGETHER:
+        if len(later) <= BATCH_POLL_THRESHOLD:
             later.extend(in_doubt(world, 1))
             pass_time(world, LEASE.total_seconds() / 3)
 
@@ -87,7 +87,7 @@ def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
     pass_time(world, 2)
     assert (len(listings), states(orders), states(later)) == (1, {JobState.PARSING}, {JobState.IN_DOUBT})
     assert {records.get_job(job.job_id).tries for job in later} == {0}, "waiting is not trying"
-    pass_time(world, search_lease.AGAIN_S)
+    pass_time(world, search_lease.RETRY_INTERVAL_S)
     assert (len(listings), states(later)) == (2, {JobState.PARSING})
 
 
@@ -103,7 +103,7 @@ def test_the_turn_of_a_killed_process_runs_out(world: World) -> None:
 def test_the_only_process_does_not_wait_for_the_turn_of_the_last(world: World) -> None:
     orders = in_doubt(world, 1)
     assert claim_list(Searcher.AWAITED, world.now(), LEASE)
-    recover(world.services)
+    recover_after_restart(world.services)
     pass_time(world, 2)
     assert states(orders) == {JobState.PARSING}
 
@@ -116,9 +116,9 @@ def test_who_read_the_clock_a_moment_earlier_takes_nobodys_turn(world: World) ->
 
 def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
     world.faults(job_stuck=0)
-    silent = letters(world, TOGETHER)
+    silent = letters(world, BATCH_POLL_THRESHOLD)
     world.faults(create_500_before=1)
-    doubtful = letters(world, TOGETHER)
+    doubtful = letters(world, BATCH_POLL_THRESHOLD)
     world.settle_simulator()
     assert claim_list(Searcher.AWAITED, world.now(), LEASE)
     pass_time(world, 30)
@@ -163,25 +163,25 @@ def test_who_shares_no_listing_asks_for_its_turn_seldom(world: World, why: str) 
     release_list(Searcher.OTHER, world.now())
     pass_time(world, 10)
     assert Attempt.get().state == AttemptState.IN_DOUBT
-    pass_time(world, search_lease.OTHERS_AGAIN_S)
+    pass_time(world, search_lease.UNSHARED_RETRY_S)
     assert Attempt.get().state != AttemptState.IN_DOUBT
 
 
 def test_the_only_process_frees_the_second_turn_too(world: World) -> None:
     shares_no_listing(world, "cancelled")
     assert claim_list(Searcher.OTHER, world.now(), LEASE)
-    recover(world.services)
+    recover_after_restart(world.services)
     pass_time(world, 2)
     assert Attempt.get().state != AttemptState.IN_DOUBT
 
 
 def test_a_large_group_is_put_off_for_longer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(search_lease, "ASKING_AT_ONCE", 1)
+    monkeypatch.setattr(search_lease, "JOBS_PER_INTERVAL", 1)
     letters(world, 1)
     look(world)  # the hourly comparison, which would find them as well
-    orders = in_doubt(world, TOGETHER)
+    orders = in_doubt(world, BATCH_POLL_THRESHOLD)
     assert claim_list(Searcher.AWAITED, world.now(), LEASE)
-    soonest = world.now() + timedelta(seconds=2 + TOGETHER * search_lease.AGAIN_S)
+    soonest = world.now() + timedelta(seconds=2 + BATCH_POLL_THRESHOLD * search_lease.RETRY_INTERVAL_S)
     pass_time(world, 2)
     assert states(orders) == {JobState.IN_DOUBT}
     for job in orders:
@@ -190,6 +190,6 @@ def test_a_large_group_is_put_off_for_longer(world: World, monkeypatch: pytest.M
 
 def test_those_who_wait_ask_again_together_and_many_ask_seldom() -> None:
     even = datetime(2026, 11, 24, 12, tzinfo=UTC)
-    again = {search_lease.next_try(even + timedelta(seconds=seconds)) for seconds in (0, 0.1, 1.9)}
+    again = {search_lease.next_shared_retry(even + timedelta(seconds=seconds)) for seconds in (0, 0.1, 1.9)}
     assert again == {even + timedelta(seconds=2)}
-    assert search_lease.next_try(even, waiting=1000) == even + timedelta(seconds=42)
+    assert search_lease.next_shared_retry(even, waiting=1000) == even + timedelta(seconds=42)

@@ -9,7 +9,7 @@ from uuid import uuid4
 
 import pytest
 
-from actors.recovery.in_doubt import recover, search_in_doubt
+from actors.recovery.in_doubt import recover_after_restart, search_in_doubt
 from actors.results.ingest_003 import ingest_003
 from actors.scheduler.loop import sweep
 from domain.job.states import AttemptState, JobState, Provenance
@@ -17,8 +17,8 @@ from domain.ratelimit.policy import Route
 from domain.wire.messages import Event003Message, EventMessage, Message
 from gateway.publishing.publisher import EmbeddedPublisher
 from models.jobs import attempts, records
-from models.ratelimit.limiter import Promised, Taken
-from models.recovery.webhook_hints import remember
+from models.ratelimit.limiter import Granted, Scheduled
+from models.recovery.webhook_hints import record_hint
 from models.tables import Job
 from tests.support.gateway_harness import worker_threads
 from tests.support.orphan_jobs import letters, made_and_never_listed
@@ -33,12 +33,12 @@ def check_paid_once(world: World, job: Job) -> None:
     """It has the result of its first attempt, which was never given up."""
     world.ahead += PAST_DOUBT
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
-    assert len(attempts.attempts_of(job.job_id)) == 1
+    assert len(attempts.for_job(job.job_id)) == 1
 
 
 def keep(event: EventMessage) -> None:
     """What is left of an event that was put off."""
-    remember(attempts.attempts_of(event.job_id), event.provider_job_id)
+    record_hint(attempts.for_job(event.job_id), event.provider_job_id)
 
 
 def with_webhooks(world: World) -> None:
@@ -59,10 +59,10 @@ def check_taken_in_soon(world: World, job: Job) -> None:
 def test_the_limiter_keeps_what_an_event_names_that_it_puts_off(world: World, hands: Hands) -> None:
     job, event = made_and_never_listed(world, hands)
     with working(world) as worker:
-        searching = worker.services.pacer.take(Route.READ, job.job_id, job.job_id)
-        assert isinstance(searching, Taken)
+        searching = worker.services.limiter.acquire(Route.READ, job.job_id, job.job_id)
+        assert isinstance(searching, Granted)
         worker.handle("ingest_result", job.job_id, provider_job_id=str(event.provider_job_id))
-        worker.services.pacer.finish(searching.slot_id)
+        worker.services.limiter.finish(searching.permit_id)
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
     check_paid_once(world, job)
 
@@ -70,7 +70,7 @@ def test_the_limiter_keeps_what_an_event_names_that_it_puts_off(world: World, ha
 def test_so_does_a_limiter_that_fails(world: World, hands: Hands, monkeypatch: pytest.MonkeyPatch) -> None:
     job, event = made_and_never_listed(world, hands)
     with working(world) as worker:
-        monkeypatch.setattr(worker.services.pacer, "take", lambda *said: 1 / 0)
+        monkeypatch.setattr(worker.services.limiter, "acquire", lambda *said: 1 / 0)
         worker.handle("ingest_result", job.job_id, provider_job_id=str(event.provider_job_id))
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
     check_paid_once(world, job)
@@ -81,7 +81,7 @@ def test_embedded_it_is_committed_before_the_answer(world: World, hands: Hands) 
     message = Message("ingest_result", event.model_dump(mode="json", exclude_none=True), str(uuid4()), 1)
     with worker_threads() as pool:
         asyncio.run(EmbeddedPublisher(lambda lost: None, pool, world.now).send(message))
-    recover(world.services)
+    recover_after_restart(world.services)
     check_paid_once(world, job)
 
 
@@ -102,7 +102,7 @@ def test_an_attempt_is_not_given_up_whose_job_is_named_during_the_last_listing(w
     world.ahead += PAST_DOUBT
     hands.ask = once("GET", PARSE, lambda: keep(event))
     search_in_doubt(world.services, job.job_id)
-    assert [attempt.state for attempt in attempts.attempts_of(job.job_id)] == [AttemptState.IN_DOUBT]
+    assert [attempt.state for attempt in attempts.for_job(job.job_id)] == [AttemptState.IN_DOUBT]
     check_paid_once(world, job)
 
 
@@ -148,7 +148,7 @@ def test_an_older_answer_does_not_undo_an_event_that_was_put_off_for_it(world: W
 
         def ends_meanwhile(each: Exchange) -> None:
             each.said = {"job": {**each.said["job"], "status": "RUNNING"}}
-            assert isinstance(worker.services.pacer.take(Route.READ, job.job_id, job.job_id), Promised)
+            assert isinstance(worker.services.limiter.acquire(Route.READ, job.job_id, job.job_id), Scheduled)
 
         hands.tell = ends_meanwhile
         worker.handle("ingest_result", job.job_id)

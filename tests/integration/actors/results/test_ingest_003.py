@@ -19,7 +19,7 @@ from domain.wire.messages import STAGED_003, Event003Message
 from llamaparse.simulator import RunningSimulator
 from models.admin import rejected_webhooks
 from models.jobs import records
-from models.jobs.records import Content
+from models.jobs.records import StoredFile
 from models.money import ledger_check
 from models.service_tables import RejectedWebhook
 from models.storage import erasures
@@ -39,7 +39,7 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
     with state_of(request.param, tmp_path), world_of(simulator, tmp_path, **settings) as made:
         made.faults(job_stuck=1)
         yield made
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def parsing(world: World) -> Job:
@@ -126,10 +126,10 @@ def test_an_event_of_another_parse_changes_nothing_and_is_kept(
     now = records.get_job(job.job_id)
     assert (now.state, now.updated_at) == (JobState.PARSING, before.updated_at)
     assert [message.actor_name for message in world.queue] == ["ingest_result"]
-    (kept,) = rejected_webhooks.latest(10)
+    (kept,) = rejected_webhooks.latest_rejections(10)
     assert (kept.reason, kept.job_id, kept.said["status"]) == ("other_parse_job", str(job.job_id), status)
     assert (kept.body_sha256, "words" in str(kept.said)) == ("0f" * 32, False)
-    assert rejected_webhooks.counts() == {"other_parse_job": 1}
+    assert rejected_webhooks.count_rejections() == {"other_parse_job": 1}
     assert staged(world) == []
 
 
@@ -138,9 +138,9 @@ def test_an_event_about_a_job_that_has_ended_is_late_or_is_kept(world: World) ->
     job = parsing(world)
     ingest_003(world.services, event(world, job))
     ingest_003(world.services, event(world, job))
-    assert rejected_webhooks.counts() == {}
+    assert rejected_webhooks.count_rejections() == {}
     ingest_003(world.services, event(world, job, parse_job_id=None))
-    assert rejected_webhooks.counts() == {"no_such_parse": 1}
+    assert rejected_webhooks.count_rejections() == {"no_such_parse": 1}
     assert staged(world) == []
 
 
@@ -158,7 +158,7 @@ def test_a_job_that_was_not_sent_waits_for_nothing(world: World) -> None:
     message = Event003Message.model_validate({"job_id": job.job_id, "status": "failed", "parse_job_id": "pjb-1"})
     ingest_003(world.services, message)
     assert records.get_job(job.job_id).state == JobState.RECEIVED
-    assert rejected_webhooks.counts() == {"no_such_parse": 1}
+    assert rejected_webhooks.count_rejections() == {"no_such_parse": 1}
 
 
 def test_of_two_results_at_once_the_one_that_is_told_is_the_one_that_is_kept(
@@ -169,7 +169,7 @@ def test_of_two_results_at_once_the_one_that_is_told_is_the_one_that_is_kept(
     first, second = event(world, job, pages=2), event(world, job)
     commit = Writer.commit
 
-    def slowly(writer: Writer) -> Content:
+    def slowly(writer: Writer) -> StoredFile:
         written = commit(writer)
         monkeypatch.setattr(Writer, "commit", commit)
         ingest_003(world.services, second)

@@ -134,7 +134,7 @@ def test_an_earlier_job_without_a_result_is_left_alone_and_the_cache_is_bypassed
     if end == "deleted":
         direct.delete_job(earlier)
     assert outcome(world.run_until(job, rounds=20)) == ("completed", "real", 3000)
-    assert [attempt.billed for attempt in attempts.attempts_of(job.job_id)] == [0, 3000]
+    assert [attempt.billed for attempt in attempts.for_job(job.job_id)] == [0, 3000]
     assert world.stats()["cancel_requests"] == (0 if end == "stuck" else 1)
 
 
@@ -145,7 +145,7 @@ def test_a_provider_that_keeps_answering_with_a_failed_job_fails_the_document_wi
     job = world.run_until(submit(world, text=TEXT), rounds=20)
     advance(world, seconds=1)
     assert (job.state, job.reason) == (JobState.FAILED, "no_result")
-    assert [attempt.billed for attempt in attempts.attempts_of(job.job_id)] == [0, 0]
+    assert [attempt.billed for attempt in attempts.for_job(job.job_id)] == [0, 0]
     assert "neighbour-secret" not in everything_stored(world.folder / "store")
 
 
@@ -162,7 +162,7 @@ def test_our_job_for_other_bytes_is_no_cache_hit(world, hands):
     world.run_until(submit(world, "a.txt"))
     answer_with(world, hands, Attempt.get().provider_job_id)
     job = world.run_until(submit(world, "b.txt"), JobState.IN_DOUBT, rounds=5)
-    assert attempts.attempts_of(job.job_id)[0].provider_job_id is None
+    assert attempts.for_job(job.job_id)[0].provider_job_id is None
 
 
 def test_a_job_from_a_lost_create_call_is_booked_although_the_next_attempt_borrows_it(world, hands):
@@ -176,7 +176,7 @@ def test_a_job_from_a_lost_create_call_is_booked_although_the_next_attempt_borro
     world.faults(create_answer_lost=0)
     assert outcome(world.run_until(job, rounds=60)) == ("completed", "cached", 0)
     hands.tell = nothing
-    world.services.nudge("reconcile")
+    world.services.enqueue("reconcile")
     world.ahead += timedelta(minutes=30)
     advance(world, 2, minutes=1)
     assert records.get_job(job.job_id).cost == 1000 * world.stats()["credits_billed"] == 3000
@@ -228,5 +228,5 @@ def test_a_new_job_for_nothing_is_not_believed_after_48_hours(world):
     world.run_until(submit(world, "a.txt", TEXT))
     world.ahead += timedelta(hours=49)
     second = world.run_until(submit(world, "b.txt", TEXT))
-    assert second.cost == attempts.attempts_of(second.job_id)[0].estimate > 0
+    assert second.cost == attempts.for_job(second.job_id)[0].estimate > 0
     assert [drift.kind for drift in Drift.select()] == ["unexplained_zero"]

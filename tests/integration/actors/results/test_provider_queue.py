@@ -39,7 +39,7 @@ def world(request, hands, simulator, tmp_path):
 def send(world, statuses, name, status, **fields):
     """Send a document whose job the provider reports in a status; returns our job and the provider's id."""
     job = world.run_until(submit(world, name, **fields), JobState.PARSING)
-    provider_job_id = attempts.attempts_of(job.job_id)[0].provider_job_id
+    provider_job_id = attempts.for_job(job.job_id)[0].provider_job_id
     statuses[provider_job_id] = status
     world.settle_simulator()
     return job, provider_job_id

@@ -16,7 +16,7 @@ from domain.settings import Mode
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
 from models.storage.erasures import open_erasure
-from models.storage.results import is_whole
+from models.storage.results import is_intact
 from models.tables import Job
 from tests.support.database import KINDS, state_of
 from tests.support.world import World, world_of
@@ -50,7 +50,7 @@ def test_a_damaged_result_and_its_copy_come_back_as_they_were(world: World, suff
         if path.suffix == suffix:
             path.write_bytes(content.replace(b"olicy", b"olice"))
     for job in both:
-        assert not is_whole(world.services.store, job)
+        assert not is_intact(world.services.store, job)
         refetch_result(world.services, job.job_id)
     assert (files(world), world.stats()["jobs_created"]) == (before, 1)
 
@@ -71,7 +71,7 @@ def test_what_can_not_be_had_now_comes_back_for_the_next_reader(world: World) ->
     for is_away in (True, False):
         world.faults(html_error=int(is_away))
         refetch_result(world.services, job.job_id)
-        assert is_whole(world.services.store, job) is not is_away
+        assert is_intact(world.services.store, job) is not is_away
 
 
 def test_another_result_than_the_one_that_was_told_of_is_not_taken(world: World) -> None:
@@ -100,4 +100,4 @@ def test_what_was_taken_over_from_a_cancelled_order_comes_back_too(world: World)
     sweep(world.services)
     job = lost(world)
     refetch_result(world.services, job.job_id)
-    assert (is_whole(world.services.store, job), world.stats()["jobs_created"]) == (True, 1)
+    assert (is_intact(world.services.store, job), world.stats()["jobs_created"]) == (True, 1)

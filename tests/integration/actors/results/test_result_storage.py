@@ -20,7 +20,7 @@ from models.db.database import close_connection
 from models.jobs import records
 from models.storage import erasures
 from models.storage.result_archive import open_archive
-from models.storage.results import is_whole, read_markdown
+from models.storage.results import is_intact, read_markdown
 from models.tables import Job
 from tests.support.database import state_of
 from tests.support.provider.proxy import PARSE, standing_in
@@ -232,9 +232,9 @@ def test_a_damaged_archive_is_fetched_again(site, damage):
     job = site.parse()
     file = site.archive_file(job)
     file.write_bytes(damage(file.read_bytes()))
-    assert not is_whole(site.world.services.store, job)
+    assert not is_intact(site.world.services.store, job)
     refetch_result(site.world.services, job.job_id)
-    assert is_whole(site.world.services.store, job)
+    assert is_intact(site.world.services.store, job)
     assert site.stored(job) == {"a.png": PICTURE, "b.png": PICTURE}
 
 
@@ -252,7 +252,7 @@ def test_a_copy_of_a_result_without_an_archive_is_completed_from_the_provider(si
     original = site.parse()
     site.archive_file(original).unlink()
     Job.update(archive_bytes=None, warnings=None, failed_pages=None).execute()  # as release 0.1 stored it
-    assert is_whole(site.world.services.store, records.get_job(original.job_id))
+    assert is_intact(site.world.services.store, records.get_job(original.job_id))
     copy = site.parse()
     assert (copy.provenance, copy.warnings, site.world.stats()["jobs_created"]) == (Provenance.CACHED, [], 1)
     assert site.stored(copy) == {"a.png": PICTURE, "b.png": PICTURE}

@@ -13,7 +13,7 @@ import httpx
 import pytest
 
 from actors.scheduler.loop import sweep
-from actors.steps.retry_limit import LATELY, MOST_ATTEMPTS, MOST_CALLS
+from actors.steps.retry_limit import MAX_ATTEMPTS, MAX_CALLS, RECENT
 from domain.errors import AnswerLost, OddAnswer, OrderRefused
 from domain.job.states import FINAL, AttemptState, JobState
 from domain.wire.messages import EventMessage
@@ -34,7 +34,7 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         world_of(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as built,
     ):
         yield built
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def test_an_answer_about_another_job_is_a_doubt_and_is_paid_once(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -108,20 +108,20 @@ def test_what_the_provider_never_takes_fails_while_others_are_taken(
     dislike(monkeypatch, "one.pdf")
     assert world.run_until(letter(world, 0)).state == JobState.COMPLETED
     job = world.order_sample()
-    pass_time(world, 2 * MOST_CALLS)
-    assert records.get_job(job.job_id).tries < MOST_CALLS / 2
-    for number in range(1, MOST_CALLS + 1):
+    pass_time(world, 2 * MAX_CALLS)
+    assert records.get_job(job.job_id).tries < MAX_CALLS / 2
+    for number in range(1, MAX_CALLS + 1):
         if records.get_job(job.job_id).state != JobState.RESERVED:
             break
         assert world.run_until(letter(world, number)).state == JobState.COMPLETED
         pass_time(world, 1)
     ended = records.get_job(job.job_id)
-    assert (ended.state, ended.reason, number > MOST_CALLS / 4) == (JobState.FAILED, "never_taken", True)
+    assert (ended.state, ended.reason, number > MAX_CALLS / 4) == (JobState.FAILED, "never_taken", True)
     assert [attempt.billed for attempt in Attempt.select().where(Attempt.job == job.job_id)] == [0]
 
 
 def test_what_the_provider_never_takes_is_in_nobodys_way(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("actors.admission.admit.AHEAD", 1)
+    monkeypatch.setattr("actors.admission.admit.MAX_UNSENT", 1)
     dislike(monkeypatch, "one.pdf")
     job, other = world.order_sample(), letter(world, 1)
     assert world.run_until(other).state == JobState.COMPLETED
@@ -139,15 +139,15 @@ def test_what_is_never_made_again_and_again_fails_while_others_are_taken(
 
     monkeypatch.setattr(LlamaParseClient, "create_job", fail)
     if not others_are_taken:
-        world.ahead += LATELY
+        world.ahead += RECENT
     job = world.order_sample()
     mine = Attempt.select().where(Attempt.job == job.job_id)
-    while records.get_job(job.job_id).state not in FINAL and mine.count() <= MOST_ATTEMPTS:
+    while records.get_job(job.job_id).state not in FINAL and mine.count() <= MAX_ATTEMPTS:
         world.drain()
         world.ahead += timedelta(seconds=1)
         sweep(world.services)
     if others_are_taken:
-        assert (records.get_job(job.job_id).reason, mine.count()) == ("never_taken", MOST_ATTEMPTS)
+        assert (records.get_job(job.job_id).reason, mine.count()) == ("never_taken", MAX_ATTEMPTS)
     else:
         assert records.get_job(job.job_id).state not in FINAL, "the provider may be ill"
 
@@ -159,7 +159,7 @@ def test_an_attempt_that_was_taken_back_does_not_count_against_its_document(
     """As after a 402: the account had no credits, which says nothing about the document."""
     job, now = world.order_sample(), world.now()
     world.handle_until("start_parse")
-    [attempt] = attempts.attempts_of(job.job_id)
+    [attempt] = attempts.for_job(job.job_id)
     assert attempts.step_attempt(
         attempt, AttemptState.OPEN, AttemptState.SUBMITTING, why="t", now=now, submitted_at=now
     )
@@ -237,5 +237,5 @@ def test_what_is_in_doubt_for_days_is_looked_for_a_day_at_a_time(world: World, m
         provider.create_job(ParseRequest(tier="fast", version="latest", file_id=attempt.file_id))
     for number, made in enumerate(world.simulator.simulator.jobs):
         made.created_at -= timedelta(days=2 * (number % 2))
-    monkeypatch.setattr("llamaparse.client.MOST_PAGES", 1)
+    monkeypatch.setattr("llamaparse.client.MAX_LIST_PAGES", 1)
     assert world.run_until(doubtful).state == JobState.COMPLETED

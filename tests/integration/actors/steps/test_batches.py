@@ -17,13 +17,13 @@ from actors.scheduler.loop import sweep
 from actors.steps.batches import finish_batches
 from domain.errors import OrderConflict
 from domain.job.states import FINAL, JobState
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.money.budgets import GLOBAL_DAY
 from domain.wire.events import EventType
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection
 from models.jobs import batches, records
-from models.jobs.batches import BatchOrder
+from models.jobs.batches import BatchSubmission
 from models.money import ledger_check
 from models.tables import Batch, Budget, Delivery, Document, Job
 from parsegate.demo.documents import SAMPLES, sample_path
@@ -43,33 +43,33 @@ def simulator() -> Iterator[RunningSimulator]:
 def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
     with state_of(request.param, tmp_path), world_of(simulator, tmp_path) as built:
         yield built
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
-def an_order(world: World, number: int, **said: Any) -> Order:
+def an_order(world: World, number: int, **said: Any) -> Submission:
     path = world.folder / f"{number}.pdf"
     path.write_bytes(sample_path(SAMPLES[0]).read_bytes() + b"%" * number)
-    return Order.model_validate({"document_id": uuid4(), "source": path.as_uri(), "tenant": "t", **said})
+    return Submission.model_validate({"document_id": uuid4(), "source": path.as_uri(), "tenant": "t", **said})
 
 
-def a_batch(world: World, count: int, **said: Any) -> BatchOrder:
+def a_batch(world: World, count: int, **said: Any) -> BatchSubmission:
     orders = [an_order(world, number) for number in range(count)]
-    return BatchOrder(uuid4(), "t", orders, "same", uuid4(), **said)
+    return BatchSubmission(uuid4(), "t", orders, "same", uuid4(), **said)
 
 
-def opened(world: World, order: BatchOrder) -> Batch:
-    return batches.open_batch(order, who="me", now=world.now())
+def opened(world: World, order: BatchSubmission) -> Batch:
+    return batches.create_batch(order, who="me", now=world.now())
 
 
 def until_all_have_ended(world: World, batch_id: UUID) -> None:
     for _ in range(200):
         world.drain()
-        if all(job.state in FINAL for job in batches.jobs_of(batch_id)):
+        if all(job.state in FINAL for job in batches.list_batch_jobs(batch_id)):
             return
         world.ahead += timedelta(seconds=1)
         world.settle_simulator()
         sweep(world.services)
-    raise AssertionError([job.state for job in batches.jobs_of(batch_id)])
+    raise AssertionError([job.state for job in batches.list_batch_jobs(batch_id)])
 
 
 def told(batch_id: UUID) -> list[Delivery]:
@@ -108,8 +108,8 @@ def test_one_event_tells_of_the_end_of_all(world: World) -> None:
 
 def test_all_documents_are_ordered_or_none(world: World) -> None:
     order = a_batch(world, 2)
-    records.accept_order(order.orders[1], who="me", now=world.now(), due_at=world.now())
-    with pytest.raises(OrderConflict, match=str(order.orders[1].document_id)):
+    records.accept_submission(order.submissions[1], who="me", now=world.now(), due_at=world.now())
+    with pytest.raises(OrderConflict, match=str(order.submissions[1].document_id)):
         opened(world, order)
     assert (Batch.select().count(), Document.select().count(), Job.select().count()) == (0, 1, 1)
 
@@ -119,10 +119,10 @@ def test_who_repeats_it_gets_the_same_batch(world: World) -> None:
     opened(world, order)
     assert opened(world, order).batch_id == order.batch_id
     assert Job.select().count() == 2
-    other = BatchOrder(order.batch_id, "t", [an_order(world, 9)], "another", uuid4())
+    other = BatchSubmission(order.batch_id, "t", [an_order(world, 9)], "another", uuid4())
     with pytest.raises(OrderConflict, match=str(order.batch_id)):
         opened(world, other)
-    foreign = BatchOrder(order.batch_id, "u", order.orders, "same", uuid4())
+    foreign = BatchSubmission(order.batch_id, "u", order.submissions, "same", uuid4())
     with pytest.raises(OrderConflict, match=str(order.batch_id)):
         opened(world, foreign)
 
@@ -131,14 +131,14 @@ def test_what_is_cancelled_failed_or_rejected_has_ended_too(world: World) -> Non
     order = a_batch(world, 3)
     opened(world, order)
     now = world.now()
-    first, second, _ = (job.job_id for job in batches.jobs_of(order.batch_id))
+    first, second, _ = (job.job_id for job in batches.list_batch_jobs(order.batch_id))
     records.step(first, JobState.RECEIVED, JobState.REJECTED, who="t", why="t", now=now, due_at=None)
     records.step(
         second, JobState.RECEIVED, JobState.FAILED, who="t", why="t", now=now, due_at=None, reason="r", message="m"
     )
     batches.cancel_batch(order.batch_id, who="me", now=now, instance="i", exchange=False)
     finish_batches(world.services)
-    totals = batches.totals_of(order.batch_id)
+    totals = batches.batch_totals(order.batch_id)
     assert totals.states == {"cancelled": 1, "failed": 1, "rejected": 1}
     assert Batch.get_by_id(order.batch_id).finished_at is not None
 
@@ -148,7 +148,7 @@ def test_those_that_end_at_the_same_moment_hold_nobody_up_and_are_told_of_once(w
     limit(GLOBAL_DAY, 1000)
     order = a_batch(world, 8)
     opened(world, order)
-    found = batches.jobs_of(order.batch_id)
+    found = batches.list_batch_jobs(order.batch_id)
     ready = Barrier(len(found))
 
     def change_money(number: int) -> None:
@@ -157,7 +157,7 @@ def test_those_that_end_at_the_same_moment_hold_nobody_up_and_are_told_of_once(w
     def end(number: int, job_id: UUID) -> None:
         ready.wait()
         try:
-            with records.owning(job_id):
+            with records.lock_job(job_id):
                 if number % 2:
                     change_money(number)
                 records.step(
@@ -178,9 +178,9 @@ def test_those_that_end_at_the_same_moment_hold_nobody_up_and_are_told_of_once(w
 def test_the_sum_says_how_much_of_it_is_known(world: World) -> None:
     order = a_batch(world, 2)
     opened(world, order)
-    before = batches.totals_of(order.batch_id)
+    before = batches.batch_totals(order.batch_id)
     assert (before.priced, before.estimate, before.cost, before.states) == (0, 0, 0, {"received": 2})
     until_all_have_ended(world, order.batch_id)
-    after = batches.totals_of(order.batch_id)
+    after = batches.batch_totals(order.batch_id)
     assert (after.priced, after.pages, after.estimate, after.cost, after.settled) == (2, 2, 6000, 6000, True)
     assert after.open_estimates == []

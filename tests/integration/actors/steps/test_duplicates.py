@@ -10,7 +10,7 @@ from uuid import uuid4
 
 import pytest
 
-from actors.recovery.in_doubt import recover
+from actors.recovery.in_doubt import recover_after_restart
 from actors.scheduler.loop import sweep
 from actors.steps import send
 from actors.steps.budget_check import check_budget
@@ -20,7 +20,7 @@ from domain.settings import Mode
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.jobs import records
-from models.jobs.redo import find_mocked, open_redo, open_retry
+from models.jobs.redo import create_redo, create_retry, find_fallback_jobs
 from models.money import ledger_check
 from models.tables import Job
 from tests.support.database import KINDS, state_of
@@ -44,7 +44,7 @@ def simulator() -> Iterator[RunningSimulator]:
 def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
     with state_of(request.param, tmp_path), world_of(simulator, tmp_path) as built:
         yield built
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def check_paid_once(world: World, *twins: Job) -> None:
@@ -114,7 +114,7 @@ def test_after_hours_in_which_nothing_ran(world: World) -> None:
     world.drain()
     world.until_completed_there()
     world.ahead += HOURS
-    recover(world.services)
+    recover_after_restart(world.services)
     sweep(world.services)
     check_budget(world.services, second.job_id)
     check_paid_once(world, second, first)
@@ -142,7 +142,7 @@ def mocked(world: World) -> Job:
 
 
 def redo(world: World, job: Job) -> Job | None:
-    made = open_redo(job, who="me", now=world.now(), due_at=world.now())
+    made = create_redo(job, who="me", now=world.now(), due_at=world.now())
     return None if made is None else records.get_job(made)
 
 
@@ -150,9 +150,9 @@ def test_what_a_retry_has_done_for_real_is_not_done_again(world: World) -> None:
     job = mocked(world)
     first = redo(world, job)
     assert first is not None
-    again = open_retry(world.cancel(first), who="me", token=None, now=world.now(), due_at=world.now())
+    again = create_retry(world.cancel(first), who="me", token=None, now=world.now(), due_at=world.now())
     assert world.run_until(again).provenance == Provenance.REAL
-    assert find_mocked(10) == []
+    assert find_fallback_jobs(10) == []
     assert redo(world, job) is None
 
 
@@ -164,7 +164,7 @@ def test_what_may_still_be_paid_for_is_not_done_again(world: World) -> None:
     world.run_until(first, JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
     world.cancel(first)
-    assert find_mocked(10) == []
+    assert find_fallback_jobs(10) == []
     assert redo(world, job) is None
 
 

@@ -16,7 +16,7 @@ import pytest
 from actors.scheduler import retention
 from actors.scheduler.loop import sweep
 from actors.scheduler.retention import apply_retention
-from actors.steps.erase import UPLOAD_ENDS
+from actors.steps.erase import MAX_UPLOAD_DURATION
 from actors.steps.submit import fetch_source
 from domain.errors import OrderConflict, OrderRefused
 from domain.job.states import JobState
@@ -26,9 +26,9 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.jobs import attempts, records, redo
 from models.jobs.cancel import cancel_job
 from models.money import ledger_check
-from models.outbox.deliveries import About, add_deliveries, delivered
+from models.outbox.deliveries import EventSubject, add_deliveries, mark_delivered
 from models.storage import erasures, files
-from models.storage.erasures import Removal, Thing
+from models.storage.erasures import Removal, ResourceKind
 from models.storage.store import staged_path
 from models.tables import Attempt, Delivery, Document, ErasedThing, Erasure, Job, UploadFile
 from tests.support.database import KINDS, state_of
@@ -50,14 +50,14 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         world_of(simulator, tmp_path, PARSEGATE_RETENTION_DAYS="3", PARSEGATE_REUSE_SECONDS="0") as built,
     ):
         yield built
-        assert ledger_check.find_faults() == []
+        assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def deleted(world: World, job: Job) -> None:
     erasures.open_erasure(
         job.document_id, who="me", why="asked for", now=world.now(), instance="test-instance", exchange=True
     )
-    world.queue.append(Message.nudge("erase_document", world.now(), document_id=job.document_id))
+    world.queue.append(Message.for_actor("erase_document", world.now(), document_id=job.document_id))
 
 
 def goes_on(world: World, seconds: int = 5) -> None:
@@ -75,7 +75,7 @@ def erasure_of(job: Job) -> Erasure:
 
 
 def removed(job: Job) -> dict[tuple[str, str], str]:
-    return {(thing.what, thing.place): thing.outcome for thing in erasures.things_of(job.document_id)}
+    return {(thing.what, thing.place): thing.outcome for thing in erasures.list_removals(job.document_id)}
 
 
 def stored(world: World) -> list[Path]:
@@ -88,7 +88,7 @@ def test_everything_of_a_document_is_removed_and_recorded(world: World) -> None:
     assert job.state == JobState.COMPLETED
     assert len(stored(world)) == 4
     delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target != "events")
-    delivered(delivery.delivery_id, world.now())
+    mark_delivered(delivery.delivery_id, world.now())
     deleted(world, job)
     goes_on(world)
     document, base = job.document, world.simulator.base_url
@@ -106,7 +106,7 @@ def test_everything_of_a_document_is_removed_and_recorded(world: World) -> None:
     assert stored(world) == []
     assert (world.stats()["jobs_deleted"], world.stats()["files"]) == (1, 0)
     kept = records.get_job(job.job_id)
-    assert (kept.document.filename, kept.document.source, kept.message) == ("deleted", None, erasures.GONE)
+    assert (kept.document.filename, kept.document.source, kept.message) == ("deleted", None, erasures.DELETED_MESSAGE)
     assert {row.body for row in Delivery.select()} == {""}
     assert "https://example.org/hook" not in {row.target for row in Delivery.select()}
     assert (kept.cost, kept.state) == (job.cost, "completed"), "the money and the story stay"
@@ -166,7 +166,7 @@ def test_an_upload_that_may_be_under_way_is_waited_for(world: World) -> None:
     assert "upload" in str(erasure_of(job).last_error)
     world.faults(upload_500=0)
     upload_again(world, attempt)
-    world.ahead += UPLOAD_ENDS
+    world.ahead += MAX_UPLOAD_DURATION
     goes_on(world)
     assert erasure_of(job).finished_at is not None, erasure_of(job).last_error
     assert world.stats()["files"] == 0
@@ -181,7 +181,7 @@ def test_asked_twice_it_is_one_and_the_document_is_never_ordered_again(world: Wo
     assert erasure_of(job).asked_at == first
     with pytest.raises(OrderConflict, match="deleted"):
         world.order_sample(document_id=str(job.document_id))
-    assert redo.open_redo(job, who="me", now=world.now(), due_at=world.now()) is None
+    assert redo.create_redo(job, who="me", now=world.now(), due_at=world.now()) is None
 
 
 def test_a_job_under_way_is_cancelled_and_kept_at_the_provider_until_it_is_settled(world: World) -> None:
@@ -193,9 +193,10 @@ def test_a_job_under_way_is_cancelled_and_kept_at_the_provider_until_it_is_settl
     for _ in range(20):
         goes_on(world, 1)
         if Attempt.get_by_id(attempt.attempt_id).settled_at is None:
-            assert (Thing.PROVIDER_JOB, f"{attempt.base_url}/api/v2/parse/{attempt.provider_job_id}") not in removed(
-                job
-            )
+            assert (
+                ResourceKind.PROVIDER_JOB,
+                f"{attempt.base_url}/api/v2/parse/{attempt.provider_job_id}",
+            ) not in removed(job)
     assert "cost" in erasure_of(job).last_error
     for _ in range(2):  # what the provider never tells is assumed after a day
         world.ahead += timedelta(days=1)
@@ -318,8 +319,8 @@ def test_documents_are_kept_as_long_as_the_setting_says(world: World) -> None:
     )
     files.add_file(file, lambda: None)
     world.services.store.write_bytes(file.path, b"x")
-    (told,) = add_deliveries(About(), "service.degraded", {"events": "{}"}, world.now())
-    delivered(told, world.now())
+    (told,) = add_deliveries(EventSubject(), "service.degraded", {"events": "{}"}, world.now())
+    mark_delivered(told, world.now())
     apply_retention(world.services)
     assert erasures.get_erasure(job.document_id) is None, "not old enough"
     world.ahead += timedelta(days=1, seconds=5)
@@ -382,14 +383,14 @@ def test_what_comes_while_the_last_thing_is_removed_is_removed_too(world: World)
     deleted(world, job)
     goes_on(world)
     assert erasure_of(job).finished_at is not None
-    assert erasures.left_at_provider(job.document_id) == []
+    assert erasures.remaining_at_provider(job.document_id) == []
     assert removed(job)["provider_file", f"{provider.base_url}/api/v1/beta/files/dfl-late"] == "absent"
 
 
 def test_a_document_that_was_ordered_again_is_as_young_as_its_last_job(world: World) -> None:
     job = cancel_job(world.order_sample().job_id, who="me", now=world.now(), instance="i", exchange=False)
     world.ahead += timedelta(days=2)
-    again = redo.open_retry(records.get_job(job.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+    again = redo.create_retry(records.get_job(job.job_id), who="me", token=None, now=world.now(), due_at=world.now())
     world.ahead += timedelta(days=2)
     apply_retention(world.services)
     assert erasures.get_erasure(job.document_id) is None, "the last one has not ended"

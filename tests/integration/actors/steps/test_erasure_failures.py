@@ -48,7 +48,7 @@ def waits_for(job: Job) -> str:
 
 def outcomes(job: Job) -> dict[str, str]:
     """How it went for what was at the provider, by the last part of its place."""
-    things = erasures.things_of(job.document_id)
+    things = erasures.list_removals(job.document_id)
     return {thing.place.rpartition("/")[2]: thing.outcome for thing in things if thing.what.startswith("provider")}
 
 
@@ -151,7 +151,7 @@ def test_a_message_about_a_deletion_that_is_done_or_was_never_asked_for_takes_no
     before = world.stats()["requests"]
     with working(world) as worker:
         for document_id in (job.document_id, other.document_id, uuid4()):
-            world.queue.append(Message.nudge("erase_document", world.now(), document_id=document_id))
+            world.queue.append(Message.for_actor("erase_document", world.now(), document_id=document_id))
         worker.drain()
     assert Pace.select().where(Pace.seen_at.is_null(False)).count() == 0, "nobody took a slot"
-    assert (world.stats()["requests"], len(erasures.things_of(other.document_id))) == (before, 0)
+    assert (world.stats()["requests"], len(erasures.list_removals(other.document_id))) == (before, 0)

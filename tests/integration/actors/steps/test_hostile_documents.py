@@ -13,12 +13,12 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from actors.bulkhead import BUSY_S, Places, Strangers
-from actors.context import Services
+from actors.bulkhead import RETRY_S, Bulkhead, Bulkheads
+from actors.context import Context
 from actors.steps.notify import notify
 from actors.steps.submit import submit_document
 from domain.job.states import JobState
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from domain.settings import Mode
 from llamaparse.egress.transport import guarded_client
 from llamaparse.local.pool import ParserPool
@@ -112,16 +112,16 @@ def test_slow_sources_leave_half_of_the_threads_to_others(world: World) -> None:
 
 def test_slow_receivers_leave_most_threads_to_others(world: World) -> None:
     """A callback that finds no place is due again without a try, and called when one has ended."""
-    places = world.services.strangers.callbacks
+    places = world.services.bulkheads.callbacks
     note = world.folder / "note.txt"
     note.write_text("A note.")
-    assert all(places.take(uuid4(), tenant) for tenant in ("another", "another", "third"))
+    assert all(places.try_acquire(uuid4(), tenant) for tenant in ("another", "another", "third"))
     with RawServer(answering(reply(200, ""))) as server:
         world.run_until(world.order_file(note, callback_url=server.url))
         world.drain()
         (delivery,) = Delivery.select().where(Delivery.target == server.url)
         assert (delivery.tries, delivery.due_at is not None, server.connections) == (0, True, 0)
-        assert places.leave("another") == delivery.delivery_id
+        assert places.release("another") == delivery.delivery_id
         notify(world.services, delivery.delivery_id)
         (delivery,) = Delivery.select().where(Delivery.target == server.url)
         assert (delivery.due_at, server.connections) == (None, 1)
@@ -130,36 +130,36 @@ def test_slow_receivers_leave_most_threads_to_others(world: World) -> None:
 def test_strangers_get_a_share_of_the_threads_that_there_are() -> None:
     """Half for sources, one more than a quarter for callbacks, and never none."""
     for threads, sources, callbacks in ((16, 8, 5), (8, 4, 3), (4, 2, 1), (3, 1, 1), (1, 1, 1)):
-        strangers = Strangers()
-        strangers.share(threads)
+        strangers = Bulkheads()
+        strangers.resize(threads)
         for places, most in ((strangers.sources, sources), (strangers.callbacks, callbacks)):
-            assert [places.take(uuid4(), str(number)) for number in range(most + 1)] == [True] * most + [False]
+            assert [places.try_acquire(uuid4(), str(number)) for number in range(most + 1)] == [True] * most + [False]
 
 
 def test_one_tenants_slow_receivers_do_not_take_every_callback() -> None:
-    callbacks = Strangers().callbacks
-    assert [callbacks.take(uuid4(), "slow") for _ in range(3)] == [True, True, False]
-    assert callbacks.take(uuid4(), "other")
+    callbacks = Bulkheads().callbacks
+    assert [callbacks.try_acquire(uuid4(), "slow") for _ in range(3)] == [True, True, False]
+    assert callbacks.try_acquire(uuid4(), "other")
 
 
 def test_one_tenants_slow_servers_leave_a_place_to_others() -> None:
     """Whoever has the fewest calls is called first."""
-    places, late, other = Places(4), uuid4(), uuid4()
-    assert [places.take(uuid4(), "busy") for _ in range(3)] == [True] * 3
-    assert not places.take(late, "busy")
-    assert places.take(uuid4(), "small")
-    assert not places.take(other, "third")
-    assert [places.leave("busy"), places.leave("busy"), places.leave("small")] == [other, late, None]
+    places, late, other = Bulkhead(4), uuid4(), uuid4()
+    assert [places.try_acquire(uuid4(), "busy") for _ in range(3)] == [True] * 3
+    assert not places.try_acquire(late, "busy")
+    assert places.try_acquire(uuid4(), "small")
+    assert not places.try_acquire(other, "third")
+    assert [places.release("busy"), places.release("busy"), places.release("small")] == [other, late, None]
 
 
 def test_who_looks_again_elsewhere_is_not_called_here() -> None:
     now = 0.0
-    places, gone, waits = Places(1, lambda: now), uuid4(), uuid4()
-    assert places.take(uuid4(), "one")
-    assert not places.take(gone, "one")
-    now = BUSY_S + 1
-    assert not places.take(waits, "one")
-    assert [places.leave("one"), places.leave("one")] == [waits, None]
+    places, gone, waits = Bulkhead(1, lambda: now), uuid4(), uuid4()
+    assert places.try_acquire(uuid4(), "one")
+    assert not places.try_acquire(gone, "one")
+    now = RETRY_S + 1
+    assert not places.try_acquire(waits, "one")
+    assert [places.release("one"), places.release("one")] == [waits, None]
 
 
 def resolving(world: World, allowed: Sequence[str], names: Mapping[str, str]) -> None:
@@ -199,14 +199,14 @@ def test_a_redirect_to_a_private_place_is_not_followed(world: World) -> None:
         assert (failed.state, server.connections, secret.connections) == (JobState.FAILED, 1, 0)
 
 
-def order_of(source: str) -> Order:
-    return Order.model_validate({"document_id": random_uuid(), "source": source})
+def order_of(source: str) -> Submission:
+    return Submission.model_validate({"document_id": random_uuid(), "source": source})
 
 
-def closing(work: Callable[[Services, Order], None]) -> Callable[[Services, Order], None]:
+def closing(work: Callable[[Context, Submission], None]) -> Callable[[Context, Submission], None]:
     """The same in a thread of its own, whose database connection is closed at the end."""
 
-    def run(services: Services, order: Order) -> None:
+    def run(services: Context, order: Submission) -> None:
         try:
             work(services, order)
         finally:

@@ -10,11 +10,11 @@ from datetime import timedelta
 import pytest
 
 from actors.scheduler.loop import sweep
-from actors.steps.notify import MOST_EXCHANGE_WAIT_S, notify, notify_soon
+from actors.steps.notify import MAX_EXCHANGE_WAIT_S, notify, notify_after_commit
 from domain.errors import StoreUnavailable
 from models.db.database import transaction
 from models.jobs.cancel import cancel_job
-from models.outbox.deliveries import EVENTS, delivered
+from models.outbox.deliveries import EVENTS, mark_delivered
 from models.tables import Delivery, Job
 from tests.support.world import World
 
@@ -43,8 +43,8 @@ def test_a_message_that_comes_twice_tells_once(world: World) -> None:
 def test_what_another_has_told_while_a_transaction_was_open_is_not_told_again(world: World) -> None:
     event = untold(world)
     with transaction():
-        notify_soon(world.services, event.delivery_id)
-        delivered(event.delivery_id, world.now())
+        notify_after_commit(world.services, event.delivery_id)
+        mark_delivered(event.delivery_id, world.now())
     assert not told(world)
 
 
@@ -66,9 +66,9 @@ def test_an_event_for_the_exchange_waits_for_it_for_days_and_is_told_within_a_mi
     waiting = Delivery.get_by_id(event.delivery_id)
     assert (waiting.delivered_at, waiting.tries, Job.select().count()) == (None, 20, 1)
     assert waiting.due_at is not None
-    assert (waiting.due_at - world.now()).total_seconds() <= MOST_EXCHANGE_WAIT_S
+    assert (waiting.due_at - world.now()).total_seconds() <= MAX_EXCHANGE_WAIT_S
     world.services = right
-    world.ahead += timedelta(seconds=MOST_EXCHANGE_WAIT_S)
+    world.ahead += timedelta(seconds=MAX_EXCHANGE_WAIT_S)
     sweep(world.services)
     world.drain()
     assert told(world) == {"document.failed": 1}

@@ -6,7 +6,7 @@ import pytest
 
 from domain.job.states import JobState
 from models.jobs import records
-from models.ratelimit.breakers import view_breakers
+from models.ratelimit.breakers import list_breakers
 from models.storage.erasures import open_erasure
 from models.tables import Attempt, BudgetWindow, Drift
 from tests.support.database import KINDS
@@ -30,7 +30,7 @@ def failing(error_message, credits=None):
 
 
 def stopped_routes(world):
-    return [view.route for view in view_breakers(world.now()) if view.breaker.is_open]
+    return [view.route for view in list_breakers(world.now()) if view.breaker.is_open]
 
 
 @pytest.mark.parametrize(

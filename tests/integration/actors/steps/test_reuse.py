@@ -143,7 +143,7 @@ def test_if_the_first_is_rejected_or_cancelled_the_next_takes_over(world: World,
     while not Job.select().where(Job.state == JobState.RESERVED).exists():
         world.handle(world.queue.popleft())
     (leader,) = [job for job in map(reloaded, twins) if job.state == JobState.RESERVED]
-    now, attempt = world.now(), attempts.attempt_under_way(leader.job_id)
+    now, attempt = world.now(), attempts.active_attempt(leader.job_id)
     assert attempt is not None
     with transaction():
         assert attempts.never_made(attempt, AttemptState.OPEN, why="test", now=now)
@@ -264,19 +264,19 @@ def test_who_waits_for_another_tenants_job_is_not_told_which(simulator: RunningS
 
 def test_the_work_is_bytes_type_tier_options_and_tenant() -> None:
     options = {"a": 1, "b": {"c": [1]}}
-    key = work_key("ff", "a.PDF", "fast", options, place="p", tenant="t")
-    assert key == work_key("ff", "b.pdf", "fast", {"b": {"c": [1]}, "a": 1}, place="p", tenant="t")
+    key = work_key("ff", "a.PDF", "fast", options, base_url="p", tenant="t")
+    assert key == work_key("ff", "b.pdf", "fast", {"b": {"c": [1]}, "a": 1}, base_url="p", tenant="t")
     others = [
-        work_key("fe", "a.pdf", "fast", options, place="p", tenant="t"),
-        work_key("ff", "a.txt", "fast", options, place="p", tenant="t"),
-        work_key("ff", "a.pdf", "agentic", options, place="p", tenant="t"),
-        work_key("ff", "a.pdf", "fast", {"a": 1}, place="p", tenant="t"),
-        work_key("ff", "a.pdf", "fast", options, place="p", tenant="u"),
-        work_key("ff", "a.pdf", "fast", options, place="p", tenant=None),
-        work_key("ff", "a.pdf", "fast", options, place="q", tenant="t"),
+        work_key("fe", "a.pdf", "fast", options, base_url="p", tenant="t"),
+        work_key("ff", "a.txt", "fast", options, base_url="p", tenant="t"),
+        work_key("ff", "a.pdf", "agentic", options, base_url="p", tenant="t"),
+        work_key("ff", "a.pdf", "fast", {"a": 1}, base_url="p", tenant="t"),
+        work_key("ff", "a.pdf", "fast", options, base_url="p", tenant="u"),
+        work_key("ff", "a.pdf", "fast", options, base_url="p", tenant=None),
+        work_key("ff", "a.pdf", "fast", options, base_url="q", tenant="t"),
     ]
     assert len({key, *others}) == 8
-    assert work_key("ff", "a.pdf", "fast", {"disable_cache": True}, place="p", tenant="t") is None
+    assert work_key("ff", "a.pdf", "fast", {"disable_cache": True}, base_url="p", tenant="t") is None
 
 
 def test_what_a_mock_order_does_is_not_waited_for(world: World) -> None:

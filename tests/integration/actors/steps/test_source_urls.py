@@ -7,9 +7,9 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from actors.steps.source import Places, read_source
+from actors.steps.source import AllowedPaths, read_source
 from domain.errors import OrderRefused
-from domain.job.submission import Order
+from domain.job.submission import Submission
 from llamaparse.egress.transport import guarded_client
 from tests.support.system.raw_server import RawServer, answering, reply
 
@@ -21,7 +21,7 @@ def redirect(location, status=302):
 def fetch(server):
     """Only `outer.example` is allowed, though every name resolves to this machine."""
     with guarded_client(["outer.example"], timeout=httpx.Timeout(5.0), resolve=lambda *_: ["127.0.0.1"]) as http:
-        return b"".join(read_source(f"http://outer.example:{server.port}/a.txt", places=Places([]), http=http))
+        return b"".join(read_source(f"http://outer.example:{server.port}/a.txt", allowed=AllowedPaths([]), http=http))
 
 
 def test_five_redirects_are_followed():
@@ -75,8 +75,8 @@ def test_a_redirect_without_a_location_fails_with_its_status():
     ],
 )
 def test_a_name_from_a_url_is_percent_decoded(source, name):
-    assert Order(document_id=uuid4(), source=source).display_name == name
+    assert Submission(document_id=uuid4(), source=source).display_name == name
 
 
 def test_a_given_name_is_not_decoded():
-    assert Order(document_id=uuid4(), filename="a%20b.pdf").display_name == "a%20b.pdf"
+    assert Submission(document_id=uuid4(), filename="a%20b.pdf").display_name == "a%20b.pdf"

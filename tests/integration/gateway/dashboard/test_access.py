@@ -23,12 +23,12 @@ from gateway.app import routes
 from gateway.dashboard.session import COOKIE, FailedLogins
 from gateway.dashboard.static import ASSETS
 from gateway.dependencies import Dependencies, host_now
-from gateway.http.auth import CACHE_S, Guarded
-from gateway.http.middleware import is_page
+from gateway.http.auth import CACHE_S, Resource
+from gateway.http.middleware import is_dashboard
 from models.admin import audit_log
 from models.admin.tokens import Scope, create_token, revoke_token
 from models.money import drifts, ledger_check
-from models.money.budgets import balance
+from models.money.budgets import get_balance
 from models.storage.store import Store
 from models.tables import Attempt
 from tests.integration.gateway.v1.test_drifts import assumed
@@ -213,7 +213,7 @@ def test_too_many_failed_log_ins_wait(gateway: Gateway, visitor: Visitor, other:
     token = gateway.token(Scope.READ)
     other.log_in(token)
     clocks.seconds = 6_000_000.0
-    for _ in range(FailedLogins.MOST):
+    for _ in range(FailedLogins.MAX_FAILURES):
         assert visitor.log_in("pg_nobody").status_code == 403
     for attempt in ("pg_nobody", token):
         answer = visitor.log_in(attempt)
@@ -233,7 +233,7 @@ def test_every_form_wants_its_session_and_its_own_pages(
     key, foreign = visitor.form_key(), other.form_key()
     tried = 0
     for template, resource in table(tmp_path).items():
-        if not is_page(template) or not hasattr(resource, "on_post"):
+        if not is_dashboard(template) or not hasattr(resource, "on_post"):
             continue
         tried += 1
         path = re.sub(r"{[^}]*}", "1", re.sub(r"{[^}]*:uuid}", str(uuid4()), template))
@@ -253,7 +253,7 @@ def test_every_form_wants_its_session_and_its_own_pages(
     assert tried == 8
 
 
-def table(folder: Path) -> dict[str, Guarded]:
+def table(folder: Path) -> dict[str, Resource]:
     with worker_threads() as pool:
         settings = settings_of()
         store = Store(str(folder))
@@ -294,19 +294,19 @@ def test_a_database_that_is_away_is_a_page_too(gateway: Gateway, visitor: Visito
 
 def test_right_log_ins_are_not_limited(gateway: Gateway, visitor: Visitor) -> None:
     token = gateway.token(Scope.READ)
-    assert {visitor.log_in(token).status_code for _ in range(FailedLogins.MOST + 2)} == {303}
+    assert {visitor.log_in(token).status_code for _ in range(FailedLogins.MAX_FAILURES + 2)} == {303}
 
 
 def test_many_wrong_ones_at_once_are_limited_too(gateway: Gateway, visitor: Visitor) -> None:
     """They are counted before they are looked at."""
     with ThreadPoolExecutor(16) as pool:
         answers = list(pool.map(lambda _: visitor.log_in("pg_nobody").status_code, range(40)))
-    assert answers.count(403) == FailedLogins.MOST
-    assert answers.count(429) == 40 - FailedLogins.MOST
+    assert answers.count(403) == FailedLogins.MAX_FAILURES
+    assert answers.count(429) == 40 - FailedLogins.MAX_FAILURES
 
 
 def test_bodies_that_are_held_back_pass_no_limit(gateway: Gateway) -> None:
-    most, host = FailedLogins.MOST + 5, gateway.url.removeprefix("http://")
+    most, host = FailedLogins.MAX_FAILURES + 5, gateway.url.removeprefix("http://")
     body = b"token=pg_nobody&next=/dashboard"
     head = (
         f"POST /dashboard/login HTTP/1.1\r\nHost: {host}\r\nOrigin: {gateway.url}\r\nConnection: close\r\n"
@@ -319,7 +319,7 @@ def test_bodies_that_are_held_back_pass_no_limit(gateway: Gateway) -> None:
         for each in held:
             each.sendall(body[-1:])
         answers = [each.makefile("rb").readline().split()[1] for each in held]
-    assert answers.count(b"403") == FailedLogins.MOST
+    assert answers.count(b"403") == FailedLogins.MAX_FAILURES
     assert answers.count(b"429") == 5
 
 
@@ -373,7 +373,7 @@ def test_no_other_file_is_served(visitor: Visitor, name: str) -> None:
 
 
 def drift_of(attempt: Attempt) -> int:
-    (found,) = [one for one in drifts.find(10) if one.attempt_id == attempt.attempt_id]
+    (found,) = [one for one in drifts.list_drifts(10) if one.attempt_id == attempt.attempt_id]
     return found.drift_id
 
 
@@ -386,12 +386,12 @@ def test_an_admin_explains_a_drift(gateway: Gateway, visitor: Visitor, clocks: C
     said = {"form_key": visitor.form_key(), "explanation": " free of charge ", "billed_credits": "0"}
     answer = visitor.post(f"/dashboard/drifts/{drift_id}", said)
     assert (answer.status_code, answer.headers["location"]) == (303, f"/dashboard?explained={drift_id}#drifts")
-    found = drifts.get(drift_id)
+    found = drifts.get_drift(drift_id)
     assert (found.explanation, found.explained_by, found.attempt.billed) == ("free of charge", "operator", 0)
-    assert balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
-    (change,) = audit_log.list_changes(10, what=audit_log.What.DRIFT_EXPLAINED)
+    assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
+    (change,) = audit_log.list_changes(10, what=audit_log.ChangeKind.DRIFT_EXPLAINED)
     assert (change.who, change.subject, change.after) == ("operator", str(drift_id), "free of charge")
-    assert ledger_check.find_faults() == []
+    assert ledger_check.find_ledger_inconsistencies() == []
     page = visitor.http.get(answer.headers["location"]).text
     assert str(drift_id) in notice_of(page)
     assert f'id="drift-{drift_id}"' not in page
@@ -421,7 +421,7 @@ def test_a_form_that_is_not_right_comes_back_as_it_was(
     assert (answer.status_code, named in detail_of(answer)) == (422, True)
     if fields.get("billed_credits"):
         assert f'value="{fields["billed_credits"]}"' in answer.text
-    assert drifts.get(drift_id).explained_at is None
+    assert drifts.get_drift(drift_id).explained_at is None
 
 
 def test_others_see_their_own_drifts_without_the_form(gateway: Gateway, visitor: Visitor) -> None:
@@ -445,7 +445,7 @@ def test_what_users_wrote_is_text_and_nothing_else(gateway: Gateway, visitor: Vi
     pages = [back.text, visitor.http.get("/dashboard").text]
     visitor.post(f"/dashboard/drifts/{drift_id}", said | {"billed_credits": ""})
     pages.append(visitor.http.get(f"/dashboard/drifts/{drift_id}").text)
-    assert drifts.get(drift_id).explanation == HOSTILE
+    assert drifts.get_drift(drift_id).explanation == HOSTILE
     for page in pages:
         assert "<script>alert" not in page
         assert "<img" not in page

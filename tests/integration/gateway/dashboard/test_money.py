@@ -14,12 +14,12 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, hours_of, window_at
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, hour_starts, window_at
 from domain.money.budgets import Scope as Whose
 from domain.money.settlement import DriftKind
 from domain.settings import Settings
-from gateway.dashboard.money import KINDS as KIND_LABELS
-from gateway.dashboard.money import MOST_DRIFTS, MOST_TENANTS, BudgetSeen, Reader, Today, today
+from gateway.dashboard.money import DRIFT_LABELS as KIND_LABELS
+from gateway.dashboard.money import MAX_DRIFTS, MAX_TENANTS, BudgetView, MoneyOverview, Viewer, load_overview
 from models.admin.tokens import Bearer, Scope
 from models.db.database import transaction
 from models.money.budgets import grant_extra, set_budget
@@ -54,30 +54,35 @@ def set_limit(key: BudgetKey, credits_amount: int | None, usd: Decimal | None = 
     set_budget(key, amount, who="test", now=now, zone=BERLIN, usd=usd)
 
 
-def seen(bearer: Bearer = ADMIN, now: datetime = NOON, settings: Settings = SETTINGS) -> Today:
-    return today(bearer, now, settings)
+def seen(bearer: Bearer = ADMIN, now: datetime = NOON, settings: Settings = SETTINGS) -> MoneyOverview:
+    return load_overview(bearer, now, settings)
 
 
-def only(found: Today) -> BudgetSeen:
+def only(found: MoneyOverview) -> BudgetView:
     (one,) = found.budgets
     return one
 
 
-def settled(found: Today) -> dict[str, str]:
+def settled(found: MoneyOverview) -> dict[str, str]:
     return {hour.label: hour.amount.credits for hour in found.hours if hour.usd}
 
 
 @pytest.mark.usefixtures("state")
 def test_without_a_daily_budget_it_says_so() -> None:
     found = seen()
-    assert found.no_daily
+    assert found.has_no_daily_budget
     assert (found.budgets, found.tenants, found.drifts, found.open_drifts) == ([], [], [], 0)
     assert len(found.hours) == 24
     assert (found.total.usd, found.total.credits) == ("$0.00", "0 credits")
     set_limit(GLOBAL_DAY, None)
-    assert not seen().no_daily
+    assert not seen().has_no_daily_budget
     unlimited = only(seen())
-    assert (unlimited.limit, unlimited.free, unlimited.percent, unlimited.spent_percent) == (None, None, None, None)
+    assert (unlimited.limit, unlimited.remaining, unlimited.percent, unlimited.spent_percent) == (
+        None,
+        None,
+        None,
+        None,
+    )
     assert (unlimited.level, unlimited.alert) == ("calm", None)
 
 
@@ -92,9 +97,9 @@ def test_a_budget_is_what_the_books_say() -> None:
         type(found.spent)("$1.25", "1,000 credits"),
     )
     assert (found.reserved.credits, found.reserved.usd) == ("500.5 credits", "$0.63")
-    assert found.free is not None
-    assert (found.free.credits, found.free.usd) == ("6,499.5 credits", "$8.12")
-    assert (found.percent, found.spent_percent, found.held_percent) == ("18%", 12.5, 6.26)
+    assert found.remaining is not None
+    assert (found.remaining.credits, found.remaining.usd) == ("6,499.5 credits", "$8.12")
+    assert (found.percent, found.spent_percent, found.reserved_percent) == ("18%", 12.5, 6.26)
     assert (found.level, found.alert, found.thresholds) == ("calm", None, [50, 80])
     assert (found.forecast.count("$"), "day" in found.forecast) == (3, True), "the expected amount and its range"
 
@@ -127,8 +132,8 @@ def test_a_limit_is_shown_as_it_was_written_and_what_is_on_top_until_when() -> N
     assert (found.limit.usd, found.limit.credits) == ("$12.75", "10,000 credits")
     assert found.extra is not None
     assert (found.extra[0].usd, found.extra[1]) == ("$1.00", "13:20 CET")
-    assert found.free is not None
-    assert found.free.credits == "10,800 credits"
+    assert found.remaining is not None
+    assert found.remaining.credits == "10,800 credits"
     assert only(seen(now=NOON + HOUR)).extra is None
 
 
@@ -136,7 +141,7 @@ def test_a_limit_is_shown_as_it_was_written_and_what_is_on_top_until_when() -> N
 def test_a_limit_of_nothing_is_used_up() -> None:
     set_limit(GLOBAL_DAY, 0)
     found = only(seen())
-    assert (found.level, found.percent, found.spent_percent, found.held_percent) == ("full", "100%", 100.0, 0)
+    assert (found.level, found.percent, found.spent_percent, found.reserved_percent) == ("full", "100%", 100.0, 0)
     assert found.alert
     assert found.ends not in found.alert, "the next day does not help a limit of zero"
 
@@ -157,7 +162,7 @@ def test_money_is_in_the_hour_in_which_it_was_settled() -> None:
     assert settled(found) == {"00:00": "6 credits", "01:00": "8 credits", "23:00": "16 credits"}
     assert found.total.credits == "30 credits"
     assert [hour.label for hour in found.hours] == [f"{number:02}:00" for number in range(24)]
-    assert [hour.is_ahead for hour in found.hours] == [False] * 13 + [True] * 11
+    assert [hour.is_future for hour in found.hours] == [False] * 13 + [True] * 11
     assert re.findall(BOUNDS, found.bounds) == ["00:00 CET", "00:00 CET", "Europe/Berlin"]
     assert found.day == "Tuesday 24 November 2026"
 
@@ -182,7 +187,7 @@ def test_a_day_on_which_the_clocks_change_has_its_own_hours(
 ) -> None:
     set_limit(GLOBAL_DAY, 8000, now=moment)
     day = window_at(Period.DAY, moment, BERLIN)
-    for number, begins in enumerate(hours_of(day)):
+    for number, begins in enumerate(hour_starts(day)):
         spend(number + 1, begins, zone=BERLIN)
     found = seen(now=moment)
     shown = [hour.label for hour in found.hours]
@@ -198,7 +203,7 @@ def test_hours_of_days_that_are_odd() -> None:
     def lengths(zone: str, moment: str) -> list[timedelta]:
         noon = datetime.fromisoformat(f"{moment}T12:00").replace(tzinfo=ZoneInfo(zone))
         day = window_at(Period.DAY, noon.astimezone(UTC), ZoneInfo(zone))
-        begins = hours_of(day)
+        begins = hour_starts(day)
         assert begins[0] == day.starts_at
         return [after - before for before, after in zip(begins, [*begins[1:], day.ends_at], strict=True)]
 
@@ -227,7 +232,7 @@ def everybodys(daily: str) -> None:
 @pytest.mark.usefixtures("everybodys")
 def test_an_admin_sees_all() -> None:
     found = seen()
-    assert found.whose == "all tenants"
+    assert found.audience == "all tenants"
     assert [one.name for one in found.budgets] == [
         "Daily budget",
         "Daily budget of tenant acme",
@@ -245,7 +250,7 @@ def test_an_admin_sees_all() -> None:
 @pytest.mark.usefixtures("everybodys")
 def test_others_see_their_tenants() -> None:
     found = seen(READER)
-    assert found.whose == "tenant acme"
+    assert found.audience == "tenant acme"
     assert [one.name for one in found.budgets] == ["Daily budget", "Daily budget of tenant acme"]
     assert [(one.name, one.amount.credits) for one in found.tenants] == [("acme", "32 credits")]
     assert (found.total.credits, settled(found)) == ("32 credits", {"12:00": "32 credits"})
@@ -257,7 +262,7 @@ def test_others_see_their_tenants() -> None:
 @pytest.mark.usefixtures("everybodys")
 def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
     found = seen(BOUND)
-    assert found.whose == f"user {USER}"
+    assert found.audience == f"user {USER}"
     assert [one.name for one in found.budgets] == [f"Daily budget of user {USER}"]
     assert only(found).spent.credits == "10 credits"
     assert (found.total.credits, settled(found)) == ("10 credits", {"12:00": "10 credits"})
@@ -265,7 +270,7 @@ def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
     drifted(NOON, DriftKind.OVER_PRICE, 4, 5, "acme", user_id=USER)
     found = seen(BOUND)
     assert (found.total.credits, len(found.drifts), found.open_drifts) == ("15 credits", 1, 1)
-    assert Reader(Bearer(UUID(int=4), "root", Scope.ADMIN, "acme", USER)).user_id is None
+    assert Viewer(Bearer(UUID(int=4), "root", Scope.ADMIN, "acme", USER)).user_id is None
 
 
 @pytest.mark.usefixtures("daily")
@@ -279,21 +284,21 @@ def test_a_drift_says_what_is_known() -> None:
     assert first.billed is not None
     assert first.settled is not None
     assert (first.billed.credits, first.settled.credits, first.is_assumed) == ("45 credits", "45 credits", False)
-    assert (first.at, first.asked_again) == ("10:20 CET", None)
+    assert (first.at, first.next_check) == ("10:20 CET", None)
     assert second.kind == KIND_LABELS[DriftKind.NEVER_TOLD]
     assert second.settled is not None
     assert (second.billed, second.settled.credits, second.is_assumed) == (None, "8 credits", True)
-    assert (second.at, second.asked_again) == ("2026-11-23 06:20 CET", "2026-11-23 07:20 CET")
+    assert (second.at, second.next_check) == ("2026-11-23 06:20 CET", "2026-11-23 07:20 CET")
 
 
 @pytest.mark.usefixtures("daily")
 def test_of_many_drifts_and_tenants_the_rest_is_counted() -> None:
     with transaction():
-        for number in range(MOST_DRIFTS + 2):
+        for number in range(MAX_DRIFTS + 2):
             drifted(NOON, DriftKind.UNDER_PRICE, 2, 1, f"tenant-{number:03}")
     found = seen()
-    assert (len(found.drifts), found.open_drifts) == (MOST_DRIFTS, MOST_DRIFTS + 2)
-    assert len(found.tenants) == MOST_TENANTS
+    assert (len(found.drifts), found.open_drifts) == (MAX_DRIFTS, MAX_DRIFTS + 2)
+    assert len(found.tenants) == MAX_TENANTS
     assert found.others is not None
     assert (found.others[0], found.others[1].credits) == (82, "82 credits")
 

@@ -17,10 +17,10 @@ from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
 from domain.settings import Mode
 from gateway.dashboard.frame import NOTICES
-from gateway.dashboard.job_pages import SHOWN
+from gateway.dashboard.job_pages import PAGE_SIZE
 from gateway.dependencies import host_now
 from models.admin import audit_log
-from models.admin.runtime_settings import mode_in_force
+from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import Scope
 from models.jobs.records import get_job
 from models.tables import Job
@@ -97,7 +97,7 @@ def test_why_a_file_is_not_taken_is_said_on_the_page(gateway: Gateway, visitor: 
 def test_every_job_is_on_one_page_of_the_list(gateway: Gateway, visitor: Visitor) -> None:
     """Newest first, and a filter holds for the older ones too."""
     now = host_now()
-    jobs = [str(a_job(now - timedelta(minutes=number), tenant="acme").job_id) for number in range(SHOWN + 2)]
+    jobs = [str(a_job(now - timedelta(minutes=number), tenant="acme").job_id) for number in range(PAGE_SIZE + 2)]
     a_job(now, tenant="other")
     visitor.log_in(gateway.token(Scope.ADMIN))
     first = visitor.http.get(JOBS, params={"tenant": "acme", "state": "received"}).text
@@ -152,7 +152,7 @@ def test_an_admin_switches_the_mode_and_sets_a_limit(gateway: Gateway, visitor: 
         return visitor.http.get(answer.headers["location"]).text
 
     assert notice_of(done(mode="mock")) == NOTICES["mode"]
-    assert mode_in_force(Mode.REAL).mode == Mode.MOCK
+    assert effective_mode(Mode.REAL).mode == Mode.MOCK
     assert ">10/2<br>" in done(limit="parse", value=" 10/2 ")
     assert "10/2" not in done(limit="parse", value="")
     assert [change.what for change in audit_log.list_changes(3)] == ["limit", "limit", "mode"]

@@ -10,17 +10,17 @@ import pytest
 
 from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
-from domain.ratelimit.policy import Outcome, Route, limits_of
+from domain.ratelimit.policy import Outcome, Route, configured_limits
 from domain.wire.messages import EventMessage
-from gateway.dashboard.money import Writer
-from gateway.dashboard.timeline import CALLS, story_of
-from gateway.dashboard.timeline import KINDS as ENTRY_LABELS
+from gateway.dashboard.money import Formatter
+from gateway.dashboard.timeline import CALL_LABELS, load_timeline
+from gateway.dashboard.timeline import LEDGER_LABELS as ENTRY_LABELS
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator
-from models.admin.rejected_webhooks import Rejection, keep
+from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.db.database import server_now
 from models.outbox import deliveries
-from models.ratelimit.limiter import Pacer, Taken
+from models.ratelimit.limiter import Granted, RateLimiter
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import settings_of
@@ -37,24 +37,26 @@ def test_it_has_steps_calls_money_events_and_webhooks(simulator: RunningSimulato
     ):
         job = world.run_until(world.order_sample(), JobState.PARSING)
         # A worker's middleware does so around each call.
-        slot = world.services.pacer.take(Route.CREATE, uuid4(), job.job_id)
-        assert isinstance(slot, Taken)
-        world.services.pacer.finish(slot.slot_id, Outcome.OK)
+        slot = world.services.limiter.acquire(Route.CREATE, uuid4(), job.job_id)
+        assert isinstance(slot, Granted)
+        world.services.limiter.finish(slot.permit_id, Outcome.OK)
         world.settle_simulator()
         world.handle_event(EventMessage(job_id=job.job_id, event_id="evt-7", event_type="parse.success"))
-        keep([Rejection(world.now(), "/webhooks/llamaparse/{job_id}", "bad_signature", str(job.job_id), [])])
+        record_rejections(
+            [Rejection(world.now(), "/webhooks/llamaparse/{job_id}", "bad_signature", str(job.job_id), [])]
+        )
         world.drain()
-        writer = Writer.at(world.now(), world.services.settings)
-        story = story_of(job.job_id, writer, is_admin=True)
-        told = [(moment.kind, moment.words, moment.who) for moment in story]
-        others = story_of(job.job_id, writer, is_admin=False)
+        writer = Formatter.at(world.now(), world.services.settings)
+        story = load_timeline(job.job_id, writer, is_admin=True)
+        told = [(moment.kind, moment.description, moment.who) for moment in story]
+        others = load_timeline(job.job_id, writer, is_admin=False)
     assert [moment.at for moment in story] == sorted(moment.at for moment in story)
     for kind, words, who in (
         ("step", "Received:", "submit message"),
-        ("money", f"3 credits ($0.00375) {ENTRY_LABELS['reserve']} {GLOBAL_DAY.words}", None),
-        ("call", f"{CALLS[Route.CREATE]}: ok", None),
+        ("money", f"3 credits ($0.00375) {ENTRY_LABELS['reserve']} {GLOBAL_DAY.description}", None),
+        ("call", f"{CALL_LABELS[Route.CREATE]}: ok", None),
         ("step", "evt-7", "ingest_result"),
-        ("money", f"3 credits ($0.00375) {ENTRY_LABELS['settle']} {GLOBAL_DAY.words}", None),
+        ("money", f"3 credits ($0.00375) {ENTRY_LABELS['settle']} {GLOBAL_DAY.description}", None),
         ("event", "document.parsed", None),
         ("webhook", "bad_signature", None),
     ):
@@ -72,26 +74,26 @@ def test_a_webhook_that_told_what_was_known_is_there_once(
         event = EventMessage.model_validate({"job_id": job.job_id, "body_sha256": "0f" * 32, **said})
         for _ in range(2):
             world.handle_event(event)
-        story = story_of(job.job_id, Writer.at(world.now(), world.services.settings), is_admin=False)
-    assert [moment.kind for moment in story if "parse.success" in moment.words] == ["event"]
+        story = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+    assert [moment.kind for moment in story if "parse.success" in moment.description] == ["event"]
 
 
 def test_it_says_what_has_no_answer_yet_and_who_was_told(tmp_path: Path) -> None:
     now, settings = host_now(), settings_of()
     with state_of("sqlite", tmp_path):
         job = a_job(now)
-        Pacer(limits_of(settings), server_now).take(Route.CREATE, uuid4(), job.job_id)
+        RateLimiter(configured_limits(settings), server_now).acquire(Route.CREATE, uuid4(), job.job_id)
         targets = (deliveries.EVENTS, "https://deaf.example/hook?token=hush", "https://slow.example/hook")
         told, deaf, _ = deliveries.add_deliveries(
-            deliveries.About(job.tenant, job.job_id), "document.failed", dict.fromkeys(targets, "{}"), now
+            deliveries.EventSubject(job.tenant, job.job_id), "document.failed", dict.fromkeys(targets, "{}"), now
         )
-        deliveries.delivered(told, now)
-        deliveries.failed(deaf, "answered 500", now=now, due_at=None)
-        story = story_of(job.job_id, Writer.at(now, settings), is_admin=False)
-    (call,) = [moment.words for moment in story if moment.kind == "call"]
-    assert call.startswith(CALLS[Route.CREATE])
+        deliveries.mark_delivered(told, now)
+        deliveries.mark_failed(deaf, "answered 500", now=now, due_at=None)
+        story = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False)
+    (call,) = [moment.description for moment in story if moment.kind == "call"]
+    assert call.startswith(CALL_LABELS[Route.CREATE])
     assert not re.search(r"\d|\bok\b", call), "no outcome or duration before the response"
-    events = {moment.words for moment in story if "document.failed" in moment.words}
+    events = {moment.description for moment in story if "document.failed" in moment.description}
     # One line when an event is queued, and a second when it is delivered or given up.
     lines = {"RabbitMQ": 2, "https://deaf.example/hook?...": 2, "https://slow.example/hook": 1, "answered 500": 1}
     assert {value: sum(value in line for line in events) for value in lines} == lines

@@ -13,7 +13,7 @@ import pytest
 from llama_cloud import LlamaCloud
 
 from domain.job.documents import ParsedPage
-from domain.job.duplicates import work_key_under
+from domain.job.duplicates import work_key_for
 from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
 from models.admin.tokens import Scope
@@ -91,7 +91,7 @@ def work_key_of(job: Job) -> str | None:
     """As the job gets it when it is priced."""
     document = job.document
     assert document.raw_sha256 is not None
-    return work_key_under(SETTINGS, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
+    return work_key_for(SETTINGS, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
 
 
 def test_a_job_that_waits_for_its_budget_is_pending(tmp_path: Path) -> None:

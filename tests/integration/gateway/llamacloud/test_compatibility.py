@@ -9,7 +9,7 @@ import pytest
 from llama_cloud import LlamaCloud
 from llama_cloud.types.parsing_create_params import ParsingCreateParams
 
-from gateway.llamacloud.parameters import REFUSED
+from gateway.llamacloud.parameters import UNSUPPORTED_FIELDS
 from gateway.llamacloud.reader.options import OPTIONS, Accepted, Combined, Copied, Formatting, Refused
 from gateway.llamacloud.reader.translation import translate
 from tests.support.database import state_of
@@ -56,7 +56,7 @@ def test_every_sdk_method_is_listed_as_the_gateway_serves_it(gateway):
 def test_every_sdk_parse_option_is_listed():
     statuses = {name: cells[0] for name, cells in listed("SDK parse options").items()}
     assert statuses == {
-        name: "refused" if name in REFUSED else "supported" for name in ParsingCreateParams.__annotations__
+        name: "refused" if name in UNSUPPORTED_FIELDS else "supported" for name in ParsingCreateParams.__annotations__
     }
 
 

@@ -16,7 +16,7 @@ from domain.job.submission import archive_path
 from domain.settings import Mode
 from gateway.llamacloud.reader.options import OPTIONS
 from models.jobs.records import get_job
-from models.jobs.redo import open_retry
+from models.jobs.redo import create_retry
 from models.tables import Job
 from tests.support.database import state_of
 from tests.support.decoy import SECOND_LOOPBACK, decoy_server
@@ -51,7 +51,7 @@ class Reader:
 
     def finish(self, job_id):
         job = get_job(UUID(job_id))
-        self.world.services.nudge("fetch_source" if job.document.source else "check_budget", job_id=job.job_id)
+        self.world.services.enqueue("fetch_source" if job.document.source else "check_budget", job_id=job.job_id)
         self.world.run_until(job)
 
     def get(self, job_id, path=""):
@@ -114,7 +114,7 @@ def test_formatting_is_kept_per_job_and_paid_once(reader):
 def test_a_retried_job_keeps_its_formatting(reader):
     job = get_job(UUID(reader.upload(page_separator="|").json()["id"]))
     now = reader.world.now()
-    retry = open_retry(reader.world.cancel(job), who="test", token=None, now=now, due_at=now)
+    retry = create_retry(reader.world.cancel(job), who="test", token=None, now=now, due_at=now)
     reader.finish(str(retry.job_id))
     assert len(reader.documents(retry.job_id, separator="|")) == 3
 

@@ -14,7 +14,7 @@ from gateway.dependencies import host_now
 from models.admin.tokens import Scope
 from models.db.database import transaction
 from models.jobs import records
-from models.jobs.records import Content
+from models.jobs.records import StoredFile
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway
 
@@ -33,9 +33,9 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path, publisher: Recording
         yield running
 
 
-def ordered(content: Content | None = None, **said: Any) -> str:
+def ordered(content: StoredFile | None = None, **said: Any) -> str:
     now = host_now()
-    accepted = records.accept_order(an_order(**said), who="test", now=now, due_at=now, content=content)
+    accepted = records.accept_submission(an_order(**said), who="test", now=now, due_at=now, content=content)
     return str(accepted.job.job_id)
 
 
@@ -59,9 +59,9 @@ def test_a_job_is_cancelled_by_whoever_may_order(gateway: Gateway) -> None:
     assert gateway.client(Scope.ADMIN).post(f"/v1/documents/{uuid4()}/cancel").status_code == 404
 
 
-@pytest.mark.parametrize(("content", "actor"), [(None, "fetch_source"), (Content("a" * 64, 1), "check_budget")])
+@pytest.mark.parametrize(("content", "actor"), [(None, "fetch_source"), (StoredFile("a" * 64, 1), "check_budget")])
 def test_a_retry_answers_the_new_job_and_nudges_it(
-    gateway: Gateway, publisher: RecordingPublisher, content: Content | None, actor: str
+    gateway: Gateway, publisher: RecordingPublisher, content: StoredFile | None, actor: str
 ) -> None:
     job_id = ordered(content)
     path = f"/v1/documents/{job_id}/retry"

@@ -23,11 +23,11 @@ from domain.errors import OrderRefused, StoreUnavailable
 from domain.job.states import JobState
 from domain.job.submission import raw_path
 from domain.wire.messages import ACTORS, check_payload
-from gateway.v1.documents.resource import FIRST_LOOK
+from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from models.admin.tokens import Scope
 from models.jobs import records
-from models.jobs.records import Content, find_job
-from models.jobs.redo import open_retry
+from models.jobs.records import StoredFile, find_job
+from models.jobs.redo import create_retry
 from models.storage.store import Store, Writer
 from models.tables import Document, Job
 from tests.support.database import KINDS, state_of
@@ -133,7 +133,7 @@ def test_upload_is_in_its_place_when_202_arrives(either: Gateway, publisher: Rec
     document = job.document
     assert (document.raw_path, document.raw_sha256, document.raw_bytes) == (path, sha256(PDF).hexdigest(), len(PDF))
     assert (job.tier, job.tags, job.priority, document.filename) == ("agentic", ["a", "b"], -3, "policy.pdf")
-    assert job.due_at == job.created_at + FIRST_LOOK == job.created_at + timedelta(seconds=60)
+    assert job.due_at == job.created_at + FIRST_CHECK_DELAY == job.created_at + timedelta(seconds=60)
     [message] = publisher.nudged
     assert message.actor_name == "check_budget"
     assert check_payload(ACTORS["check_budget"], dict(message.kwargs)) == {"job_id": str(job.job_id)}
@@ -414,7 +414,7 @@ def test_a_key_has_the_same_answer_whatever_became_of_the_job(either: Gateway) -
     first = order_url(http, key="k1")
     job, now = job_of(first), datetime.now(UTC)
     assert records.fail(job, OrderRefused("not a document"), who="test", now=now)
-    assert open_retry(records.get_job(job.job_id), who="test", token=None, now=now, due_at=now).job_id != job.job_id
+    assert create_retry(records.get_job(job.job_id), who="test", token=None, now=now, due_at=now).job_id != job.job_id
     again = order_url(http, key="k1")
     assert (again.status_code, again.json(), again.headers["location"]) == (
         202,
@@ -526,7 +526,7 @@ def test_job_says_everything_about_itself(either: Gateway) -> None:
         "queue_position": None,
         "expected_start_at": None,
     }
-    assert parse_utc(moments["due_at"]) - parse_utc(moments["created_at"]) == FIRST_LOOK
+    assert parse_utc(moments["due_at"]) - parse_utc(moments["created_at"]) == FIRST_CHECK_DELAY
     assert answer.headers["Correlation-Id"] == correlation
     Job.update(cost=4500, estimate=12_000).execute()
     end(job_of(answer), JobState.RECEIVED, JobState.FAILED, reason="PDF_IS_BROKEN", message="It is broken.")
@@ -560,7 +560,7 @@ class BrokenWriter(Writer):
     def __init__(self, writer: Writer) -> None:
         self.__dict__.update(writer.__dict__)
 
-    def commit(self) -> Content:
+    def commit(self) -> StoredFile:
         """Broken."""
         raise StoreUnavailable("the disk at /secret is full")
 

@@ -16,7 +16,7 @@ from gateway.dependencies import host_now
 from models.admin.tokens import Scope
 from models.jobs import attempts
 from models.money import drifts, ledger_check
-from models.money.budgets import balance
+from models.money.budgets import get_balance
 from models.outbox.service_events import ServiceEvents
 from models.tables import Attempt, Delivery, LedgerEntry
 from tests.support.database import KINDS, state_of
@@ -36,7 +36,7 @@ def assumed(tenant: str = "default") -> Attempt:
     attempt = hold(30, tenant=tenant)
     now = host_now()
     attempts.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
-    assert drifts.report(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
+    assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
     return attempt
 
 
@@ -69,10 +69,10 @@ def test_who_knows_what_was_billed_settles_it(gateway: Gateway) -> None:
     path = f"/v1/drifts/{drift['drift_id']}/explain"
     said = gateway.client(Scope.ADMIN).post(path, json={"explanation": "free of charge", "billed_credits": 0})
     assert (said.json()["settled_credits"], said.json()["assumed"]) == (0, False)
-    assert balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
+    assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
     (entry,) = LedgerEntry.select().where(LedgerEntry.attempt == attempt.attempt_id, LedgerEntry.kind == "adjust")
     assert "free of charge" in entry.why
-    assert ledger_check.find_faults() == []
+    assert ledger_check.find_ledger_inconsistencies() == []
 
 
 def test_a_persons_word_can_be_taken_back_and_the_providers_not(gateway: Gateway) -> None:
@@ -82,9 +82,9 @@ def test_a_persons_word_can_be_taken_back_and_the_providers_not(gateway: Gateway
     for billed in (0, 9):
         said = http.post(path, json={"explanation": "by their mail", "billed_credits": billed}).raise_for_status()
         assert said.json()["settled_credits"] == billed
-        assert balance(GLOBAL_DAY, host_now(), ZONE).spent == billed * 1000
-    assert ledger_check.find_faults() == []
-    drifts.explain(drifts.get(drift["drift_id"]), "the provider billed 9 after all", now=host_now())
+        assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == billed * 1000
+    assert ledger_check.find_ledger_inconsistencies() == []
+    drifts.explain(drifts.get_drift(drift["drift_id"]), "the provider billed 9 after all", now=host_now())
     refused = http.post(path, json={"explanation": "or not", "billed_credits": 0})
     assert (refused.status_code, refused.json()["type"]) == (409, "/problems/order_conflict")
     assert attempts.get_attempt(attempt.attempt_id).billed == 9000
@@ -95,10 +95,10 @@ def test_a_persons_word_can_be_taken_back_and_the_providers_not(gateway: Gateway
 def test_what_was_explained_is_not_asked_about_again(gateway: Gateway) -> None:
     """The provider was being asked when a person explained it."""
     attempt = assumed()
-    (known,) = drifts.to_be_asked(attempt.job_id)
+    (known,) = drifts.find_pending_rechecks(attempt.job_id)
     drifts.explain(known, "free of charge", now=host_now(), by="me")
-    drifts.ask_later(known, now=host_now(), answered=True)
-    assert drifts.get(known.drift_id).due_at is None
+    drifts.schedule_recheck(known, now=host_now(), answered=True)
+    assert drifts.get_drift(known.drift_id).due_at is None
 
 
 def test_more_than_was_held_is_a_drift_of_its_own(gateway: Gateway) -> None:
@@ -111,7 +111,7 @@ def test_more_than_was_held_is_a_drift_of_its_own(gateway: Gateway) -> None:
     (left,) = listed(gateway)
     assert (left["kind"], left["priced_credits"], left["billed_credits"]) == ("over_reservation", 30, 45)
     assert [line["drift"] for line in lines if "drift" in line and line["log_level"] == "error"] == [left["kind"]]
-    assert ledger_check.find_faults() == []
+    assert ledger_check.find_ledger_inconsistencies() == []
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 def ordered(number: int = 0, **said: Any) -> str:
     """A job; those with the same number were ordered at the same moment."""
     now = host_now() - timedelta(days=1) + timedelta(seconds=number)
-    return str(records.accept_order(an_order(**said), who="test", now=now, due_at=now).job.job_id)
+    return str(records.accept_submission(an_order(**said), who="test", now=now, due_at=now).job.job_id)
 
 
 def listed(gateway: Gateway, query: str = "", scope: Scope = Scope.ADMIN, tenant: str = "default") -> dict[str, Any]:
@@ -130,7 +130,7 @@ def test_a_page_is_read_from_an_index(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path) as url:
         assert url
         now = host_now()
-        records.accept_order(an_order(), who="test", now=now, due_at=now)
+        records.accept_submission(an_order(), who="test", now=now, due_at=now)
         plans = {
             "": Job.select(Job.job_id),
             "tenant": Job.select(Job.job_id).where(Job.tenant == "default"),

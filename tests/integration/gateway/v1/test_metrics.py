@@ -12,13 +12,13 @@ from prometheus_client.parser import text_string_to_metric_families
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from domain.money.settlement import DriftKind
-from domain.ratelimit.policy import Outcome, Route, limits_of
+from domain.ratelimit.policy import Outcome, Route, configured_limits
 from gateway.dependencies import host_now
 from models.admin.tokens import Scope
 from models.db.database import server_now
 from models.money import drifts
 from models.money.budgets import set_budget
-from models.ratelimit.limiter import Pacer, Taken
+from models.ratelimit.limiter import Granted, RateLimiter
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
@@ -49,11 +49,11 @@ def test_the_numbers_are_those_of_the_moment(kind: str, tmp_path: Path) -> None:
         attempt = Attempt.create(
             attempt_id=uuid4(), job=job_id, number=1, state="open", provenance="real", estimate=0, created_at=now
         )
-        drifts.report(attempt, DriftKind.WRONG_TIER, Millicredits(45_000), now=now)
-        pacer = Pacer(limits_of(settings), server_now)
-        taken = pacer.take(Route.UPLOAD, uuid4())
-        assert isinstance(taken, Taken)
-        pacer.finish(taken.slot_id, Outcome.REFUSED, said="401", key_id="key")
+        drifts.record_drift(attempt, DriftKind.WRONG_TIER, Millicredits(45_000), now=now)
+        pacer = RateLimiter(configured_limits(settings), server_now)
+        taken = pacer.acquire(Route.UPLOAD, uuid4())
+        assert isinstance(taken, Granted)
+        pacer.finish(taken.permit_id, Outcome.REFUSED, error="401", key_id="key")
         found = numbers(gateway)
         assert found["parsegate_unfinished_jobs", "received"] == 1
         assert found["parsegate_unexplained_drifts", "wrong_tier"] == 1

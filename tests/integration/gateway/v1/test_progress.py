@@ -16,7 +16,7 @@ from domain.errors import OrderRefused
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
 from gateway.dependencies import host_now
-from gateway.v1.documents.progress import MOST_A_TOKEN
+from gateway.v1.documents.progress import MAX_STREAMS_PER_TOKEN
 from models.admin.tokens import Scope, create_token, revoke_token
 from models.db.database import transaction
 from models.jobs import records
@@ -32,7 +32,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 
 def ordered(**said: Any) -> str:
     now = host_now()
-    return str(records.accept_order(an_order(**said), who="test", now=now, due_at=now).job.job_id)
+    return str(records.accept_submission(an_order(**said), who="test", now=now, due_at=now).job.job_id)
 
 
 def events(lines: Iterator[str]) -> Iterator[dict[str, Any]]:
@@ -83,7 +83,7 @@ def test_who_leaves_leaves_nothing_behind(gateway: Gateway) -> None:
     """So many may follow at once; those that have gone make room, within seconds."""
     job_id, followed, until = ordered(), 0, time.monotonic() + 30
     http = gateway.client(Scope.READ)
-    while followed < 2 * MOST_A_TOKEN:
+    while followed < 2 * MAX_STREAMS_PER_TOKEN:
         assert time.monotonic() < until
         with http.stream("GET", f"/v1/documents/{job_id}/events") as answer:
             if answer.status_code == 503:
@@ -97,7 +97,7 @@ def test_one_token_does_not_keep_another_one_out(gateway: Gateway) -> None:
     job_id, http = ordered(), gateway.client(Scope.READ)
     with ExitStack() as stack:
         path = f"/v1/documents/{job_id}/events"
-        for _ in range(MOST_A_TOKEN):
+        for _ in range(MAX_STREAMS_PER_TOKEN):
             assert stack.enter_context(http.stream("GET", path)).status_code == 200
         assert stack.enter_context(http.stream("GET", path)).status_code == 503
         assert stack.enter_context(follow(gateway, job_id)).status_code == 200

@@ -19,9 +19,9 @@ from domain.clock import format_utc
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.dependencies import host_now
 from gateway.v1.money.page_counts import MAX_DOCUMENTS, MAX_FILES, MAX_PAGES
-from models.admin.runtime_settings import exhaust_account
+from models.admin.runtime_settings import mark_exhausted
 from models.admin.tokens import Scope
-from models.money.budgets import balance
+from models.money.budgets import get_balance
 from models.tables import Document, Job
 from parsegate.cli.commands.money import FILES_AT_ONCE, quote
 from tests.support.database import KINDS, state_of
@@ -91,13 +91,13 @@ def test_an_account_without_credits_counts_as_a_budget(gateway: Gateway) -> None
     limit(GLOBAL_DAY, 40)
     http, now = gateway.client(), host_now()
     until = now + timedelta(minutes=5)
-    exhaust_account(until, "PROVIDER-MESSAGE", now=now)
+    mark_exhausted(until, "PROVIDER-MESSAGE", now=now)
     said = http.post("/v1/quote", json={"documents": [{"pages": 3}, {"pages": 13}, {"pages": 14}]}).json()
     # Shortly before midnight the account is the last to have room again.
     starts = [format_utc(until), format_utc(max(until, tomorrow())), "never"]
     assert [file["starts_at"] for file in said["files"]] == starts
     assert "PROVIDER-MESSAGE" in said["files"][0]["reason"]
-    exhaust_account(now, "no credits", now=until)
+    mark_exhausted(now, "no credits", now=until)
     assert http.post("/v1/quote", json={"pages": 3}).json()["fits"]
 
 
@@ -126,7 +126,7 @@ def test_a_quote_stores_and_pays_nothing(gateway: Gateway) -> None:
     quoted(gateway.client(), ("a.pdf", pdf(3)), tier="fast")
     assert gateway.files() == before
     assert (Document.select().count(), Job.select().count()) == (0, 0)
-    assert balance(GLOBAL_DAY, host_now(), ZONE).reserved == 0
+    assert get_balance(GLOBAL_DAY, host_now(), ZONE).reserved == 0
 
 
 def test_pages_can_be_said_instead_of_sent(gateway: Gateway) -> None:

@@ -13,13 +13,13 @@ import pytest
 
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
-from domain.ratelimit.policy import Outcome, Route, limits_of
+from domain.ratelimit.policy import Outcome, Route, configured_limits
 from gateway.dependencies import host_now
 from models.admin import runtime_settings
 from models.admin.tokens import Scope
 from models.db.database import server_now
 from models.jobs.records import get_job, history
-from models.ratelimit.limiter import Pacer, Taken
+from models.ratelimit.limiter import Granted, RateLimiter
 from models.tables import Document, Job
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, complete, end, running_gateway, settings_of
@@ -175,11 +175,11 @@ def test_the_mode_says_what_is_out_of_use_and_a_switch_mends_it(gateway: Gateway
     admin = httpx.Client(base_url=gateway.url, headers={"Authorization": f"Bearer {gateway.token(Scope.ADMIN)}"})
     with admin:
         assert {endpoint["state"] for endpoint in admin.get("/v1/mode").json()["endpoints"]} == {"closed"}
-        pacer = Pacer(limits_of(settings_of(**KEY)), server_now)
-        taken = pacer.take(Route.CREATE, uuid4())
-        assert isinstance(taken, Taken)
-        pacer.finish(taken.slot_id, Outcome.REFUSED, said="the provider answered 401: no", key_id="old")
-        runtime_settings.exhaust_account(host_now() + timedelta(hours=1), "402", now=host_now())
+        pacer = RateLimiter(configured_limits(settings_of(**KEY)), server_now)
+        taken = pacer.acquire(Route.CREATE, uuid4())
+        assert isinstance(taken, Granted)
+        pacer.finish(taken.permit_id, Outcome.REFUSED, error="the provider answered 401: no", key_id="old")
+        runtime_settings.mark_exhausted(host_now() + timedelta(hours=1), "402", now=host_now())
         job = get_job(UUID(str(order(gateway).json()["job_id"])))
         defer(job, host_now() + timedelta(hours=1))
         said = admin.get("/v1/mode").json()

@@ -10,9 +10,9 @@ import llama_cloud
 import pytest
 
 from domain.settings import Mode
-from domain.wire.signatures import derived_key
+from domain.wire.signatures import derive_key
 from models.admin.tokens import Scope
-from models.storage.store import CHUNK
+from models.storage.store import CHUNK_BYTES
 from models.tables import Job
 from tests.support.gateway_harness import SECRET_KEY
 from tests.support.provider.proxy import standing_in
@@ -117,7 +117,7 @@ def test_a_result_and_a_link_of_the_first_release_still_open(site):
     assert result.images_content_metadata.total_count == 0
     assert site.http.get(f"/v1/documents/{job_id}/artifacts").json()["artifacts"] == []
     assert len(site.http.get(f"/v1/documents/{job_id}/result?format=items").json()["pages"]) == 2
-    ends, key = int(site.world.now().timestamp()) + 60, derived_key(bytes.fromhex(SECRET_KEY), "parsegate-links")
+    ends, key = int(site.world.now().timestamp()) + 60, derive_key(bytes.fromhex(SECRET_KEY), "parsegate-links")
     signature = hmac.new(key, f"text:{job_id}:{ends}".encode(), sha256).hexdigest()
     released = f"{site.gateway.url}/downloads/text/{job_id}?ends={ends}&signature={signature}"
     for link in (released, result.result_content_metadata["text"].presigned_url):
@@ -141,7 +141,7 @@ def test_active_content_is_served_as_a_plain_download(site, hands, content_type)
 
 
 def test_damage_late_in_a_download_aborts_it_and_the_file_is_fetched_again(site, hands):
-    content = random.Random(1).randbytes(3 * CHUNK)
+    content = random.Random(1).randbytes(3 * CHUNK_BYTES)
     job_id = parse_with_image(site, hands, "large.png", content, "image/png")
     link, stored = image_link(site, job_id), site.archive_file().read_bytes()
     assert httpx.get(link).content == content

@@ -20,14 +20,14 @@ from domain.money.budgets import GLOBAL_DAY
 from domain.ratelimit import breaker
 from domain.ratelimit.policy import Outcome, Route
 from domain.settings import Mode
-from llamaparse.router import Way
+from llamaparse.router import Engine
 from llamaparse.simulator import RunningSimulator
-from models.admin.runtime_settings import refill_account
+from models.admin.runtime_settings import clear_exhausted
 from models.jobs import attempts, records
 from models.money import ledger
-from models.money.budgets import balance
-from models.ratelimit.breakers import view_breakers
-from models.ratelimit.limiter import RATE_LIMITED, Taken
+from models.money.budgets import get_balance
+from models.ratelimit.breakers import list_breakers
+from models.ratelimit.limiter import RATE_LIMITED, Granted
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Delivery, Job
 from tests.support.database import KINDS, state_of
@@ -72,7 +72,7 @@ def order(world: World, name: str, **said: Any) -> Job:
 
 
 def states() -> dict[str, str]:
-    return {view.route.value: view.state.value for view in view_breakers(datetime.now(UTC))}
+    return {view.route.value: view.state.value for view in list_breakers(datetime.now(UTC))}
 
 
 def told(kind: str) -> list[dict[str, Any]]:
@@ -132,7 +132,7 @@ def test_after_a_recovery_it_takes_as_many_failures_again(worker: Worker) -> Non
 def test_in_hybrid_mode_the_local_parser_stands_in(worker: Worker, stays_open: timedelta) -> None:
     worker.world.mode = Mode.HYBRID
     made = break_it(worker)
-    worker.services.endpoints.forget()
+    worker.services.endpoints.invalidate()
     asked = worker.world.stats()["requests"]
     late = worker.run_until(order(worker.world, "late"))
     assert (late.state, late.provenance, late.cost) == (JobState.COMPLETED, Provenance.MOCK, 0)
@@ -140,21 +140,21 @@ def test_in_hybrid_mode_the_local_parser_stands_in(worker: Worker, stays_open: t
     for job in made:
         ended = worker.run_until(job)
         assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.MOCK)
-    assert balance(GLOBAL_DAY, worker.world.now(), worker.services.settings.budget_timezone).reserved == 0
+    assert get_balance(GLOBAL_DAY, worker.world.now(), worker.services.settings.budget_timezone).reserved == 0
     assert not Slot.select().where(Slot.used_at.is_null()).exists()
     worker.world.ahead += stays_open
     worker.world.faults(**{DOWN: 0.0})
-    worker.services.endpoints.forget()
+    worker.services.endpoints.invalidate()
     again = worker.run_until(order(worker.world, "again"))
     assert (again.state, again.provenance) == (JobState.COMPLETED, Provenance.REAL)
     assert states()["upload"] == "closed"
 
 
 def test_an_answer_from_before_the_outage_says_nothing_of_its_end(world: World) -> None:
-    early = world.services.pacer.take(Route.UPLOAD, uuid4())
-    assert isinstance(early, Taken)
+    early = world.services.limiter.acquire(Route.UPLOAD, uuid4())
+    assert isinstance(early, Granted)
     stop_endpoint(Route.UPLOAD)
-    world.services.pacer.finish(early.slot_id, Outcome.OK)
+    world.services.limiter.finish(early.permit_id, Outcome.OK)
     assert states()["upload"] == "open"
 
 
@@ -193,7 +193,7 @@ def test_a_refused_order_says_nothing_about_the_provider(worker: Worker) -> None
 
 def test_slow_calls_open_it_too(world: World) -> None:
     with working(world, slow_s=0.0) as worker:
-        worker.services.pacer._slow[Route.READ] = timedelta(days=1)
+        worker.services.limiter._slow[Route.READ] = timedelta(days=1)
         made = [order(world, f"slow {number}") for number in range(3)]
         worker.drain()
         assert states()["upload"] == "open"
@@ -258,7 +258,7 @@ def test_no_credits_left_is_an_exhausted_budget(worker: Worker) -> None:
     for job in (records.get_job(first.job_id), records.get_job(second.job_id)):
         assert (job.state, job.waits_for, job.tries) == (JobState.DEFERRED, "account", 0)
         assert "credits" in (job.message or "")
-        assert not ledger.is_held(Attempt.get(Attempt.job == job.job_id).attempt_id)
+        assert not ledger.is_reserved(Attempt.get(Attempt.job == job.job_id).attempt_id)
     late = order(worker.world, "late")
     worker.drain()
     assert records.get_job(late.job_id).state == JobState.DEFERRED
@@ -280,9 +280,9 @@ def test_who_topped_up_need_not_wait(worker: Worker) -> None:
     job = order(worker.world, "job")
     worker.drain()
     worker.world.faults(payment_required=0.0)
-    assert refill_account()
-    assert not refill_account()
-    worker.services.account.forget()
+    assert clear_exhausted()
+    assert not clear_exhausted()
+    worker.services.account.invalidate()
     worker.handle("check_budget", job.job_id)
     worker.drain()
     assert worker.run_until(job, rounds=5).state == JobState.COMPLETED
@@ -321,8 +321,8 @@ def test_the_clock_wakes_who_waits_when_it_opens(worker: Worker) -> None:
     worker.world.mode = Mode.HYBRID
     break_it(worker)
     assert states()["upload"] == "open"
-    worker.services.endpoints.forget()
-    worker.services.pacer.tidy(local=worker.services.route() is Way.LOCAL)
+    worker.services.endpoints.invalidate()
+    worker.services.limiter.maintain(local=worker.services.route() is Engine.LOCAL)
     assert not Slot.select().where(Slot.used_at.is_null()).exists()
     sweep(worker.services)
     worker.drain()
@@ -347,8 +347,8 @@ def test_choosing_takes_less_than_a_millisecond(worker: Worker) -> None:
 def test_a_probe_whose_process_died_keeps_nobody_out_for_long(worker: Worker) -> None:
     made = break_it(worker)
     worker.world.ahead += timedelta(seconds=3)
-    taken = worker.services.pacer.take(Route.UPLOAD, UUID(int=1))
-    assert isinstance(taken, Taken)
+    taken = worker.services.limiter.acquire(Route.UPLOAD, UUID(int=1))
+    assert isinstance(taken, Granted)
     assert states()["upload"] == "half_open"
     worker.world.faults(**{DOWN: 0.0})
     before = worker.world.now()
@@ -359,11 +359,11 @@ def test_a_probe_whose_process_died_keeps_nobody_out_for_long(worker: Worker) ->
 def test_orders_that_must_be_real_stop_nobody_who_is_parsed_here(
     worker: Worker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(admit, "AHEAD", 2)
+    monkeypatch.setattr(admit, "MAX_UNSENT", 2)
     worker.world.mode = Mode.HYBRID
     break_it(worker)
     real = [order(worker.world, f"real {number}", mode="real") for number in range(4)]
-    worker.services.endpoints.forget()
+    worker.services.endpoints.invalidate()
     worker.drain()
     ordinary = worker.run_until(order(worker.world, "ordinary"), rounds=5)
     assert ordinary.provenance == Provenance.MOCK

@@ -14,11 +14,11 @@ import pytest
 from dramatiq import MessageProxy
 
 from actors.broker import EmbeddedBroker
-from actors.middleware.failures import Outcome
-from actors.middleware.limited_client import Held, NoSlot, PacedClient, held
+from actors.middleware.failures import FailureHandler
+from actors.middleware.limited_client import HeldPermit, LimitedClient, NoPermit, current_permit
 from actors.middleware.rate_limit import SHORT_WAIT_S, RateLimit
 from actors.registry import RATE_LIMITS, declare_actors
-from actors.steps.send import UPLOAD_S
+from actors.steps.send import UPLOAD_LEASE_S
 from domain.errors import NotFound, ProviderBusy, StoreUnavailable
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.policy import Limits, Route
@@ -27,7 +27,7 @@ from domain.settings import Mode, Rate, parse_rates
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection
 from models.jobs import records
-from models.ratelimit.limiter import RATE_LIMITED, Pacer, Promised, Taken
+from models.ratelimit.limiter import RATE_LIMITED, Granted, RateLimiter, Scheduled
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
 from tests.support.database import an_order, state_of
@@ -44,7 +44,7 @@ def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
 def reserved(world: World, **changes: Any) -> tuple[Job, Attempt]:
     """A job that is about to be sent."""
     now = world.now()
-    job = records.accept_order(an_order(), who="test", now=now, due_at=now).job
+    job = records.accept_submission(an_order(), who="test", now=now, due_at=now).job
     Job.update(state=JobState.RESERVED).where(Job.job_id == job.job_id).execute()
     said: dict[str, Any] = {"file_id": "dfl-1", "base_url": world.services.settings.base_url} | changes
     attempt = Attempt.create(
@@ -62,9 +62,9 @@ def reserved(world: World, **changes: Any) -> tuple[Job, Attempt]:
 
 def spend(world: World) -> None:
     """Use up the one create of this minute."""
-    taken = world.services.pacer.take(Route.CREATE, uuid4())
-    assert isinstance(taken, Taken)
-    world.services.pacer.finish(taken.slot_id)
+    taken = world.services.limiter.acquire(Route.CREATE, uuid4())
+    assert isinstance(taken, Granted)
+    world.services.limiter.finish(taken.permit_id)
 
 
 def slots(route: Route) -> list[Slot]:
@@ -72,7 +72,9 @@ def slots(route: Route) -> list[Slot]:
 
 
 def test_every_actor_that_calls_the_provider_is_limited() -> None:
-    broker = EmbeddedBroker(middleware=[Outcome(lambda: None), RateLimit(lambda: pytest.fail("not to be asked"))])
+    broker = EmbeddedBroker(
+        middleware=[FailureHandler(lambda: None), RateLimit(lambda: pytest.fail("not to be asked"))]
+    )
     declare_actors(broker, lambda: pytest.fail("not to be asked"))
     limited = {name: actor.options.get("rate_limit") for name, actor in broker.actors.items()}
     assert {name: route for name, route in limited.items() if route is not None} == RATE_LIMITS
@@ -98,17 +100,17 @@ def test_a_message_that_may_not_go_is_acknowledged_and_its_job_due_at_its_own_sl
 
 def test_a_short_wait_is_slept_through_with_nothing_held(world: World) -> None:
     job, _ = reserved(world)
-    answers: list[Taken | Promised] = []
+    answers: list[Granted | Scheduled] = []
 
-    class Soon(Pacer):
-        def take(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Taken | Promised:
+    class Soon(RateLimiter):
+        def take(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Granted | Scheduled:
             if not answers:
-                answers.append(Promised(world.now() + timedelta(seconds=SHORT_WAIT_S / 2), "a moment"))
+                answers.append(Scheduled(world.now() + timedelta(seconds=SHORT_WAIT_S / 2), "a moment"))
                 return answers[0]
             return super().take(route, holder, job_id)
 
     with working(world, lambda worker, said: None) as worker:
-        worker.services = replace(worker.services, pacer=Soon(world.services.pacer.limits, world.now))
+        worker.services = replace(worker.services, limiter=Soon(world.services.limiter.limits, world.now))
         worker.handle("start_parse", job.job_id)
     assert worker.ran == ["start_parse"]
     assert len(worker.slept) == 1
@@ -127,13 +129,13 @@ def test_a_slot_without_a_call_returns(world: World) -> None:
     "failure", [StoreUnavailable("the database is away"), RuntimeError("a mistake"), ValueError("another")]
 )
 def test_when_the_limiter_fails_nothing_goes(world: World, failure: Exception) -> None:
-    class Broken(Pacer):
-        def take(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Taken | Promised:
+    class Broken(RateLimiter):
+        def take(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Granted | Scheduled:
             raise failure
 
     job, _ = reserved(world)
     with working(world, lambda worker, said: None) as worker:
-        worker.services = replace(worker.services, pacer=Broken(world.services.pacer.limits, world.now))
+        worker.services = replace(worker.services, limiter=Broken(world.services.limiter.limits, world.now))
         worker.handle("start_parse", job.job_id)
         worker.handle("upload_file", reserved(world, file_id=None)[0].job_id)
     assert worker.ran == []
@@ -143,7 +145,7 @@ def test_when_the_limiter_fails_nothing_goes(world: World, failure: Exception) -
 
 def test_a_client_without_a_slot_makes_no_call(world: World) -> None:
     """The second guard: an actor that runs although no slot was taken."""
-    with PacedClient(world.services.settings.base_url, KEY) as client, pytest.raises(NoSlot) as caught:
+    with LimitedClient(world.services.settings.base_url, KEY) as client, pytest.raises(NoPermit) as caught:
         client.get_job("pjb-1")
     assert isinstance(caught.value, ProviderBusy)
     assert world.stats()["requests"] == 0
@@ -233,9 +235,9 @@ def test_a_question_that_is_being_asked_is_asked_again_later_and_is_no_wait_for_
     """A webhook and a poll may ask at once; who looks at the job is told nothing of it."""
     job, attempt = reserved(world)
     Job.update(state=JobState.PARSING).where(Job.job_id == job.job_id).execute()
-    assert isinstance(world.services.pacer.take(Route.READ, attempt.attempt_id, job.job_id), Taken)
-    again = world.services.pacer.take(Route.READ, attempt.attempt_id, job.job_id)
-    assert isinstance(again, Promised)
+    assert isinstance(world.services.limiter.acquire(Route.READ, attempt.attempt_id, job.job_id), Granted)
+    again = world.services.limiter.acquire(Route.READ, attempt.attempt_id, job.job_id)
+    assert isinstance(again, Scheduled)
     now = records.get_job(job.job_id)
     assert (now.due_at, now.message) == (again.at, job.message)
 
@@ -256,48 +258,48 @@ def test_a_429_teaches_and_holds_everybody(world: World) -> None:
     assert (row.ceiling, row.proven) == (1, 1)
     assert row.hold_until is not None
     assert row.hold_until > world.now() + timedelta(seconds=0.2)
-    assert isinstance(world.services.pacer.take(Route.READ, uuid4()), Promised)
-    assert isinstance(world.services.pacer.take(Route.UPLOAD, uuid4()), Taken)
+    assert isinstance(world.services.limiter.acquire(Route.READ, uuid4()), Scheduled)
+    assert isinstance(world.services.limiter.acquire(Route.UPLOAD, uuid4()), Granted)
 
 
 def test_a_call_that_hangs_keeps_its_place_until_the_clients_deadline(world: World) -> None:
-    taken = world.services.pacer.take(Route.CREATE, uuid4())
-    assert isinstance(taken, Taken)
+    taken = world.services.limiter.acquire(Route.CREATE, uuid4())
+    assert isinstance(taken, Granted)
     after = uuid4()
-    first = world.services.pacer.take(Route.CREATE, after)
-    assert isinstance(first, Promised)
+    first = world.services.limiter.acquire(Route.CREATE, after)
+    assert isinstance(first, Scheduled)
     world.ahead += timedelta(seconds=89)
-    assert isinstance(world.services.pacer.take(Route.CREATE, after), Promised)
-    assert Slot.get(Slot.slot_id == taken.slot_id).outcome is None
+    assert isinstance(world.services.limiter.acquire(Route.CREATE, after), Scheduled)
+    assert Slot.get(Slot.slot_id == taken.permit_id).outcome is None
     world.ahead += timedelta(seconds=2)
-    assert isinstance(world.services.pacer.take(Route.CREATE, after), Promised)
-    assert Slot.get(Slot.slot_id == taken.slot_id).outcome == "lost"
+    assert isinstance(world.services.limiter.acquire(Route.CREATE, after), Scheduled)
+    assert Slot.get(Slot.slot_id == taken.permit_id).outcome == "lost"
     world.ahead += timedelta(seconds=60)
-    assert isinstance(world.services.pacer.take(Route.CREATE, after), Taken)
+    assert isinstance(world.services.limiter.acquire(Route.CREATE, after), Granted)
 
 
 def test_an_upload_whose_worker_died_begins_again_after_its_lease(world: World) -> None:
     """Its message is handed out again while the call still counts as under way; no second message will follow."""
     job, attempt = reserved(world)
-    records.postpone(job, world.now() + timedelta(seconds=UPLOAD_S), counts=False)
-    dead = Pacer(world.services.pacer.limits, world.now)
-    assert isinstance(dead.take(Route.UPLOAD, attempt.attempt_id, job.job_id), Taken)
-    assert isinstance(world.services.pacer.take(Route.UPLOAD, attempt.attempt_id, job.job_id), Promised)
+    records.postpone(job, world.now() + timedelta(seconds=UPLOAD_LEASE_S), counts=False)
+    dead = RateLimiter(world.services.limiter.limits, world.now)
+    assert isinstance(dead.acquire(Route.UPLOAD, attempt.attempt_id, job.job_id), Granted)
+    assert isinstance(world.services.limiter.acquire(Route.UPLOAD, attempt.attempt_id, job.job_id), Scheduled)
     world.ahead += timedelta(seconds=17)
     due_at = records.get_job(job.job_id).due_at
     assert due_at is not None
     assert due_at <= world.now()
-    assert isinstance(world.services.pacer.take(Route.UPLOAD, attempt.attempt_id, job.job_id), Taken)
+    assert isinstance(world.services.limiter.acquire(Route.UPLOAD, attempt.attempt_id, job.job_id), Granted)
 
 
 def test_a_mode_switch_lets_who_waits_to_be_sent_go_at_once(world: World) -> None:
     spend(world)
     job, attempt = reserved(world)
-    assert isinstance(world.services.pacer.take(Route.CREATE, attempt.attempt_id, job.job_id), Promised)
+    assert isinstance(world.services.limiter.acquire(Route.CREATE, attempt.attempt_id, job.job_id), Scheduled)
     due_at = records.get_job(job.job_id).due_at
     assert due_at is not None
     assert due_at > world.now() + timedelta(seconds=50)
-    world.services.pacer.tidy(local=True)
+    world.services.limiter.maintain(local=True)
     now_due = records.get_job(job.job_id).due_at
     assert now_due is not None
     assert now_due <= world.now()
@@ -305,16 +307,16 @@ def test_a_mode_switch_lets_who_waits_to_be_sent_go_at_once(world: World) -> Non
 
 
 def test_no_more_are_in_flight_than_are_allowed(world: World) -> None:
-    limits = replace(world.services.pacer.limits, in_flight=2)
-    pacer = Pacer(replace(limits, routes={**limits.routes, Route.CREATE: parse_rates("50/10")}), world.now)
+    limits = replace(world.services.limiter.limits, in_flight=2)
+    pacer = RateLimiter(replace(limits, routes={**limits.routes, Route.CREATE: parse_rates("50/10")}), world.now)
     (sent, _), (going, about), (late, last) = reserved(world), reserved(world), reserved(world)
     Attempt.update(state=AttemptState.SENT, provider_job_id="pjb-1").where(Attempt.job == sent.job_id).execute()
-    assert isinstance(pacer.take(Route.CREATE, about.attempt_id, going.job_id), Taken)
-    answer = pacer.take(Route.CREATE, last.attempt_id, late.job_id)
-    assert isinstance(answer, Promised)
+    assert isinstance(pacer.acquire(Route.CREATE, about.attempt_id, going.job_id), Granted)
+    answer = pacer.acquire(Route.CREATE, last.attempt_id, late.job_id)
+    assert isinstance(answer, Scheduled)
     assert "flight" in answer.why
     Attempt.update(state=AttemptState.COMPLETED).where(Attempt.job == sent.job_id).execute()
-    assert isinstance(pacer.take(Route.CREATE, last.attempt_id, late.job_id), Taken)
+    assert isinstance(pacer.acquire(Route.CREATE, last.attempt_id, late.job_id), Granted)
 
 
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
@@ -328,7 +330,7 @@ def test_threads_at_a_real_pace(tmp_path: Path, kind: str, limit: str, told: str
     ):
         limits = Limits({Route.UPLOAD: parse_rates(told), Route.CREATE: (Rate(1, 1),), Route.READ: (Rate(1, 1),)})
         published = {Route.UPLOAD: Rate(30, 3), Route.CREATE: Rate(1, 1), Route.READ: Rate(1, 1)}
-        pacer = Pacer(limits, lambda: datetime.now(UTC), published)
+        pacer = RateLimiter(limits, lambda: datetime.now(UTC), published)
         began, ended = call_in_threads(world, pacer, threads=8, calls=90)
         refused = world.stats()["answers_429"]
     assert refused == 0 if told == limit else refused < 10
@@ -337,7 +339,7 @@ def test_threads_at_a_real_pace(tmp_path: Path, kind: str, limit: str, told: str
         assert (ended - began).total_seconds() >= 6
 
 
-def call_in_threads(world: World, pacer: Pacer, *, threads: int, calls: int) -> tuple[datetime, datetime]:
+def call_in_threads(world: World, pacer: RateLimiter, *, threads: int, calls: int) -> tuple[datetime, datetime]:
     """Uploads, each in a slot of its own; answers when the first began and the last ended."""
     left, lock, times = [calls], threading.Lock(), list[datetime]()
     assert world.services.provider is not None
@@ -350,18 +352,18 @@ def call_in_threads(world: World, pacer: Pacer, *, threads: int, calls: int) -> 
 
     def one_call(number: int) -> None:
         holder = uuid4()
-        while not isinstance(answer := pacer.take(Route.UPLOAD, holder), Taken):
+        while not isinstance(answer := pacer.acquire(Route.UPLOAD, holder), Granted):
             pause.wait(max(0.001, pacer.seconds_until(answer.at)))
         times.append(datetime.now(UTC))
         with (world.folder / "a.txt").open("rb") as content:
             try:
                 client.upload_file(content, f"{number}.txt")
             except ProviderBusy:
-                pacer.finish(answer.slot_id, Ended.BUSY)
+                pacer.finish(answer.permit_id, Ended.BUSY)
                 with lock:
                     left[0] += 1
             else:
-                pacer.finish(answer.slot_id)
+                pacer.finish(answer.permit_id)
 
     def run() -> None:
         while next_call():
@@ -377,22 +379,22 @@ def call_in_threads(world: World, pacer: Pacer, *, threads: int, calls: int) -> 
     return min(times), max(times)
 
 
-class _AwayPacer(Pacer):
+class _AwayPacer(RateLimiter):
     """Its database is away."""
 
-    def give_back(self, slot_id: int) -> None:
+    def release(self, slot_id: int) -> None:
         raise StoreUnavailable("the database is away")
 
 
 def test_a_slot_that_can_not_be_returned_skips_no_order(world: World) -> None:
     """An order makes no call: nothing about the limiter stands in its way."""
     limiter = RateLimit(lambda: world.services)
-    broker = EmbeddedBroker(middleware=[Outcome(lambda: None), limiter])
+    broker = EmbeddedBroker(middleware=[FailureHandler(lambda: None), limiter])
     declare_actors(broker, lambda: world.services)
     message = MessageProxy(broker.get_actor("submit_document").message())
-    token = held.set(Held(_AwayPacer(world.services.pacer.limits, world.now), Route.CREATE, 1))
+    token = current_permit.set(HeldPermit(_AwayPacer(world.services.limiter.limits, world.now), Route.CREATE, 1))
     try:
         limiter.before_process_message(broker, message)
-        assert held.get() is None
+        assert current_permit.get() is None
     finally:
-        held.reset(token)
+        current_permit.reset(token)

@@ -13,16 +13,16 @@ from uuid import UUID
 import dramatiq
 import pytest
 
-from actors.middleware.limited_client import NoSlot
-from actors.middleware.rate_limit import MOST_SHORT_WAITS
-from actors.recovery.in_doubt import PAID_CALL_S
+from actors.middleware.limited_client import NoPermit
+from actors.middleware.rate_limit import MAX_SHORT_WAITS
+from actors.recovery.in_doubt import MAX_CREATE_CALL_S
 from actors.results.refetch import refetch_result
 from domain.errors import StoreUnavailable
 from domain.job.states import AttemptState, JobState
 from domain.ratelimit.policy import Outcome, Route
 from domain.settings import parse_rates
 from models.jobs import records
-from models.ratelimit.limiter import Pacer, Promised, Taken
+from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
 from tests.support.worker import Worker, working
@@ -47,9 +47,9 @@ def in_doubt(world: World) -> Job:
 
 def at_pace(world: World, **rates: str) -> None:
     """Calls go no faster from now on."""
-    limits = world.services.pacer.limits
+    limits = world.services.limiter.limits
     routes = {**limits.routes, **{Route(name): parse_rates(rate) for name, rate in rates.items()}}
-    world.services = replace(world.services, pacer=Pacer(replace(limits, routes=routes), world.now))
+    world.services = replace(world.services, limiter=RateLimiter(replace(limits, routes=routes), world.now))
 
 
 @pytest.mark.parametrize(("pace", "is_made"), [("1/3", True), ("1/30", False)])
@@ -68,7 +68,7 @@ def test_a_further_call_of_a_message_waits_for_its_own_slot_but_not_for_long(
         client: Any = worker.services.provider
         client.sleep = pass_time
         client.list_files(external_file_id="a")
-        with nullcontext() if is_made else pytest.raises(NoSlot, match=Route.READ):
+        with nullcontext() if is_made else pytest.raises(NoPermit, match=Route.READ):
             client.list_files(external_file_id="b")
         went_on.append(worker)
 
@@ -100,7 +100,7 @@ def test_a_document_that_can_not_be_read_any_more_speaks_against_no_provider(wor
 
 
 def test_the_end_of_a_call_that_could_not_be_put_on_record_is_made_good_with_the_message(world: World) -> None:
-    class Away(Pacer):
+    class Away(RateLimiter):
         """Its database is away when the first call ends."""
 
         ends = 0
@@ -118,22 +118,22 @@ def test_the_end_of_a_call_that_could_not_be_put_on_record_is_made_good_with_the
 
     job, ends = in_doubt(world), list[object]()
     with working(world, ask) as worker:
-        worker.services = replace(worker.services, pacer=Away(world.services.pacer.limits, world.now))
+        worker.services = replace(worker.services, limiter=Away(world.services.limiter.limits, world.now))
         worker.handle("search_in_doubt", job.job_id)
     assert ends == [None]
     assert [slot.done_at is None for slot in slots(Route.READ)] == [False]
 
 
 def test_who_is_promised_a_slot_in_a_moment_again_and_again_does_not_keep_the_thread(world: World) -> None:
-    class Soon(Pacer):
-        def take(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Taken | Promised:
-            return Promised(world.now() + timedelta(milliseconds=1), "others are faster")
+    class Soon(RateLimiter):
+        def take(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Granted | Scheduled:
+            return Scheduled(world.now() + timedelta(milliseconds=1), "others are faster")
 
     job = in_doubt(world)
     with working(world, lambda worker, said: None) as worker:
-        worker.services = replace(worker.services, pacer=Soon(world.services.pacer.limits, world.now))
+        worker.services = replace(worker.services, limiter=Soon(world.services.limiter.limits, world.now))
         worker.handle("search_in_doubt", job.job_id)
-    assert (worker.ran, len(worker.slept)) == ([], MOST_SHORT_WAITS)
+    assert (worker.ran, len(worker.slept)) == ([], MAX_SHORT_WAITS)
 
 
 def test_an_actor_whose_call_nobody_has_named_does_not_run(world: World) -> None:
@@ -166,7 +166,7 @@ def test_a_paid_call_is_looked_for_only_when_its_worker_should_have_been_heard_o
     with working(world) as worker:
         worker.handle("search_in_doubt", job.job_id)
         assert not was_asked_for_a_slot()
-        world.ahead += timedelta(seconds=PAID_CALL_S)
+        world.ahead += timedelta(seconds=MAX_CREATE_CALL_S)
         worker.handle("search_in_doubt", job.job_id)
         assert was_asked_for_a_slot()
     assert records.get_job(job.job_id).state == JobState.PARSING

@@ -18,12 +18,12 @@ import models.ratelimit.limiter
 import models.ratelimit.permits
 from domain.errors import OrderRefused
 from domain.job.states import AttemptState, JobState
-from domain.ratelimit.policy import Outcome, Route, limits_of
+from domain.ratelimit.policy import Outcome, Route, configured_limits
 from models.admin.tokens import Scope
 from models.db.database import server_now
 from models.jobs import attempts, records
-from models.ratelimit.limiter import Pacer, Promised, Taken
-from models.ratelimit.overrides import change, check_limit
+from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
+from models.ratelimit.overrides import parse_override, prepare_overrides
 from models.service_tables import Pace, Slot
 from models.tables import Job
 from tests.support.database import KINDS, an_order, state_of
@@ -40,8 +40,8 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
         yield running
 
 
-def another_process() -> Pacer:
-    return Pacer(limits_of(settings_of(**SETTINGS)), server_now)
+def another_process() -> RateLimiter:
+    return RateLimiter(configured_limits(settings_of(**SETTINGS)), server_now)
 
 
 def numbers(text):
@@ -69,12 +69,12 @@ def test_what_is_set_is_shown_and_explained(gateway: Gateway) -> None:
 
 def test_each_waiting_job_is_told_with_what_it_waits_for(gateway: Gateway) -> None:
     """In the order in which they go; a tenant's token sees nobody else's."""
-    pacer = Pacer(limits_of(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
-    assert isinstance(pacer.take(Route.CREATE, uuid4()), Taken)
+    pacer = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
+    assert isinstance(pacer.acquire(Route.CREATE, uuid4()), Granted)
     orders = {tenant: a_job(tenant) for tenant in ("default", "other", "third")}
     for tenant in ("other", "default"):
         Job.update(state=JobState.RESERVED).where(Job.job_id == orders[tenant]).execute()
-        assert isinstance(pacer.take(Route.CREATE, uuid4(), orders[tenant]), Promised)
+        assert isinstance(pacer.acquire(Route.CREATE, uuid4(), orders[tenant]), Scheduled)
     Job.update(turn=1, message="waits for its turn").where(Job.job_id == orders["third"]).execute()
     Job.update(twin_of=orders["third"], message="waits for job").where(Job.job_id == (twin := a_job("twins"))).execute()
     Job.update(message="the source did not answer").where(Job.job_id == (again := a_job("again"))).execute()
@@ -98,7 +98,7 @@ def test_each_waiting_job_is_told_with_what_it_waits_for(gateway: Gateway) -> No
 
 def a_job(tenant: str) -> UUID:
     now = server_now()
-    return records.accept_order(an_order(tenant=tenant), who="test", now=now, due_at=now).job.job_id
+    return records.accept_submission(an_order(tenant=tenant), who="test", now=now, due_at=now).job.job_id
 
 
 def test_a_change_is_in_force_on_every_process_at_once_and_is_undone(gateway: Gateway) -> None:
@@ -107,9 +107,9 @@ def test_a_change_is_in_force_on_every_process_at_once_and_is_undone(gateway: Ga
     assert (said["parse"], said["in_flight"]) == ("1/60", 7)
     assert entry(said, "parse")["configured"] == "50/10,200/60"
     assert entry(said, "parse")["set_by"].startswith("admin")
-    assert isinstance(elsewhere.take(Route.CREATE, uuid4()), Taken)
-    waiting = elsewhere.take(Route.CREATE, uuid4())
-    assert isinstance(waiting, Promised)
+    assert isinstance(elsewhere.acquire(Route.CREATE, uuid4()), Granted)
+    waiting = elsewhere.acquire(Route.CREATE, uuid4())
+    assert isinstance(waiting, Scheduled)
     shown = entry(http.get("/v1/limits").json(), "parse")
     assert (shown["waiting"], shown["under_way"], shown["used"]) == (1, 1, [{"window": "1/60", "calls": 1}])
     assert f"{waiting.at:%H:%M:%S}" in shown["explanation"]
@@ -133,21 +133,21 @@ def test_a_limit_of_documents_in_flight_says_that_it_limits_now(gateway: Gateway
 def test_what_was_learned_is_shown_and_forgotten_at_a_persons_word(gateway: Gateway) -> None:
     elsewhere, http = another_process(), gateway.client(Scope.ADMIN)
     for _ in range(3):
-        answer = elsewhere.take(Route.CREATE, uuid4())
-        assert isinstance(answer, Taken)
-        elsewhere.finish(answer.slot_id)
-    refused = elsewhere.take(Route.CREATE, uuid4())
-    assert isinstance(refused, Taken)
-    elsewhere.finish(refused.slot_id, Outcome.BUSY, retry_after_s=20.0)
+        answer = elsewhere.acquire(Route.CREATE, uuid4())
+        assert isinstance(answer, Granted)
+        elsewhere.finish(answer.permit_id)
+    refused = elsewhere.acquire(Route.CREATE, uuid4())
+    assert isinstance(refused, Granted)
+    elsewhere.finish(refused.permit_id, Outcome.BUSY, retry_after_s=20.0)
     shown = entry(http.get("/v1/limits").json(), "parse")
     assert (shown["learned"]["ceiling"], shown["learned"]["seconds"]) == (3, 10)
     assert numbers(shown["explanation"]) == [1, 10, 429, 3, 10, 50, 10, 200, 60]
     assert f"{Pace.get_by_id(Route.CREATE).hold_until:%H:%M:%S}" in shown["explanation"]
-    held = elsewhere.take(Route.CREATE, uuid4())
-    assert isinstance(held, Promised)
+    held = elsewhere.acquire(Route.CREATE, uuid4())
+    assert isinstance(held, Scheduled)
     assert (held.at - server_now()).total_seconds() == pytest.approx(20, abs=5)
     assert entry(http.put("/v1/limits", json={"parse": "50/10"}).json(), "parse")["learned"] is None
-    assert isinstance(elsewhere.take(Route.CREATE, uuid4()), Taken)
+    assert isinstance(elsewhere.acquire(Route.CREATE, uuid4()), Granted)
 
 
 @pytest.mark.parametrize(
@@ -185,12 +185,12 @@ def test_what_is_malformed_is_one_clear_sentence_and_changes_nothing(
 
 
 def test_none_lifts_only_what_may_be_lifted() -> None:
-    assert check_limit("hourly", "none") == check_limit("in_flight", None) == "none"
-    assert check_limit("in_flight", 7.0) == "7"
-    assert check_limit("parse", "default") is None
-    assert check_limit("read", "5/1, 20/60") == "5/1,20/60"
+    assert parse_override("hourly", "none") == parse_override("in_flight", None) == "none"
+    assert parse_override("in_flight", 7.0) == "7"
+    assert parse_override("parse", "default") is None
+    assert parse_override("read", "5/1, 20/60") == "5/1,20/60"
     with pytest.raises(OrderRefused):
-        change({"upload": "none"}, "me")
+        prepare_overrides({"upload": "none"}, "me")
 
 
 def test_the_command_line_shows_and_sets(start_program: Callable[..., Program], tmp_path: Path) -> None:
@@ -245,11 +245,13 @@ def test_the_limiter_goes_by_the_databases_clock(monkeypatch: pytest.MonkeyPatch
             return cls.fromtimestamp(time.time() + 3600, tz)
 
     with state_of("postgresql", tmp_path):
-        pacer = Pacer(limits_of(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
-        assert isinstance(pacer.take(Route.CREATE, uuid4()), Taken)
+        pacer = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
+        assert isinstance(pacer.acquire(Route.CREATE, uuid4()), Granted)
         truth = server_now()
         for module in (models.db.database, models.ratelimit.limiter, models.ratelimit.permits):
             monkeypatch.setattr(module, "datetime", Fast, raising=False)
-        promised = Pacer(limits_of(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now).take(Route.CREATE, uuid4())
-        assert isinstance(promised, Promised)
+        promised = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now).acquire(
+            Route.CREATE, uuid4()
+        )
+        assert isinstance(promised, Scheduled)
         assert timedelta(seconds=50) < promised.at - truth < timedelta(seconds=200)

@@ -12,15 +12,15 @@ import dramatiq
 import pytest
 
 from actors.broker import EmbeddedBroker
-from actors.middleware.chain import around_actors
-from actors.recovery.in_doubt import recover
+from actors.middleware.chain import build_middleware
+from actors.recovery.in_doubt import recover_after_restart
 from domain.errors import StoreUnavailable
-from domain.ratelimit.policy import RENEW_EVERY_S, Limits, Route
+from domain.ratelimit.policy import RENEW_INTERVAL_S, Limits, Route
 from domain.settings import Rate
 from llamaparse.simulator import RunningSimulator
 from models.db.database import writing
 from models.ratelimit import limiter, permit_leases
-from models.ratelimit.limiter import Pacer, Taken
+from models.ratelimit.limiter import Granted, RateLimiter
 from models.service_tables import Slot
 from tests.support.database import KINDS, state_of
 from tests.support.waiting import until
@@ -33,13 +33,13 @@ class Processes:
 
     now: datetime = datetime(2026, 11, 24, 12, tzinfo=UTC)
 
-    def start(self) -> Pacer:
-        return Pacer(Limits(dict.fromkeys(Route, (Rate(1, 1),))), lambda: self.now)
+    def start(self) -> RateLimiter:
+        return RateLimiter(Limits(dict.fromkeys(Route, (Rate(1, 1),))), lambda: self.now)
 
     def may_call_after(self, seconds: float, route: Route = Route.UPLOAD) -> bool:
         """Whether another process may."""
         self.now += timedelta(seconds=seconds)
-        return isinstance(self.start().take(route, UUID(int=1)), Taken)
+        return isinstance(self.start().acquire(route, UUID(int=1)), Granted)
 
 
 @pytest.fixture(params=KINDS)
@@ -48,10 +48,10 @@ def processes(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Proces
         yield Processes()
 
 
-def begin_call(pacer: Pacer, route: Route = Route.UPLOAD) -> int:
-    taken = pacer.take(route, uuid4())
-    assert isinstance(taken, Taken)
-    return taken.slot_id
+def begin_call(pacer: RateLimiter, route: Route = Route.UPLOAD) -> int:
+    taken = pacer.acquire(route, uuid4())
+    assert isinstance(taken, Granted)
+    return taken.permit_id
 
 
 @pytest.mark.parametrize("route", Route)
@@ -65,7 +65,7 @@ def test_a_slow_call_counts_as_long_as_its_process_lives(processes: Processes) -
     slow = processes.start()
     begin_call(slow)
     for _ in range(30):
-        assert not processes.may_call_after(RENEW_EVERY_S)
+        assert not processes.may_call_after(RENEW_INTERVAL_S)
         slow.leases.renew()
     assert processes.may_call_after(16)
 
@@ -103,8 +103,8 @@ def test_a_running_worker_renews_its_slots_also_after_an_outage(
 
     monkeypatch.setattr(permit_leases, "writing", away_once)
     with state_of("postgresql", tmp_path), world_of(simulator, tmp_path) as world:
-        worker = dramatiq.Worker(EmbeddedBroker(middleware=around_actors(lambda: world.services)), worker_threads=1)
-        begin_call(world.services.pacer)
+        worker = dramatiq.Worker(EmbeddedBroker(middleware=build_middleware(lambda: world.services)), worker_threads=1)
+        begin_call(world.services.limiter)
         world.ahead += timedelta(seconds=1)
         worker.start()
         try:
@@ -116,7 +116,7 @@ def test_a_running_worker_renews_its_slots_also_after_an_outage(
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_only_process_waits_for_no_call_of_the_last(kind: str, simulator: RunningSimulator, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), world_of(simulator, tmp_path) as world:
-        pacer, holder = world.services.pacer, uuid4()
-        assert isinstance(Pacer(pacer.limits, world.now).take(Route.UPLOAD, holder), Taken)
-        recover(world.services)
-        assert isinstance(pacer.take(Route.UPLOAD, holder), Taken)
+        pacer, holder = world.services.limiter, uuid4()
+        assert isinstance(RateLimiter(pacer.limits, world.now).acquire(Route.UPLOAD, holder), Granted)
+        recover_after_restart(world.services)
+        assert isinstance(pacer.acquire(Route.UPLOAD, holder), Granted)

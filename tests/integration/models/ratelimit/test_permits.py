@@ -12,9 +12,9 @@ from domain.job.states import JobState
 from domain.ratelimit.policy import Limits, Outcome, Route
 from domain.settings import Rate
 from models.db.database import transaction
-from models.ratelimit.call_log import calls_for
-from models.ratelimit.limiter import TWICE, UNDER_WAY, Pacer, Promised, Taken
-from models.ratelimit.permits import StoredCalls, most_went_through
+from models.ratelimit.call_log import list_calls
+from models.ratelimit.limiter import DUPLICATE_DELAY, IN_PROGRESS, Granted, RateLimiter, Scheduled
+from models.ratelimit.permits import StoredCalls, count_busiest_window
 from models.service_tables import Slot
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
@@ -48,24 +48,27 @@ def test_each_rank_of_those_ahead_and_of_those_that_ended_is_told(kind: str, tmp
             ended(second - 20, second - 19)
         calls = StoredCalls(Route.CREATE, NOW)
         assert calls.ahead == 5
-        assert [calls.promised(rank) for rank in range(1, 6)] == [after(second) for second in (4, 3, 2, 1, 0)]
-        assert [calls.ended(rank) for rank in range(1, 7)] == [*(after(second) for second in range(-15, -20, -1)), None]
+        assert [calls.scheduled_at(rank) for rank in range(1, 6)] == [after(second) for second in (4, 3, 2, 1, 0)]
+        assert [calls.ended_at(rank) for rank in range(1, 7)] == [
+            *(after(second) for second in range(-15, -20, -1)),
+            None,
+        ]
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_most_that_went_through_is_a_whole_window_that_ended_not_long_ago(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), transaction():
-        assert most_went_through(Route.CREATE, WINDOW, NOW) == 0
+        assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 0
         for number in range(20):
             ended(-40 - number / 10, -39)
-        assert most_went_through(Route.CREATE, WINDOW, NOW) == 0, "long ago"
+        assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 0, "long ago"
         for start in (-11.0, -9.5, -9.0, -5.0):
             ended(start, start + 0.2)
         ended(-4.0, -0.1, "busy")
-        assert most_went_through(Route.CREATE, WINDOW, NOW) == 0, "nothing ended just now"
+        assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 0, "nothing ended just now"
         ended(-1.5, -1.4)
         ended(-1.2, -0.9)
-        assert most_went_through(Route.CREATE, WINDOW, NOW) == 5, "all that lie inside of ten seconds"
+        assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 5, "all that lie inside of ten seconds"
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -74,20 +77,20 @@ def test_three_calls_that_hang_hold_the_others_up_for_seconds(kind: str, tmp_pat
     now = NOW
     limits = Limits({route: (Rate(50, 10),) for route in Route})
     with state_of(kind, tmp_path):
-        pacer = Pacer(limits, lambda: now)
-        refused = pacer.take(Route.UPLOAD, uuid4())
-        assert isinstance(refused, Taken)
+        pacer = RateLimiter(limits, lambda: now)
+        refused = pacer.acquire(Route.UPLOAD, uuid4())
+        assert isinstance(refused, Granted)
         now += timedelta(seconds=1)
-        pacer.finish(refused.slot_id, Outcome.BUSY)
+        pacer.finish(refused.permit_id, Outcome.BUSY)
         now += timedelta(minutes=10)
-        taken = [pacer.take(Route.UPLOAD, uuid4()) for _ in range(3)]
-        assert all(isinstance(one, Taken) for one in taken)
+        taken = [pacer.acquire(Route.UPLOAD, uuid4()) for _ in range(3)]
+        assert all(isinstance(one, Granted) for one in taken)
         holder = uuid4()
-        waits = pacer.take(Route.UPLOAD, holder)
-        assert isinstance(waits, Promised)
+        waits = pacer.acquire(Route.UPLOAD, holder)
+        assert isinstance(waits, Scheduled)
         assert "1 per 10 s" in waits.why, "the rate learned from the 429"
         now += timedelta(seconds=25)
-        assert isinstance(pacer.take(Route.UPLOAD, holder), Taken)
+        assert isinstance(pacer.acquire(Route.UPLOAD, holder), Granted)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -95,17 +98,17 @@ def test_a_job_s_calls_stay_on_record_when_no_window_counts_them(kind: str, tmp_
     """For its story; the limiter's own table stays small."""
     now, job_id = NOW, uuid4()
     with state_of(kind, tmp_path):
-        pacer = Pacer(Limits({route: (Rate(50, 10),) for route in Route}), lambda: now)
+        pacer = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: now)
         for holder in (job_id, None):
-            taken = pacer.take(Route.READ, uuid4(), holder)
-            assert isinstance(taken, Taken)
+            taken = pacer.acquire(Route.READ, uuid4(), holder)
+            assert isinstance(taken, Granted)
             now += timedelta(seconds=1)
-            pacer.finish(taken.slot_id)
+            pacer.finish(taken.permit_id)
         for minutes, slots in ((50, 3), (20, 2)):
             now += timedelta(minutes=minutes)
-            assert isinstance(pacer.take(Route.READ, uuid4()), Taken)
+            assert isinstance(pacer.acquire(Route.READ, uuid4()), Granted)
             assert Slot.select().count() == slots
-            [call] = calls_for(job_id)
+            [call] = list_calls(job_id)
             assert (call.route, call.used_at, call.done_at, call.outcome) == (Route.READ, NOW, after(1), "ok")
 
 
@@ -116,8 +119,8 @@ def test_what_an_ended_job_cost_is_not_asked_twice_at_once(kind: str, tmp_path: 
         end(job, JobState.RECEIVED, JobState.CANCELLED)
         attempt = attempt_of(job, 3000, NOW)
         Attempt.update(due_at=NOW).execute()
-        pacer = Pacer(Limits({route: (Rate(50, 10),) for route in Route}), lambda: NOW)
-        first = pacer.take(Route.READ, holder, job.job_id)
-        assert isinstance(first, Taken)
-        assert pacer.take(Route.READ, holder, job.job_id) == Promised(NOW + TWICE, UNDER_WAY)
-        assert Attempt.get_by_id(attempt.attempt_id).due_at == NOW + TWICE
+        pacer = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: NOW)
+        first = pacer.acquire(Route.READ, holder, job.job_id)
+        assert isinstance(first, Granted)
+        assert pacer.acquire(Route.READ, holder, job.job_id) == Scheduled(NOW + DUPLICATE_DELAY, IN_PROGRESS)
+        assert Attempt.get_by_id(attempt.attempt_id).due_at == NOW + DUPLICATE_DELAY

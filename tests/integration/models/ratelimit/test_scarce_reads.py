@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from actors.middleware.limited_client import PacedClient
+from actors.middleware.limited_client import LimitedClient
 from actors.scheduler.loop import sweep
 from domain.job.states import AttemptState
 from domain.wire.messages import EventMessage
 from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts, records
-from models.recovery.webhook_hints import remember
+from models.recovery.webhook_hints import record_hint
 from tests.support.database import state_of
 from tests.support.orphan_jobs import letters
 from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing
@@ -33,13 +33,13 @@ def test_a_question_after_listings_waits_for_its_slot_as_their_pages_do(
 
         world.faults(create_500_before=1)
         (job,) = letters(world, 1)
-        remember(attempts.attempts_of(job.job_id), "pjb-nobodys")
+        record_hint(attempts.for_job(job.job_id), "pjb-nobodys")
         world.ahead += timedelta(minutes=20)
         with working(world) as worker:
-            assert isinstance(worker.services.provider, PacedClient)
+            assert isinstance(worker.services.provider, LimitedClient)
             worker.services.provider.sleep = sleep
             worker.handle("search_in_doubt", job.job_id)
-        assert attempts.attempts_of(job.job_id)[0].state == AttemptState.NEVER_MADE
+        assert attempts.for_job(job.job_id)[0].state == AttemptState.NEVER_MADE
 
 
 def test_a_result_is_asked_for_before_what_an_earlier_attempt_cost(world: World, hands: Hands) -> None:
@@ -52,7 +52,7 @@ def test_a_result_is_asked_for_before_what_an_earlier_attempt_cost(world: World,
     world.handle_event(EventMessage(job_id=job.job_id))
     world.drain()
     world.settle_simulator()
-    first, second = attempts.attempts_of(job.job_id)
+    first, second = attempts.for_job(job.job_id)
     asked = list[str]()
     hands.ask = lambda each: asked.append(each.path)
     world.handle_event(EventMessage(job_id=job.job_id))
@@ -76,7 +76,7 @@ def test_a_cost_is_not_assumed_for_want_of_a_slot(world: World, hands: Hands) ->
     world.ahead += timedelta(minutes=10)
     sweep(world.services)
     world.drain()
-    assert [(attempt.billed, attempt.assumed) for attempt in attempts.attempts_of(job.job_id)] == [(3000, False)]
+    assert [(attempt.billed, attempt.assumed) for attempt in attempts.for_job(job.job_id)] == [(3000, False)]
 
 
 @pytest.mark.parametrize("poll_s", [5000, 8000], ids=["the second", "the first"])
@@ -90,6 +90,6 @@ def test_rare_polls_do_not_miss_the_time_in_which_a_stuck_job_is_sent_again(worl
         world.ahead += due_at - world.now()
         sweep(world.services)
         world.drain()
-        if len(attempts.attempts_of(job.job_id)) > 1:
+        if len(attempts.for_job(job.job_id)) > 1:
             break
-    assert [attempt.state for attempt in attempts.attempts_of(job.job_id)] == ["cancelled", "sent"]
+    assert [attempt.state for attempt in attempts.for_job(job.job_id)] == ["cancelled", "sent"]

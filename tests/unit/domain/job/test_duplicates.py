@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from domain.job.duplicates import order_mark, work_key, work_key_under
+from domain.job.duplicates import submission_tag, work_key, work_key_for
 from domain.settings import read_settings
 
 BYTES = "0" * 64
@@ -15,7 +15,7 @@ SAID: dict[str, Any] = {
     "filename": "a.pdf",
     "tier": "fast",
     "options": {"b": 1, "a": {"y": 1, "x": 2}},
-    "place": "https://one",
+    "base_url": "https://one",
     "tenant": "acme",
 }
 WORK, MARK = "677802bca0cd05cfcfcb7616360b75ba795a51cdd10253dfb7e917f960ada0c0", "b941626c61cefc5c7d2b57839ca80273"
@@ -24,7 +24,7 @@ OTHERS: list[dict[str, Any]] = [
     {"filename": "a.txt"},
     {"tier": "agentic"},
     {"options": {}},
-    {"place": "https://two"},
+    {"base_url": "https://two"},
     {"tenant": "globex"},
     {"tenant": None},
 ]
@@ -34,14 +34,14 @@ def test_the_same_work_has_the_same_key() -> None:
     """A fixed one: a result is found again after an upgrade."""
     same = {"filename": "other.PDF", "options": {"a": {"x": 2, "y": 1}, "b": 1}}
     assert work_key(**SAID) == work_key(**SAID | same) == WORK
-    assert order_mark(*(SAID[name] for name in SAID if name != "place")) == MARK
+    assert submission_tag(*(SAID[name] for name in SAID if name != "base_url")) == MARK
 
 
 @pytest.mark.parametrize("other", OTHERS, ids=str)
 def test_other_work_has_another_key(other: dict[str, Any]) -> None:
     assert work_key(**SAID | other) not in {WORK, None}
-    if "place" not in other:
-        assert order_mark(*((SAID | other)[name] for name in SAID if name != "place")) != MARK
+    if "base_url" not in other:
+        assert submission_tag(*((SAID | other)[name] for name in SAID if name != "base_url")) != MARK
 
 
 @pytest.mark.parametrize("said", [{"version": "latest"}, {"version": None}, {"disable_cache": False}], ids=str)
@@ -58,7 +58,7 @@ def test_who_wants_it_anew_gets_it_anew() -> None:
 
 def test_an_installation_says_what_is_shared() -> None:
     def key(tenant: str, **said: str) -> str | None:
-        return work_key_under(read_settings(said, None), BYTES, "a.pdf", "fast", {}, tenant)
+        return work_key_for(read_settings(said, None), BYTES, "a.pdf", "fast", {}, tenant)
 
     assert key("acme") != key("globex")
     shared = {"PARSEGATE_REUSE_ACROSS_TENANTS": "true"}

@@ -9,7 +9,7 @@ from llama_cloud.types import ParsingLanguages, parsing_create_params
 
 from domain.errors import OrderRefused
 from domain.job.options import LANGUAGES, OPTIONS_SCHEMA, UNPRICED, check_options
-from domain.money.prices import LATEST, parse_prices, prices_at
+from domain.money.prices import LATEST_PRICES, parse_prices, prices_at
 from domain.money.pricing import has_mixed_prices, price, price_counted
 
 RULES = "processing_options.auto_mode_configuration"
@@ -111,12 +111,12 @@ def test_a_free_option_is_accepted_at_the_tier_price(path: str, value: Any) -> N
 )
 def test_a_mixed_bill_is_priced_at_its_ceiling(processing: dict[str, Any], setting: str, credits: int) -> None:
     options = {"processing_options": processing}
-    assert price(1, "agentic", options, prices_at(LATEST.since, parse_prices(setting))).amount == credits * 1000
+    assert price(1, "agentic", options, prices_at(LATEST_PRICES.since, parse_prices(setting))).amount == credits * 1000
     assert has_mixed_prices(options)
 
 
 def test_a_job_accepted_under_older_rules_still_has_a_price() -> None:
-    assert price_counted(2, "fast", {"crop_box": {"top": 7}}, LATEST).amount == 2000
+    assert price_counted(2, "fast", {"crop_box": {"top": 7}}, LATEST_PRICES).amount == 2000
 
 
 def test_every_processing_option_and_language_of_the_sdk_is_known() -> None:

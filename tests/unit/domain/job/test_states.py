@@ -6,7 +6,7 @@ from itertools import product
 
 import pytest
 
-from domain.job.states import ATTEMPT_FINAL, FINAL, STATUS_003, STEPS, AttemptState, JobState, may_step
+from domain.job.states import ATTEMPT_FINAL, FINAL, JOB_TRANSITIONS, STATUS_003, AttemptState, JobState, can_transition
 
 DRAWN = """
 received reserved deferred rejected
@@ -23,13 +23,15 @@ def test_only_the_drawn_steps_are_taken() -> None:
     """And whatever is not final may fail or be cancelled."""
     drawn = {(before, after) for before, *rest in map(str.split, DRAWN.strip().splitlines()) for after in rest}
     drawn |= {(before, end) for before, _ in drawn for end in ("failed", "cancelled")}
-    taken = {(before.value, after.value) for before, after in product(JobState, repeat=2) if may_step(before, after)}
+    taken = {
+        (before.value, after.value) for before, after in product(JobState, repeat=2) if can_transition(before, after)
+    }
     assert taken == drawn
 
 
 @pytest.mark.parametrize("state", sorted(FINAL))
 def test_nothing_leaves_an_end(state: JobState) -> None:
-    assert not STEPS[state]
+    assert not JOB_TRANSITIONS[state]
 
 
 def test_every_state_has_its_older_name() -> None:

@@ -10,17 +10,17 @@ from pydantic import ValidationError
 
 from domain.job.submission import (
     DEFAULT_TENANT,
+    MAX_CALLBACK_BYTES,
     MAX_NAME,
-    MOST_CALLBACK,
-    MOST_OPTIONS,
-    NOBODY,
-    Order,
+    MAX_OPTIONS_BYTES,
+    NO_USER,
+    Submission,
+    describe_size_limit,
     extension,
     pages_path,
     parsed_path,
     raw_path,
     safe_filename,
-    size_limit,
 )
 from domain.settings import Mode
 
@@ -30,23 +30,23 @@ USER = UUID("11111111-2222-4333-8444-666666666666")
 FINGERPRINT = "bd9fae25c4af5aaf328bb58c6cd54a65dab4fa1d4440de50c74f231b021e7a13"
 
 
-def order(**said: Any) -> Order:
-    return Order.model_validate({"document_id": DOCUMENT, "source": "file:///srv/a.pdf", **said})
+def order(**said: Any) -> Submission:
+    return Submission.model_validate({"document_id": DOCUMENT, "source": "file:///srv/a.pdf", **said})
 
 
 def test_an_order_names_its_document_and_the_rest_is_usual() -> None:
     bare = order()
-    assert (bare.user_id, bare.tenant, bare.tier, bare.priority) == (NOBODY, DEFAULT_TENANT, "cost_effective", 0)
+    assert (bare.user_id, bare.tenant, bare.tier, bare.priority) == (NO_USER, DEFAULT_TENANT, "cost_effective", 0)
     assert (bare.options, bare.tags, bare.mode, bare.callback_url) == ({}, (), None, None)
-    assert (str(NOBODY), DEFAULT_TENANT) == ("00000000-0000-0000-0000-000000000000", "default")
+    assert (str(NO_USER), DEFAULT_TENANT) == ("00000000-0000-0000-0000-000000000000", "default")
 
 
 @pytest.mark.parametrize(
     ("said", "where", "why"),
     [
         ({"options": {"a": 1j}}, "options", "TypeError"),
-        ({"options": {"a": "x" * MOST_OPTIONS}}, "options", "65,536"),
-        ({"callback_url": "é" * MOST_CALLBACK}, "callback_url", "2000"),
+        ({"options": {"a": "x" * MAX_OPTIONS_BYTES}}, "options", "65,536"),
+        ({"callback_url": "é" * MAX_CALLBACK_BYTES}, "callback_url", "2000"),
         ({"callback_url": "webhook:1"}, "callback_url", "https://"),
         ({"tags": ["a"] * 21}, "tags", "20"),
         ({"priority": 101}, "priority", "100"),
@@ -66,8 +66,8 @@ def test_what_an_order_may_not_say(said: dict[str, Any], where: str, why: str) -
 
 
 def test_what_just_fits_is_let_in() -> None:
-    options = {"a": "x" * (MOST_OPTIONS - len('{"a": ""}'))}
-    url = "HTTP://" + "x" * (MOST_CALLBACK - len("http://"))
+    options = {"a": "x" * (MAX_OPTIONS_BYTES - len('{"a": ""}'))}
+    url = "HTTP://" + "x" * (MAX_CALLBACK_BYTES - len("http://"))
     full = order(options=options, callback_url=url, tags=["a"] * 20, priority=100)
     assert (full.options, full.callback_url, len(full.tags)) == (options, url, 20)
 
@@ -132,6 +132,6 @@ def test_files_lie_where_the_older_pipeline_had_them() -> None:
 
 
 def test_a_limit_is_said_in_the_unit_it_was_set_in() -> None:
-    assert "1,512 MB" in size_limit(1_512_000_000)
-    assert "1,500 bytes" in size_limit(1500)
-    assert "PARSEGATE_MAX_FILE_MB" in size_limit(1500)
+    assert "1,512 MB" in describe_size_limit(1_512_000_000)
+    assert "1,500 bytes" in describe_size_limit(1500)
+    assert "PARSEGATE_MAX_FILE_MB" in describe_size_limit(1500)

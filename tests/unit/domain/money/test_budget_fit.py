@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from domain.money import budget_fit
 from domain.money.amounts import Millicredits
-from domain.money.budget_fit import Fit, Room, fit_all
+from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
 from domain.money.budgets import GLOBAL_DAY, Period, parse_budget_key, window_at
 
 ZONE = ZoneInfo("Europe/Berlin")
@@ -23,15 +23,15 @@ TENANT_MONTH = parse_budget_key("tenant:acme/month")
 UPLOADS = parse_budget_key("token:uploads/day")
 
 
-def day(amount: int, taken: int = 0, extra: int = 0, until: datetime | None = None) -> Room:
-    return Room(GLOBAL_DAY, Millicredits(amount), Millicredits(taken), Millicredits(extra), until)
+def day(amount: int, taken: int = 0, extra: int = 0, until: datetime | None = None) -> BudgetCapacity:
+    return BudgetCapacity(GLOBAL_DAY, Millicredits(amount), Millicredits(taken), Millicredits(extra), until)
 
 
-def month(amount: int, taken: int = 0) -> Room:
-    return Room(TENANT_MONTH, Millicredits(amount), Millicredits(taken))
+def month(amount: int, taken: int = 0) -> BudgetCapacity:
+    return BudgetCapacity(TENANT_MONTH, Millicredits(amount), Millicredits(taken))
 
 
-def fits(amounts: list[int], *rooms: Room) -> list[Fit]:
+def fits(amounts: list[int], *rooms: BudgetCapacity) -> list[Fit]:
     return fit_all([Millicredits(amount) for amount in amounts], rooms, now=NOW, zone=ZONE)
 
 
@@ -68,7 +68,7 @@ def test_what_costs_more_than_a_whole_window_never_starts() -> None:
 
 
 def test_one_looks_ahead_only_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(budget_fit, "FURTHEST", timedelta(days=1))
+    monkeypatch.setattr(budget_fit, "HORIZON", timedelta(days=1))
     *near, far = fits([10_000] * 3, day(10_000))
     assert [fit.starts_at for fit in near] == [NOW, TOMORROW]
     assert (far.fits, far.starts_at, bool(far.reason)) == (False, None, True)
@@ -105,7 +105,7 @@ def test_a_budget_lowered_below_what_is_spent_lets_nothing_new_start() -> None:
 
 
 def test_a_tokens_budget_is_named_without_its_numbers() -> None:
-    later, never = fits([4000, 10_001], Room(UPLOADS, Millicredits(10_000), Millicredits(9000)))
+    later, never = fits([4000, 10_001], BudgetCapacity(UPLOADS, Millicredits(10_000), Millicredits(9000)))
     assert (dollars(later), dollars(never)) == (["$0.005"], ["$0.01"]), "only the document's own cost"
     for fit in (later, never):
         assert "uploads" in fit.reason

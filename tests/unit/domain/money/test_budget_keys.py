@@ -12,11 +12,11 @@ from domain.errors import OrderRefused
 from domain.money.budgets import (
     GLOBAL_DAY,
     Period,
-    applicable,
-    hours_of,
+    applicable_budgets,
+    hour_starts,
     parse_budget_key,
     parse_limit,
-    reached,
+    reached_thresholds,
     window_at,
 )
 
@@ -38,7 +38,7 @@ USER = UUID("11111111-2222-4333-8444-555555555555")
 def test_a_budget_has_a_name_and_words(text: str, full: str, named: list[str]) -> None:
     key = parse_budget_key(text)
     assert str(key) == full
-    assert set(named) <= set(key.words.split())
+    assert set(named) <= set(key.description.split())
     assert parse_budget_key(full) == key
     assert key.is_private == text.startswith("token:")
 
@@ -61,7 +61,7 @@ def test_a_user_is_no_name() -> None:
 
 
 def test_an_order_must_fit_into_all_that_apply_always_in_one_order() -> None:
-    by_message = [str(key) for key in applicable("acme", USER, None)]
+    by_message = [str(key) for key in applicable_budgets("acme", USER, None)]
     assert by_message == [
         "global/day",
         "global/month",
@@ -70,7 +70,7 @@ def test_an_order_must_fit_into_all_that_apply_always_in_one_order() -> None:
         f"user:{USER}/day",
         f"user:{USER}/month",
     ]
-    by_token = [str(key) for key in applicable("acme", USER, "uploads")]
+    by_token = [str(key) for key in applicable_budgets("acme", USER, "uploads")]
     assert by_token == sorted([*by_message, "token:uploads/day", "token:uploads/month"])
 
 
@@ -111,16 +111,16 @@ def test_what_is_no_limit_is_refused(text: str, hint: str) -> None:
 
 
 def test_a_threshold_is_reached_exactly() -> None:
-    assert reached([50, 80, 100], 499, 1000) == []
-    assert reached([50, 80, 100], 500, 1000) == [50]
-    assert reached([50, 80, 100], 1000, 1000) == [50, 80, 100]
+    assert reached_thresholds([50, 80, 100], 499, 1000) == []
+    assert reached_thresholds([50, 80, 100], 500, 1000) == [50]
+    assert reached_thresholds([50, 80, 100], 1000, 1000) == [50, 80, 100]
 
 
 @pytest.mark.parametrize(("day", "hours"), [(24, 24), (25, 25)])
 def test_a_day_has_its_hours(day: int, hours: int) -> None:
     """The 25th of October 2026 is an hour longer in Berlin."""
     window = window_at(Period.DAY, datetime(2026, 10, day, 12, tzinfo=UTC), ZoneInfo("Europe/Berlin"))
-    found = hours_of(window)
+    found = hour_starts(window)
     assert (len(found), found[0]) == (hours, window.starts_at)
     assert found[-1] + timedelta(hours=1) == window.ends_at
 

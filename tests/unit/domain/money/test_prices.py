@@ -12,14 +12,14 @@ from hypothesis import strategies as st
 from domain.errors import BadSetting
 from domain.money.prices import (
     HIGH_CONFIDENCE,
-    LATEST,
+    LATEST_PRICES,
     PROVIDER_LISTS,
     TIER_NAMES,
     Override,
     Prices,
-    dollar_days,
     parse_prices,
     parse_usd_per_credit,
+    price_change_days,
     prices_at,
 )
 from domain.money.pricing import price
@@ -44,8 +44,13 @@ def test_the_first_list_holds_from_the_beginning() -> None:
 
 
 def test_the_providers_prices() -> None:
-    assert dict(LATEST.tiers) == {"fast": 1000, "cost_effective": 3000, "agentic": 10_000, "agentic_plus": 45_000}
-    assert (LATEST.high_confidence, LATEST.usd_per_credit) == (5000, Decimal("0.00125"))
+    assert dict(LATEST_PRICES.tiers) == {
+        "fast": 1000,
+        "cost_effective": 3000,
+        "agentic": 10_000,
+        "agentic_plus": 45_000,
+    }
+    assert (LATEST_PRICES.high_confidence, LATEST_PRICES.usd_per_credit) == (5000, Decimal("0.00125"))
 
 
 @given(st.lists(overrides(), max_size=5), overrides(), days)
@@ -58,7 +63,7 @@ def test_a_later_price_does_not_rewrite_history(known: list[Override], later: Ov
 def test_what_is_not_named_stays_the_providers(changes: list[Override], day: date) -> None:
     prices = prices_at(day, changes)
     in_force = [change for change in changes if change.since <= day]
-    for tier, amount in LATEST.tiers.items():
+    for tier, amount in LATEST_PRICES.tiers.items():
         if not any(tier in change.credits for change in in_force):
             assert prices.tiers[tier] == amount
     assert set(prices.tiers) == set(TIER_NAMES)
@@ -68,18 +73,23 @@ def test_what_is_not_named_stays_the_providers(changes: list[Override], day: dat
 @given(st.lists(overrides(), max_size=5), days, days)
 def test_between_dollar_days_a_credit_costs_the_same(changes: list[Override], first: date, second: date) -> None:
     first, second = min(first, second), max(first, second)
-    if not any(first < day <= second for day in dollar_days(changes)):
+    if not any(first < day <= second for day in price_change_days(changes)):
         assert prices_at(first, changes).usd_per_credit == prices_at(second, changes).usd_per_credit
 
 
 def test_a_new_list_of_the_provider_holds_from_its_day() -> None:
-    newer = Prices(DAY, {**LATEST.tiers, "fast": LATEST.tiers["agentic"]}, LATEST.high_confidence, Decimal("0.002"))
+    newer = Prices(
+        DAY,
+        {**LATEST_PRICES.tiers, "fast": LATEST_PRICES.tiers["agentic"]},
+        LATEST_PRICES.high_confidence,
+        Decimal("0.002"),
+    )
     lists = [*PROVIDER_LISTS, newer]
-    assert prices_at(DAY - timedelta(days=1), lists=lists) == LATEST
+    assert prices_at(DAY - timedelta(days=1), lists=lists) == LATEST_PRICES
     assert prices_at(DAY, lists=lists) == newer
     own = parse_prices("fast=2")
     assert prices_at(DAY, own, lists).tiers["fast"] == 2000, "settings go on top"
-    assert dollar_days(lists=lists) == [DAY]
+    assert price_change_days(lists=lists) == [DAY]
 
 
 @given(st.lists(overrides(since=st.just(date.min) | days), min_size=1, max_size=4, unique_by=lambda one: one.since))
@@ -107,8 +117,8 @@ def test_settings_may_name_the_day() -> None:
     after = settings.prices_at(datetime(2026, 11, 24, 23, 0, tzinfo=UTC))
     assert (before.tiers["fast"], before.high_confidence, before.usd_per_credit) == (1500, 4000, Decimal("0.00125"))
     assert (after.tiers["fast"], after.high_confidence, after.usd_per_credit) == (2000, 4000, Decimal("0.0015"))
-    assert settings.dollar_days == [date(2026, 11, 25)]
-    assert read_settings({}, None).prices_on(DAY) == LATEST
+    assert settings.price_change_days == [date(2026, 11, 25)]
+    assert read_settings({}, None).prices_on(DAY) == LATEST_PRICES
 
 
 def test_a_fraction_of_a_credit_is_priced_to_the_millicredit() -> None:

@@ -13,14 +13,14 @@ from domain.errors import OrderRefused
 from domain.money.amounts import (
     Millicredits,
     format_credits,
+    format_credits_with_unit,
     format_usd,
     from_credits,
     from_usd,
-    name_credits,
     to_credits,
     to_usd,
 )
-from domain.money.prices import LATEST
+from domain.money.prices import LATEST_PRICES
 from domain.money.pricing import (
     TIERS,
     Quote,
@@ -106,7 +106,7 @@ def test_what_costs_nothing_is_let_through() -> None:
 
 def test_what_was_counted_is_not_cut_again() -> None:
     """A document of ten pages of which three were asked for was counted as three."""
-    assert price_counted(3, "fast", {"page_ranges": {"target_pages": "8-10"}}, LATEST).amount == 3000
+    assert price_counted(3, "fast", {"page_ranges": {"target_pages": "8-10"}}, LATEST_PRICES).amount == 3000
 
 
 def test_an_unknown_tier_is_refused() -> None:
@@ -160,7 +160,7 @@ def test_a_fraction_of_a_millicredit_is_held_in_full_and_never_granted() -> None
     assert from_credits("0.0001") == 1
     assert from_usd(Decimal("0.0000019")) == 1
     assert (format_credits(1_234_500), format_usd(to_usd(3000))) == ("1,234.5", "$0.00375")
-    assert [name_credits(amount) for amount in (1000, 500, 0, 1_000_000)] == [
+    assert [format_credits_with_unit(amount) for amount in (1000, 500, 0, 1_000_000)] == [
         "1 credit",
         "0.5 credits",
         "0 credits",

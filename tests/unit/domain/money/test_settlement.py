@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from domain.money.amounts import Millicredits
-from domain.money.prices import LATEST
-from domain.money.settlement import Bill, DriftKind, judge_bill
+from domain.money.prices import LATEST_PRICES
+from domain.money.settlement import Bill, DriftKind, decide_settlement
 
-TIERS = LATEST.tiers.values()
+TIERS = LATEST_PRICES.tiers.values()
 HELD, PAGE = Millicredits(30_000), Millicredits(10_000)
 
 
@@ -35,7 +35,7 @@ def bill(told: int | None, pages: int | None = 3, *, cached: bool = False, price
     ],
 )
 def test_a_bill_is_judged(said: Bill, amount: int, assumed: bool, drift: DriftKind | None) -> None:
-    settled = judge_bill(said, reserved=HELD, page_price=PAGE, overdue=False, tier_prices=TIERS)
+    settled = decide_settlement(said, reserved=HELD, page_price=PAGE, overdue=False, tier_prices=TIERS)
     assert settled is not None
     assert (settled.amount, settled.assumed, settled.drift) == (amount, assumed, drift)
 
@@ -43,7 +43,9 @@ def test_a_bill_is_judged(said: Bill, amount: int, assumed: bool, drift: DriftKi
 def test_the_tier_is_told_by_the_prices_of_the_order() -> None:
     """A price list of one's own: 9 credits are another tier's three pages at three credits, or at four nobody's."""
     wrong, odd = (
-        judge_bill(bill(9_000), reserved=HELD, page_price=PAGE, overdue=False, tier_prices=[Millicredits(amount), PAGE])
+        decide_settlement(
+            bill(9_000), reserved=HELD, page_price=PAGE, overdue=False, tier_prices=[Millicredits(amount), PAGE]
+        )
         for amount in (3_000, 4_000)
     )
     assert wrong is not None
@@ -52,7 +54,7 @@ def test_the_tier_is_told_by_the_prices_of_the_order() -> None:
 
 
 def test_who_is_not_told_waits_and_assumes_in_the_end() -> None:
-    assert judge_bill(bill(None), reserved=HELD, page_price=PAGE, overdue=False, tier_prices=TIERS) is None
-    settled = judge_bill(bill(None), reserved=HELD, page_price=PAGE, overdue=True, tier_prices=TIERS)
+    assert decide_settlement(bill(None), reserved=HELD, page_price=PAGE, overdue=False, tier_prices=TIERS) is None
+    settled = decide_settlement(bill(None), reserved=HELD, page_price=PAGE, overdue=True, tier_prices=TIERS)
     assert settled is not None
     assert (settled.amount, settled.assumed, settled.drift) == (HELD, True, DriftKind.NEVER_TOLD)

@@ -10,7 +10,14 @@ from typing import Any
 import pytest
 
 from domain.errors import NotFound
-from domain.wire.dead_letters import MOST_HEADERS, MOST_SHOWN, REASON_HEADER, queue_of, read_dead_letter, texts_of
+from domain.wire.dead_letters import (
+    MAX_HEADERS,
+    MAX_SHOWN_CHARS,
+    REASON_HEADER,
+    dead_letter_queue,
+    read_dead_letter,
+    string_headers,
+)
 from domain.wire.messages import Message
 
 DIED = datetime(2026, 12, 1, 8, tzinfo=UTC)
@@ -26,12 +33,12 @@ def test_headers_that_can_not_be_written_again_are_left_out() -> None:
     """Senders write any: names that are no UTF-8, numbers that AMQP has no room for, texts as long as a frame."""
     odd: dict[Any, Any] = {b"\xff": "x", "number": 10**300, "long": "x" * 100_000, "x-death": 7, "job_id": "a"}
     assert read_dead_letter("submit", b"{}", odd).headers == {"job_id": "a"}
-    assert len(texts_of({str(number): "" for number in range(1000)})) == MOST_HEADERS
+    assert len(string_headers({str(number): "" for number in range(1000)})) == MAX_HEADERS
 
 
 def test_a_long_word_is_shown_at_once() -> None:
     began = time.process_time()
-    assert read_dead_letter("submit", b"a" * 1_000_000, {}).shown_body()
+    assert read_dead_letter("submit", b"a" * 1_000_000, {}).redacted_body()
     assert time.process_time() - began < 5
 
 
@@ -55,13 +62,13 @@ def test_an_id_tells_messages_and_reasons_apart_and_begins_with_the_queue() -> N
     ids = [read_dead_letter("budget-check", body.encode(), {REASON_HEADER: why}).letter_id for body, why in said]
     assert ids[0] == ids[1]
     assert len(set(ids)) == 3
-    assert {queue_of(letter_id) for letter_id in ids} == {"budget-check"}
+    assert {dead_letter_queue(letter_id) for letter_id in ids} == {"budget-check"}
 
 
 @pytest.mark.parametrize("letter_id", ["", "submit", "nowhere-0123", "submit.XQ-0123", "\0"])
 def test_what_is_no_id_names_no_queue(letter_id: str) -> None:
     with pytest.raises(NotFound):
-        queue_of(letter_id)
+        dead_letter_queue(letter_id)
 
 
 SIGNED = "https://user:hush@files.example/a b.pdf?X-Signature=hush&x=1#hush"
@@ -77,7 +84,7 @@ SIGNED = "https://user:hush@files.example/a b.pdf?X-Signature=hush&x=1#hush"
     ],
 )
 def test_a_body_is_shown_without_what_may_be_a_secret(body: bytes) -> None:
-    shown = read_dead_letter("submit", body, {}).shown_body()
+    shown = read_dead_letter("submit", body, {}).redacted_body()
     assert "files.example/a b.pdf" in shown
     assert "hush" not in shown
 
@@ -103,10 +110,10 @@ def test_a_death_without_a_word_is_unknown() -> None:
 
 def test_people_see_a_body_in_lines_and_not_all_of_a_long_one() -> None:
     said = {"source": "https://u:hush@a/b?c", "tags": ["ftp://a?b"], "priority": 1, "name": "Größe"}
-    shown = read_dead_letter("submit", json.dumps(said).encode(), {}).shown_body()
+    shown = read_dead_letter("submit", json.dumps(said).encode(), {}).redacted_body()
     told = said | {"source": "https://u:********@a/b?********", "tags": ["ftp://a?********"]}
     assert shown == json.dumps(told, indent=2, ensure_ascii=False)
-    assert len(read_dead_letter("submit", b"x" * 100_000, {}).shown_body()) == MOST_SHOWN
+    assert len(read_dead_letter("submit", b"x" * 100_000, {}).redacted_body()) == MAX_SHOWN_CHARS
 
 
 def test_only_what_would_be_let_in_is_a_message() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from uuid import UUID, uuid4, uuid5
 
-from domain.wire.events import EventType, cloud_event, encode
+from domain.wire.events import EventType, cloud_event, encode_event
 
 NOW = datetime(2026, 12, 17, tzinfo=UTC)
 
@@ -33,4 +33,4 @@ def test_an_event_is_a_cloud_event() -> None:
         "datacontenttype": "application/json",
         "data": {"correlation_id": made[0]["id"], "pages": 1},
     }
-    assert encode({"a": "é", "b": 1}) == '{"a":"é","b":1}'
+    assert encode_event({"a": "é", "b": 1}) == '{"a":"é","b":1}'

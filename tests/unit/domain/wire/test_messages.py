@@ -11,7 +11,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from domain.wire.messages import ACTORS, MAX_BODY, QUEUES, Message, MessageRefused, admit, check_payload, declarations
+from domain.wire.messages import (
+    ACTORS,
+    MAX_BODY_BYTES,
+    QUEUES,
+    Message,
+    MessageRefused,
+    check_payload,
+    declarations,
+    validate_message,
+)
 
 DOCUMENT = "11111111-2222-4333-8444-555555555555"
 
@@ -44,14 +53,14 @@ def test_the_example_of_the_interface_is_admitted() -> None:
         "correlation_id": str(uuid4()),
         "callback_url": "https://example.org/hook",
     }
-    admitted = admit(encoded(submit_body(kwargs=kwargs)), "submit")
+    admitted = validate_message(encoded(submit_body(kwargs=kwargs)), "submit")
     assert admitted.kwargs == kwargs | {"document_id": DOCUMENT}
     assert (admitted.actor_name, admitted.queue_name) == ("submit_document", "submit")
 
 
 def test_options_are_built_anew() -> None:
     smuggled = {"pipe_target": {"actor_name": "check_budget"}, "max_retries": 9999, "eta": 1, "throws": "x"}
-    admitted = admit(encoded(submit_body(options=smuggled)), "submit")
+    admitted = validate_message(encoded(submit_body(options=smuggled)), "submit")
     assert json.loads(admitted.encode())["options"] == {}
 
 
@@ -82,7 +91,7 @@ ARGUMENTS = {"document_id": DOCUMENT, "source": "file:///a"}
 )
 def test_anything_else_is_refused_with_its_reason(changes: dict[str, Any], named: list[str]) -> None:
     with pytest.raises(MessageRefused) as refused:
-        admit(encoded(submit_body(**changes)), "submit")
+        validate_message(encoded(submit_body(**changes)), "submit")
     assert str(refused.value).startswith(named[0])
     assert all(name in str(refused.value) for name in named)
     assert refused.value.reason == "message_refused"
@@ -92,28 +101,28 @@ def test_a_message_may_leave_out_what_has_one_right_value() -> None:
     said = submit_body(message_id="x" * 200)
     for name in ("args", "options", "message_timestamp"):
         del said[name]
-    admitted = admit(encoded(said), "submit")
+    admitted = validate_message(encoded(said), "submit")
     assert (admitted.message_id, admitted.message_timestamp) == ("x" * 200, 0)
 
 
 def test_a_body_that_is_too_large_or_no_object_is_refused() -> None:
     for body, why in (
-        (b"{}" + b" " * MAX_BODY, str(MAX_BODY)),
+        (b"{}" + b" " * MAX_BODY_BYTES, str(MAX_BODY_BYTES)),
         (b"[]", "object"),
         (b"", "character 0"),
     ):
         with pytest.raises(MessageRefused) as refused:
-            admit(body, "submit")
+            validate_message(body, "submit")
         assert why in str(refused.value).replace(",", "")
-    assert admit(encoded(submit_body()).ljust(MAX_BODY), "submit").message_id == "m-1"
+    assert validate_message(encoded(submit_body()).ljust(MAX_BODY_BYTES), "submit").message_id == "m-1"
 
 
 @pytest.mark.parametrize(
-    "body", [b"", b"not json", b"[]", b"null", b'"text"', b"\xff\xfe", b"[" * 100_000, b"{}" + b" " * MAX_BODY]
+    "body", [b"", b"not json", b"[]", b"null", b'"text"', b"\xff\xfe", b"[" * 100_000, b"{}" + b" " * MAX_BODY_BYTES]
 )
 def test_what_is_no_json_object_is_refused(body: bytes) -> None:
     with pytest.raises(MessageRefused):
-        admit(body, "submit")
+        validate_message(body, "submit")
 
 
 def with_options(options: str) -> bytes:
@@ -144,12 +153,12 @@ UNSTORABLE = {
 @pytest.mark.parametrize(("options", "why"), UNSTORABLE.values(), ids=UNSTORABLE)
 def test_what_the_database_or_the_provider_can_not_take_is_refused(options: str, why: str) -> None:
     with pytest.raises(MessageRefused, match=why):
-        admit(with_options(options), "submit")
+        validate_message(with_options(options), "submit")
 
 
 @pytest.mark.parametrize("number", [-(2**63), 2**63 - 1, 1.5])
 def test_numbers_come_through_as_they_are(number: float) -> None:
-    assert admit(with_options(str(number)), "submit").kwargs["options"] == {"version": number}
+    assert validate_message(with_options(str(number)), "submit").kwargs["options"] == {"version": number}
 
 
 @pytest.mark.parametrize("value", [{"deep": nested(300)}, {"a": b"\xff"}])
@@ -161,12 +170,12 @@ def test_a_payload_that_is_no_json_is_refused(value: object) -> None:
 def let_in_or_refused(body: bytes, queue: str) -> None:
     """What is let in is an actor of the queue, and can be written, stored and sent again."""
     try:
-        admitted = admit(body, queue)
+        admitted = validate_message(body, queue)
     except MessageRefused as error:
         str(error).encode()
         return
     assert ACTORS[admitted.actor_name].queue == queue
-    assert admit(admitted.encode(), queue) == admitted
+    assert validate_message(admitted.encode(), queue) == admitted
     text = json.dumps(dict(admitted.kwargs), allow_nan=False, ensure_ascii=False)
     text.encode()
     assert "\\u0000" not in text
@@ -203,14 +212,17 @@ def test_no_payload_raises_anything_else(data: st.DataObject, actor_name: str) -
 
 
 def test_a_delay_queue_counts_as_its_own_queue() -> None:
-    assert admit(encoded(submit_body(queue_name="submit.DQ", options={"eta": 1})), "submit.DQ").queue_name == "submit"
+    assert (
+        validate_message(encoded(submit_body(queue_name="submit.DQ", options={"eta": 1})), "submit.DQ").queue_name
+        == "submit"
+    )
 
 
 @pytest.mark.parametrize("name", [name for name in ACTORS if name not in {"submit_document", "ingest_003", "notify"}])
 def test_what_we_write_ourselves_is_admitted(name: str) -> None:
     said = dict.fromkeys(ACTORS[name].payload.model_fields.keys() & {"job_id", "document_id"}, DOCUMENT)
     message = Message(name, said, "m-2", 1)
-    assert admit(message.encode(), ACTORS[name].queue) == message
+    assert validate_message(message.encode(), ACTORS[name].queue) == message
 
 
 def test_dead_letters_are_declared_before_what_points_to_them() -> None:
@@ -221,7 +233,7 @@ def test_dead_letters_are_declared_before_what_points_to_them() -> None:
 
 def test_a_nudge_says_when_it_was_made_and_what_it_is_about() -> None:
     now = datetime(2026, 12, 1, tzinfo=UTC)
-    made = [Message.nudge("start_parse", now, {"tenant": "acme"}, job_id=UUID(DOCUMENT)) for _ in range(2)]
+    made = [Message.for_actor("start_parse", now, {"tenant": "acme"}, job_id=UUID(DOCUMENT)) for _ in range(2)]
     assert made[0].message_id != made[1].message_id
     assert made[0].headers == {"job_id": DOCUMENT, "tenant": "acme"}
     assert json.loads(made[0].encode()) == {
@@ -233,7 +245,7 @@ def test_a_nudge_says_when_it_was_made_and_what_it_is_about() -> None:
         "message_id": made[0].message_id,
         "message_timestamp": 1_796_083_200_000,
     }
-    assert Message.nudge("check_waiting", now).headers == {}
+    assert Message.for_actor("check_waiting", now).headers == {}
 
 
 def test_how_everything_is_declared() -> None:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from nacl.secret import SecretBox
 
 from domain.errors import BadSetting
-from domain.wire.sealing import SECRETS, seal, unseal
+from domain.wire.sealing import DEFAULT_PURPOSE, seal, unseal
 
 KEY, OLD = bytes(range(32)), bytes(range(32, 64))
 
@@ -21,7 +21,7 @@ def test_every_key_in_force_opens_what_it_sealed(text: str) -> None:
     sealed = seal([OLD], {"secret": text})
     assert unseal([KEY, OLD], sealed) == {"secret": text}
     assert sealed != seal([OLD], {"secret": text}), "each time with another nonce"
-    for keys, purpose in (([KEY], SECRETS), ([OLD], "another")):
+    for keys, purpose in (([KEY], DEFAULT_PURPOSE), ([OLD], "another")):
         with pytest.raises(BadSetting) as refused:
             unseal(keys, sealed, purpose)
         assert "PARSEGATE_SECRET_KEY" in str(refused.value)

@@ -18,8 +18,8 @@ from standardwebhooks.webhooks import Webhook, WebhookVerificationError
 from domain.wire.signatures import (
     BadSignature,
     callback_secret,
-    check_003_form,
-    check_lc_form,
+    check_003_format,
+    check_lc_format,
     event_public_key,
     job_secret,
     lc_signature,
@@ -157,7 +157,7 @@ def test_the_reference_package_verifies_outgoing_events(keys: list[bytes]) -> No
                 Webhook(callback_secret(key, "acme")).verify(body, said)
 
 
-@pytest.mark.parametrize(("check", "right"), [(check_lc_form, b"sha256=" + b"0" * 64), (check_003_form, b"0" * 64)])
+@pytest.mark.parametrize(("check", "right"), [(check_lc_format, b"sha256=" + b"0" * 64), (check_003_format, b"0" * 64)])
 def test_what_can_not_verify_is_known_before_the_body(check: Callable[[Sequence[bytes]], None], right: bytes) -> None:
     check([right])
     for headers, fault in (
