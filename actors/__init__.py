@@ -1,4 +1,4 @@
-"""The messages' entrance. ``dramatiq actors`` is a plain Dramatiq worker: importing this does no I/O."""
+"""Entry point for the ``dramatiq actors`` worker. Importing this module does no I/O."""
 
 import dramatiq
 

@@ -1,4 +1,4 @@
-"""Priorities with aging: what is urgent goes first, and nothing waits for ever (docs/decisions/0045)."""
+"""Actor priorities with aging: urgent messages go first, and no message waits forever."""
 
 from __future__ import annotations
 
@@ -10,13 +10,10 @@ from dramatiq import Actor
 
 
 class AgingActor(Actor[..., None]):
-    """An actor whose declared priority is a head start for the others: the milliseconds that it lets them pass.
+    """An actor whose declared priority is the time in milliseconds during which newer messages may overtake its own.
 
-    Dramatiq asks for `priority` once for each message, when that reaches the worker, and runs the lowest first.
-    Here the answer is the moment from which on nothing that comes may overtake it.
-
-    Args:
-        monotonic: the time in seconds.
+    Dramatiq reads `priority` once per message, on arrival at the worker, and runs the lowest first. This class returns
+    the time after which nothing can overtake the message. `monotonic` returns seconds.
     """
 
     def __init__(
@@ -27,7 +24,6 @@ class AgingActor(Actor[..., None]):
 
     @property
     def priority(self) -> int:
-        """The place of a message that comes now."""
         return int(self._monotonic() * 1000) + self._yields_ms
 
     @priority.setter

@@ -1,7 +1,7 @@
-"""The two brokers: RabbitMQ with quorum queues and publisher confirms, and the in-process one for embedded use.
+"""The RabbitMQ broker (quorum queues, publisher confirms) and the in-process broker for embedded mode.
 
-Both let in only what `domain.wire.messages.validate_message` accepts. What is refused, or fails for good, goes to the dead letters
-with its reason in the header `x-parsegate-reason`; what could not be done now goes back to its queue.
+Invalid and permanently failed messages are dead-lettered, with the reason in the `x-parsegate-reason` header. Messages
+that failed temporarily are requeued.
 """
 
 from __future__ import annotations
@@ -40,27 +40,29 @@ from models.admin.pika_patch import ignore_undecodable_headers
 PUBLISH_TRIES: Final = 3
 FIRST_WAIT_S: Final = 1.0
 MAX_WAIT_S: Final = 5.0
-"""A consumer that lost its connection waits so long, and Dramatiq's three seconds, before it connects again."""
+"""Maximum reconnect backoff of a consumer. Dramatiq adds three seconds of its own."""
 CONNECTION_ERRORS: Final = (AMQPError, AMQPConnectorException, OSError)
-"""What pika raises when RabbitMQ can't be used. The second kind is no `AMQPError`: a server that accepts a connection
-and says nothing."""
+"""What pika raises when RabbitMQ is unusable.
+
+`AMQPConnectorException` (the server accepted the connection but never answered) is not an `AMQPError`.
+"""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 class _ConnectAttempts(threading.local):
-    """How often a consumer's thread has tried to connect, the time that worked last included."""
+    """A consumer thread's connection attempts since, and including, its last successful one."""
 
     attempts = 0
 
 
 class RabbitBroker(RabbitmqBroker):
-    """RabbitMQ. Made without any I/O; `parameters` are set before the first connection.
+    """The RabbitMQ broker. Creating it does no I/O; call `connect_to` before first use.
 
-    `stopping` is set when the worker stops, so that nobody waits any longer to connect again.
+    `stopping` is set at shutdown to interrupt reconnect backoffs.
 
     Args:
-        labels_of: what people are told in a message's headers of the order that its kwargs are about.
+        labels_of: returns informational headers (correlation id, tenant) for a message's kwargs.
     """
 
     def __init__(
@@ -74,15 +76,10 @@ class RabbitBroker(RabbitmqBroker):
 
     @property
     def consumer_class(self) -> type[ValidatingConsumer]:
-        """Consumers that admit before they dispatch."""
         return ValidatingConsumer
 
     def connect_to(self, url: str) -> None:
-        """Say where RabbitMQ is. No wait for it is without a limit.
-
-        Raises:
-            BadSetting: the URL is malformed.
-        """
+        """Set the broker's address and timeouts. Raises `BadSetting` if the URL is malformed."""
         ignore_undecodable_headers()
         try:
             address = build_amqp_url(url, name="parsegate worker", blocked_timeout_s=BLOCKED_TIMEOUT_S)
@@ -94,8 +91,8 @@ class RabbitBroker(RabbitmqBroker):
         """Declare every exchange, queue and binding.
 
         Raises:
-            StoreUnavailable: RabbitMQ can't be reached.
-            StoreRefused: it refuses us, or has a queue of the same name with other arguments.
+            StoreUnavailable: RabbitMQ is unreachable.
+            StoreRefused: access is denied, or a queue already exists with different arguments.
         """
         try:
             for method, arguments in declarations():
@@ -106,10 +103,10 @@ class RabbitBroker(RabbitmqBroker):
         self.queues_pending.clear()
 
     def consume(self, queue_name: str, prefetch: int = 1, timeout: int = 5000) -> dramatiq.Consumer:
-        """A consumer of a queue; a thread that had one before waits first, so that not all come back at once.
+        """Create a consumer. Reconnects back off with jitter, so that consumers do not all return at once.
 
         Raises:
-            ConnectionClosed: RabbitMQ can't be used now; Dramatiq tries again.
+            ConnectionClosed: RabbitMQ is unavailable; Dramatiq retries.
         """
         attempts = self._connect_attempts.attempts
         if attempts:
@@ -117,7 +114,7 @@ class RabbitBroker(RabbitmqBroker):
         self._connect_attempts.attempts += 1
         try:
             if queue_name.removesuffix(".DQ") in self.queues_pending:
-                # It was lost, and with it its binding, of which Dramatiq knows nothing.
+                # The queue was deleted along with its binding, which Dramatiq would not restore.
                 self.declare_topology()
             consumer = super().consume(queue_name, prefetch, timeout)
         except StoreUnavailable as error:
@@ -129,23 +126,16 @@ class RabbitBroker(RabbitmqBroker):
         return consumer
 
     def send(self, message: Message) -> None:
-        """Publish a message to its queue, confirmed.
-
-        Raises:
-            StoreUnavailable: RabbitMQ did not take it.
-        """
+        """Publish a message to its queue. Raises `StoreUnavailable` unless RabbitMQ confirms it."""
         headers = {**message.headers, **self._labels_of(message.kwargs)}
         self.publish("", message.queue_name, message.encode(), headers)
 
     def emit_event(self, routing_key: str, body: str, *, event_id: str, headers: Mapping[str, str]) -> None:
-        """Publish an event to the events exchange, confirmed; it is no fault if nobody listens.
-
-        Args:
-            headers: what people are told of it; nothing reads them.
+        """Publish an event to the events exchange. Having no subscribers is not an error.
 
         Raises:
-            ListenerFull: a listener's queue refused it.
-            StoreUnavailable: RabbitMQ did not take it.
+            ListenerFull: a subscriber's queue rejected the event.
+            StoreUnavailable: RabbitMQ did not confirm it.
         """
         self.publish(
             EVENTS_EXCHANGE,
@@ -159,11 +149,7 @@ class RabbitBroker(RabbitmqBroker):
     def publish(
         self, exchange: str, routing_key: str, body: bytes, headers: Mapping[str, Any], **properties: Any
     ) -> None:
-        """Publish, persistent and confirmed; to a queue it must arrive.
-
-        Raises:
-            StoreUnavailable: RabbitMQ did not take it.
-        """
+        """Publish a persistent message. Raises `StoreUnavailable` unless RabbitMQ confirms it."""
         fields: dict[str, Any] = {"content_type": "application/json", "delivery_mode": 2, **properties}
         for retries_left in reversed(range(PUBLISH_TRIES)):
             try:
@@ -177,13 +163,13 @@ class RabbitBroker(RabbitmqBroker):
                 return
             except CONNECTION_ERRORS as error:
                 if isinstance(error, UnroutableError):
-                    # Somebody has deleted the queue: without its dead letters nobody could refuse a message.
+                    # The queue was deleted. Recreate it: without a dead-letter queue no message could be rejected.
                     self.declare_topology()
                 else:
-                    # The connection of a thread that was idle for long is closed by the server: a new one is tried.
+                    # Retry on a new connection.
                     del self.connection
                 if exchange and isinstance(error, NackError):
-                    # Each further try would be a further copy for all other listeners.
+                    # A retry would send every other subscriber a duplicate.
                     raise ListenerFull(
                         "A queue bound to the events exchange is full and rejected the event."
                     ) from error
@@ -198,16 +184,15 @@ class RabbitBroker(RabbitmqBroker):
 
 
 class DeliveredMessage(dramatiq.MessageProxy):
-    """A message with the consumer it came from.
+    """A message together with the consumer that received it.
 
-    Delivery tags start anew with every connection, so a tag alone could acknowledge another message after a
-    reconnect.
+    Delivery tags restart on each connection, so after a reconnect a tag alone could acknowledge the wrong message.
 
-    Args:
-        headers: as they came; a dead letter keeps them.
-        taken_at: when it was handed out, in `time.monotonic` seconds.
-        requeue: set if it could not be done now and must go back to its queue.
-        reason: why it goes to the dead letters.
+    Attributes:
+        headers: the original headers, which a dead letter keeps.
+        received_at: `time.monotonic` seconds.
+        requeue: whether a failed message is requeued instead of dead-lettered.
+        reason: the dead-letter reason.
     """
 
     def __init__(
@@ -229,11 +214,7 @@ class DeliveredMessage(dramatiq.MessageProxy):
 
 
 def to_dramatiq_message(validated: Message, queue: str) -> dramatiq.Message[Any]:
-    """A message that was let in, as Dramatiq's own: nothing of its body counts but what was admitted.
-
-    Args:
-        queue: the delivering one; a delay queue (``.DQ``) too.
-    """
+    """Convert a validated message from `queue` to Dramatiq's type. The sender's options are dropped."""
     return dramatiq.Message(
         queue_name=queue,
         actor_name=validated.actor_name,
@@ -246,7 +227,7 @@ def to_dramatiq_message(validated: Message, queue: str) -> dramatiq.Message[Any]
 
 
 class ValidatingConsumer(_RabbitmqConsumer):
-    """Dramatiq's consumer, which lets in only what the queue is for, and loses nothing that it refuses."""
+    """A consumer that validates each message and dead-letters the invalid ones."""
 
     def __init__(self, *args: Any) -> None:
         try:
@@ -256,14 +237,13 @@ class ValidatingConsumer(_RabbitmqConsumer):
             raise
 
     def close(self) -> None:
-        """Close the channel and the connection."""
         try:
             super().close()  # type: ignore[no-untyped-call]
         finally:
             self._close_connection()
 
     def _close_connection(self) -> None:
-        # Dramatiq leaves the connection open if its channel can't be closed or opened, as where the queue is gone.
+        # Dramatiq leaks the connection if the channel fails to open or close, for example when the queue is gone.
         connection = getattr(self, "connection", None)
         if connection is not None and connection.is_open:
             connection.close()
@@ -281,7 +261,7 @@ class ValidatingConsumer(_RabbitmqConsumer):
             validated = validate_message(body, self.queue_name, method.exchange)
         except MessageRefused as error:
             log.warning("message rejected", queue=self.queue_name, reason=str(error))
-            # Of one that is too large the beginning tells enough; dead letters have no limit of their own.
+            # Truncate oversized bodies: dead-letter queues have no size limit.
             self._dead_letter(body[:MAX_BODY_BYTES], properties.headers, str(error))
             self.channel.basic_ack(method.delivery_tag)
             return None
@@ -291,13 +271,13 @@ class ValidatingConsumer(_RabbitmqConsumer):
         )
 
     def ack(self, message: dramatiq.MessageProxy) -> None:
-        """Acknowledge, on the connection that it came from; a reconnect has given it back to the queue already."""
+        """Acknowledge a message, unless a reconnect has already requeued it."""
         tag = self._pop_tag(message)
         if tag is not None:
             self._call_on_connection_thread(lambda: self.channel.basic_ack(tag))
 
     def nack(self, message: dramatiq.MessageProxy) -> None:
-        """Give it back to its queue, or move it to the dead letters with its reason."""
+        """Requeue a message, or dead-letter it with its reason."""
         if not isinstance(message, DeliveredMessage) or not self._is_unacked(message):
             return
         if not message.requeue:
@@ -321,7 +301,7 @@ class ValidatingConsumer(_RabbitmqConsumer):
         try:
             self.connection.add_callback_threadsafe(callback)
         except (AMQPConnectionError, AMQPChannelError):
-            # The message was given back when the connection ended.
+            # RabbitMQ requeued the message when the connection closed.
             log.info("connection closed before the message was acknowledged", queue=self.queue_name)
 
     def _dead_letter(self, body: bytes, headers: Mapping[str, Any] | None, reason: str) -> None:
@@ -335,10 +315,10 @@ class ValidatingConsumer(_RabbitmqConsumer):
 
 
 class EmbeddedBroker(StubBroker):
-    """The in-process broker. What it loses is due again: the database is the truth."""
+    """The in-process broker. Job state is in the database, so the scheduler replaces any lost message."""
 
     def consume(self, queue_name: str, prefetch: int = 1, timeout: int = 100) -> dramatiq.Consumer:
-        """A consumer that keeps no dead letters: every message here is a nudge."""
+        """Create a consumer that discards failed messages."""
         return _DiscardingConsumer(self.queues[queue_name], [], prefetch, timeout)  # type: ignore[no-untyped-call]
 
     def send(self, message: Message) -> None:

@@ -1,4 +1,4 @@
-"""Servers that strangers name may be slow: they never get all threads of a process, and others go on meanwhile."""
+"""Bulkheads that keep slow external servers from occupying every worker thread."""
 
 from __future__ import annotations
 
@@ -11,30 +11,25 @@ from uuid import UUID
 
 DEFAULT_THREADS: Final = 8
 RETRY_S: Final = 30.0
-"""Seconds after which who found no place looks again, if the end of another one's call has not called it before."""
+"""Seconds until a rejected caller retries, unless a release wakes it first."""
 RETRY_S_PER_WAITER: Final = 0.2
-"""So much longer for each that waits: looking again is a message, and a hundred thousand may come at once."""
+"""Each retry is a message, and a hundred thousand callers may be waiting."""
 MAX_WAITING: Final = 10_000
 MIN_SIZE_TO_RESERVE: Final = 3
-"""Of so many places one is kept for other tenants: a server may take ten minutes for each document."""
+"""From this size on, one permit is kept for other tenants: a slow server may take ten minutes per document."""
 
 
 class Bulkhead:
-    """How many calls of a kind may run at once in this process; of three or more, one is never for the same tenant.
-
-    Args:
-        most: at least 1.
-        monotonic: seconds on a clock that never goes back.
-    """
+    """Limits concurrent calls of one kind in this process, and keeps one tenant from taking every permit."""
 
     def __init__(self, limit: int, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._limit, self._active, self._monotonic = limit, Counter[str](), monotonic
         self._waiting: dict[UUID, tuple[str, float]] = {}
-        """Whose it is, and when it looks again by itself, perhaps in another process: then it is forgotten here."""
+        """Each waiter's tenant and retry time. After that time it is forgotten, since another process may run it."""
         self._lock = threading.Lock()
 
     def try_acquire(self, waiter: UUID, tenant: str) -> bool:
-        """True if a call may begin; end it with `leave`. Otherwise `who` is remembered."""
+        """Take a permit, to be returned with `release`. If none is free, remember `waiter` and return False."""
         with self._lock:
             if self._has_room(tenant):
                 self._active[tenant] += 1
@@ -45,10 +40,10 @@ class Bulkhead:
             return False
 
     def release(self, tenant: str) -> UUID | None:
-        """Who may come now, of those that found no place: of the tenant with the fewest calls; each is named once."""
+        """Return a permit, and pop the next waiter to wake: one of the tenant with the fewest active calls."""
         with self._lock:
             self._active[tenant] -= 1
-            self._active = +self._active  # who has no call any more is forgotten
+            self._active = +self._active  # drop zero counts
             now = self._monotonic()
             self._waiting = {waiter: entry for waiter, entry in self._waiting.items() if entry[1] >= now}
             next_waiter = min(self._waiting, key=lambda waiter: self._active[self._waiting[waiter][0]], default=None)
@@ -57,12 +52,12 @@ class Bulkhead:
             return next_waiter
 
     def retry_after_s(self) -> float:
-        """How long who found no place waits, if nobody calls it before."""
+        """Return the seconds that a rejected caller should wait before retrying."""
         with self._lock:
             return self._wait_s()
 
     def resize(self, limit: int) -> None:
-        """Allow more or fewer."""
+        """Change the limit."""
         with self._lock:
             self._limit = limit
 
@@ -75,9 +70,9 @@ class Bulkhead:
 
 
 class Bulkheads:
-    """The places for documents' sources, half of the threads, and for callbacks, one more than a quarter.
+    """The bulkheads for source downloads (half of the threads) and callbacks (a quarter plus one).
 
-    A thread is left for everything else where there are three at least.
+    With three or more threads, at least one stays free for other work.
     """
 
     def __init__(self) -> None:
@@ -85,6 +80,6 @@ class Bulkheads:
         self.resize(DEFAULT_THREADS)
 
     def resize(self, threads: int) -> None:
-        """Take the places from so many threads."""
+        """Size both bulkheads for a worker with this many threads."""
         self.sources.resize(max(1, threads // 2))
         self.callbacks.resize(max(1, min(threads // 4 + 1, threads - threads // 2 - 1)))

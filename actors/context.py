@@ -1,4 +1,4 @@
-"""What the actors work with, handed in when a process starts."""
+"""The dependencies that actors receive, built once per process."""
 
 from __future__ import annotations
 
@@ -34,40 +34,34 @@ from models.storage.store import Store
 from models.tables import Job
 
 LEASE: Final = timedelta(seconds=60)
-"""How long after a nudge a job is looked at again if nothing came of it."""
+"""How long after enqueueing a message the scheduler waits before it looks at the job again."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 class EventSink(Protocol):
-    """Where events for the events exchange go."""
+    """Publishes to the events exchange."""
 
     def __call__(self, routing_key: str, body: str, *, event_id: str, headers: Mapping[str, str]) -> None:
-        """Publish one event, confirmed.
-
-        Raises:
-            StoreUnavailable: the broker did not take it.
-        """
+        """Publish one event. Raises `StoreUnavailable` unless the broker confirms it."""
 
 
 @dataclass(frozen=True)
 class Context:
-    """Everything outside the actors' own rules.
+    """The actors' dependencies.
 
-    Args:
-        mode: the mode in force.
+    Attributes:
+        mode: returns the current mode.
         provider: None without an API key.
-        send: publishes a message; it raises StoreUnavailable.
-        emit: the events exchange; None where there is none (embedded).
-        http: a guarded client for what strangers name.
-        instance: this installation's id; it marks our jobs at the provider.
-        pacer: hands out slots for calls to the provider.
-        parsers: the local parser and page counter, in processes of their own.
-        strangers: the places for calls to what strangers name.
-        turns: to read documents.
-        endpoints: the provider's circuit breakers, as they were within the last half second.
-        account: what the provider last said of its account's credits, likewise.
-        restored: what a restored copy of the database still waits for, likewise.
+        send: publishes a message, or raises `StoreUnavailable`.
+        emit: publishes to the events exchange; None in embedded mode.
+        http: an SSRF-guarded client for user-supplied URLs.
+        instance: this installation's id, which tags its jobs at the provider.
+        parsers: the child processes that parse locally and count pages.
+        bulkheads: concurrency limits for calls to user-supplied URLs.
+        endpoints: the provider's circuit breakers, cached for half a second.
+        account: the provider account's quota state, cached likewise.
+        restored: the recovery state after a database restore, cached likewise.
     """
 
     settings: Settings
@@ -93,33 +87,29 @@ class Context:
 
     @property
     def events(self) -> ServiceEvents:
-        """Events that are about no document."""
+        """The publisher of events that are not about a document."""
         return ServiceEvents(self.instance, exchange=self.emit is not None)
 
     def exhausted(self) -> Exhausted | None:
-        """What the provider said of its account, while it has no credits left."""
+        """Return the quota state while the provider account has no credits left, otherwise None."""
         account = self.account()
         return account if account is not None and self.clock() < account.until else None
 
     def mode_of(self, job: Job) -> Mode:
-        """The order's own mode, or the one in force."""
+        """Return the job's own mode, or else the current one."""
         return self.mode() if job.mode is None else Mode(job.mode)
 
     def route_of(self, job: Job) -> Engine:
-        """Where a job's attempt goes if it has not been sent: by the order's own mode, or the one in force."""
+        """Choose the engine for a job's unsent attempt."""
         return self.route(self.mode_of(job))
 
     def route(self, requested_mode: Mode | None = None) -> Engine:
-        """Where an attempt goes that has not been sent.
-
-        Args:
-            own: the mode that its order asked for.
-        """
+        """Choose the engine for an unsent attempt. `requested_mode` overrides the current mode."""
         mode = requested_mode or self.mode()
         return choose_engine(mode, is_down=mode is Mode.HYBRID and self._is_down())
 
     def _is_down(self) -> bool:
-        """True if sending needs an endpoint whose breaker is open. A refused key is for a person to mend."""
+        """True if the upload or create breaker is open. A rejected API key does not count: an operator must fix it."""
         now = self.clock()
         return any(
             view.blocks_calls(now) and view.breaker.refused_key is None
@@ -128,9 +118,9 @@ class Context:
         )
 
     def enqueue(self, actor_name: str, **kwargs: UUID) -> None:
-        """Ask an actor to look at something, once the transaction that is open is committed.
+        """Send a message to an actor after the current transaction commits.
 
-        It may get lost without harm: what is unfinished is due again.
+        Losing it is harmless, because the scheduler retries unfinished work.
         """
         message = Message.for_actor(actor_name, self.clock(), **kwargs)
         after_commit(lambda: self._send(message))
@@ -143,9 +133,9 @@ class Context:
             log.log(logging.WARNING, "could not enqueue message, the scheduler will retry", **fields)
 
     def after(self, seconds: float) -> datetime:
-        """The moment `seconds` from now."""
+        """Return the time `seconds` from now."""
         return self.clock() + timedelta(seconds=seconds)
 
     def retry_at(self, tries: int, *, first_s: float = 2.0, max_s: float = 300.0) -> datetime:
-        """When to try again after `tries` failures."""
+        """Return when to retry after `tries` failures."""
         return self.after(backoff_s(tries, first_s=first_s, max_s=max_s, random=self.random))

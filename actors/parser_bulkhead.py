@@ -1,4 +1,4 @@
-"""Reading documents, fairly: who sends some that take long gets one turn at a time, and the others go on meanwhile."""
+"""Limits a tenant whose documents are slow to parse locally to one parser at a time."""
 
 from __future__ import annotations
 
@@ -12,19 +12,15 @@ from typing import Final
 from domain.errors import Waiting
 
 SLOW_S: Final = 2.0
-"""A document that takes longer is slow, in seconds; most take milliseconds."""
+"""A document that takes more seconds than this is slow. Most take milliseconds."""
 SLOW_FOR_S: Final = 60.0
-"""For how long its sender gets one turn at a time, in seconds."""
+"""How long a slow document limits its tenant, in seconds."""
 SHORT_WAIT_S: Final = 0.2
-"""How long a turn is waited for in the thread, which others need too."""
+"""How long a worker thread blocks for a permit, in seconds."""
 
 
 class ParserBulkhead:
-    """Turns in this process; there are as many for everybody as there are children (`llamaparse.local.pool`).
-
-    Args:
-        monotonic: seconds on a clock that never goes back.
-    """
+    """Per-tenant permits for this process's parser pool."""
 
     def __init__(self, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._monotonic = monotonic
@@ -34,11 +30,7 @@ class ParserBulkhead:
 
     @contextmanager
     def permit(self, tenant: str) -> Iterator[None]:
-        """A turn to read a document of a tenant.
-
-        Raises:
-            Waiting: its last ones were slow, and another one is being read.
-        """
+        """Hold a permit. Raises `Waiting` if the tenant is limited and already has a document in progress."""
         with self._changed:
             if not self._changed.wait_for(lambda: not self._reading[tenant] or not self._is_slow(tenant), SHORT_WAIT_S):
                 raise Waiting("Waiting for another document of the same tenant to be read.")
@@ -49,7 +41,7 @@ class ParserBulkhead:
         finally:
             with self._changed:
                 self._reading[tenant] -= 1
-                self._reading = +self._reading  # without those that read nothing any more
+                self._reading = +self._reading  # drop zero counts
                 if self._monotonic() - started_at > SLOW_S:
                     self._slow_until[tenant] = self._monotonic() + SLOW_FOR_S
                 self._changed.notify_all()

@@ -1,4 +1,4 @@
-"""The actors themselves: thin shells around one plain function each."""
+"""Declares the Dramatiq actors, each a thin wrapper around a plain function."""
 
 from __future__ import annotations
 
@@ -53,8 +53,7 @@ PRIORITY_DELAY_MS: Final[dict[str, int]] = {
     "refetch_result": 2400,
     "erase_document": 2400,
 }
-"""The actors' priorities: milliseconds for which a message that has reached a busy worker lets the most urgent ones go
-before it, and no longer (`AgingActor`). A slot that has come is the most urgent."""
+"""Actor priorities: for how many milliseconds a prefetched message lets more urgent ones overtake it (`AgingActor`)."""
 RATE_LIMITS: Final[dict[str, str]] = {
     "upload_file": "upload",
     "start_parse": "create",
@@ -65,15 +64,11 @@ RATE_LIMITS: Final[dict[str, str]] = {
     "refresh_versions": "read",
     "erase_document": "read",
 }
-"""The routes of the provider that actors call (`actors.middleware.rate_limit`)."""
+"""The provider route that each actor calls (`actors.middleware.rate_limit`)."""
 
 
 def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
-    """Declare every actor on `broker`.
-
-    Args:
-        services: what they work with; asked for with every message, since it is there only once a process has booted.
-    """
+    """Declare every actor on `broker`. `context` is called per message, because it exists only after start-up."""
 
     def submit(**kwargs: Any) -> None:
         submit_document(context(), Submission.model_validate(kwargs))
@@ -116,7 +111,7 @@ def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
 
 
 def _options(name: str, broker: Broker) -> dict[str, Any]:
-    # A broker without the limiter knows no such option; its actors make no call that needs a slot (`PacedClient`).
+    # Without the rate-limit middleware the option is unknown, and the client refuses calls that need a permit.
     limited = name in RATE_LIMITS and "rate_limit" in broker.actor_options
     return {"rate_limit": RATE_LIMITS[name]} if limited else {}
 

@@ -1,4 +1,4 @@
-"""Starting who does the work: the services are built from the settings, and the actors wired to them."""
+"""Worker start-up: builds the actors' context from the settings."""
 
 from __future__ import annotations
 
@@ -41,11 +41,11 @@ def build_context(
     send: Callable[[Message], None],
     emit: EventSink | None,
 ) -> Context:
-    """Everything the actors work with. The database is open and its schema known.
+    """Build the actors' context. The database must be open and its schema checked.
 
     Raises:
-        BadSetting: a setting that is needed is unset or malformed.
-        StoreUnavailable: the database is away.
+        BadSetting: a required setting is missing or malformed.
+        StoreUnavailable: the database is unavailable.
     """
     clock = DatabaseClock()
     configure_budget(settings, clock())
@@ -73,16 +73,12 @@ def build_context(
 
 
 def store_configured_mode(context: Context) -> None:
-    """The settings of who does the work say which mode is configured, for every process.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Store the worker's configured mode in the database, where every process reads it."""
     configure_mode(context.settings.effective_mode, now=context.clock())
 
 
 def close_context(context: Context) -> None:
-    """Close what the services hold open."""
+    """Close the context's HTTP clients and parser processes."""
     context.http.close()
     context.parsers.close()
     if context.provider is not None:
@@ -90,37 +86,29 @@ def close_context(context: Context) -> None:
 
 
 def check_storage(context: Context) -> None:
-    """Check that our own database and store can be used.
-
-    Raises:
-        StoreUnavailable: one can't.
-    """
+    """Raise `StoreUnavailable` unless both the database and the file store accept writes."""
     check_writable(context.clock())
     context.store.write_bytes("probe", datetime.now(UTC).isoformat().encode())
 
 
 class Startup(Middleware):
-    """Wires the actors when a worker process boots, so that ``dramatiq actors`` is a plain Dramatiq worker."""
+    """Builds the context when a worker process boots, so that ``dramatiq actors`` needs no wrapper."""
 
     def __init__(self) -> None:
         self._context: Context | None = None
         self._shutdown_traces: Callable[[], None] = lambda: None
 
     def context(self) -> Context:
-        """What the actors work with.
-
-        Raises:
-            StoreUnavailable: the process has not booted.
-        """
+        """Return the context, or raise `StoreUnavailable` if the process has not booted yet."""
         if self._context is None:
             raise StoreUnavailable("The worker has not finished starting.")
         return self._context
 
     def start(self, broker: RabbitBroker, settings: Settings) -> Context:
-        """Connect to RabbitMQ and the database, and wire the services.
+        """Connect to RabbitMQ and the database, and build the context.
 
         Raises:
-            BadSetting, StoreUnavailable, WrongSchema: with one sentence that says what to do.
+            BadSetting, StoreUnavailable, WrongSchema: the message says how to fix it.
         """
         open_shared_database(settings)
         url = settings.amqp_url_with_vhost()
@@ -130,9 +118,9 @@ class Startup(Middleware):
         return self._context
 
     def after_process_boot(self, broker: Broker) -> None:
-        """Boot a process of Dramatiq's command line; a failed start ends it with one line.
+        """Start a process of Dramatiq's CLI, or exit with a one-line error.
 
-        This is the top of that process: what is raised here Dramatiq would log, and go on without any services.
+        Dramatiq would log an exception raised here and then run without a context.
         """
         assert isinstance(broker, RabbitBroker)
         configure_logs()
@@ -153,14 +141,14 @@ class Startup(Middleware):
         log.info("worker ready", mode=mode)
 
     def before_worker_boot(self, broker: Broker, worker: Any) -> None:
-        """Strangers' servers get a share of the threads that there are."""
+        """Size the bulkheads for external calls from the worker's thread count."""
         if self._context is not None:
             self._context.bulkheads.resize(worker.worker_threads)
 
     def after_worker_shutdown(self, broker: Broker, worker: Any) -> None:
-        """Close what was opened, unless a thread that was left behind works with it: it ends with the process.
+        """Close the context, unless an abandoned worker thread still uses it.
 
-        With its client closed under it, it would count a failure, and bury a message that goes back to its queue.
+        With its client closed, that thread would record a failure and dead-letter a message that is being requeued.
         """
         is_in_use = any(isinstance(thread, WorkerThread) for thread in threading.enumerate())
         if self._context is not None and not is_in_use:

@@ -1,1 +1,1 @@
-"""The rules, without a network and without a database."""
+"""Business rules, with no network or database access."""

@@ -1,4 +1,4 @@
-"""How long to wait before trying again."""
+"""Exponential backoff with jitter."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ from random import Random
 
 
 def backoff_s(tries: int, *, first_s: float, max_s: float, random: Random) -> float:
-    """Seconds to wait after `tries` failures: doubling from `first_s` to `most_s`, then scattered between half and all.
+    """Return the seconds to wait after `tries` failures.
 
-    Scattered, so that what failed together does not come back together.
+    The delay doubles from `first_s` up to `max_s`. Jitter picks 50 to 100% of it, so that simultaneous failures do not
+    retry together.
     """
     delay_s = min(max_s, first_s * 2.0 ** min(tries, 30))
     return delay_s * (0.5 + random.random() / 2)

@@ -1,4 +1,4 @@
-"""Times as text, and the clocks that are injected."""
+"""Time parsing and formatting, and the injectable clock type."""
 
 from __future__ import annotations
 
@@ -7,20 +7,16 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 
 Clock = Callable[[], datetime]
-"""Answers the present moment as an aware UTC datetime."""
+"""Returns the current time as an aware UTC datetime."""
 
 
 def boot_seconds() -> float:
-    """Seconds since this host started, those in which it slept included: `time.monotonic` stands still meanwhile."""
+    """Return the seconds since boot. Unlike `time.monotonic`, this includes time spent suspended."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def parse_utc(text: str) -> datetime:
-    """An RFC 3339 time as an aware UTC datetime.
-
-    Raises:
-        ValueError: malformed, or without an offset.
-    """
+    """Parse an RFC 3339 time into UTC. Raise `ValueError` if it is malformed or has no offset."""
     moment = datetime.fromisoformat(text)
     if moment.tzinfo is None:
         raise ValueError(f"the time {text} has no UTC offset")
@@ -28,6 +24,6 @@ def parse_utc(text: str) -> datetime:
 
 
 def format_utc(moment: datetime) -> str:
-    """RFC 3339 in UTC with microseconds; sorts as text as it does in time."""
-    # Not by strftime, whose years below 1000 have three digits.
+    """Format a time as RFC 3339 in UTC with microseconds. The strings sort chronologically."""
+    # strftime does not zero-pad years below 1000.
     return moment.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"

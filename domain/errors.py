@@ -32,7 +32,6 @@ from __future__ import annotations
 from uuid import UUID
 
 MAX_EVIDENCE_CHARS = 200
-"""How many characters of an odd answer are kept as evidence."""
 
 
 class ParsegateError(Exception):
@@ -222,19 +221,19 @@ PERMANENT_FAILURES = {
     "DOCUMENT_TOO_LARGE": "The document is too large for the provider. Split it into smaller files.",
     "TOO_MANY_PAGES": "The document has too many pages for the provider. Split it into smaller files.",
 }
-"""Failure reasons of a job that no repetition mends."""
+"""Provider failure reasons that a retry cannot fix."""
 
 FAILURES_BEFORE_PARSING = frozenset(
     {"UNSUPPORTED_FILE_TYPE", "PDF_IS_PROTECTED", "PDF_IS_BROKEN", "DOCUMENT_TOO_LARGE", "TOO_MANY_PAGES"}
 )
-"""Failure reasons for which the provider has parsed no page."""
+"""Failure reasons that mean the provider parsed no pages."""
 
 TRANSIENT_FAILURES = {"TIMEOUT": "The job timed out at the provider."}
-"""Failure reasons that may be tried once more."""
+"""Failure reasons that allow one more attempt."""
 
 
 def failure_reason(text: str | None) -> str:
-    """The known reason inside a job's `error_message`, or ``UNKNOWN``."""
+    """Return the known reason in a provider job's `error_message`, or ``UNKNOWN``."""
     for reason in (*PERMANENT_FAILURES, *TRANSIENT_FAILURES):
         if text and reason in text:
             return reason
@@ -244,13 +243,12 @@ def failure_reason(text: str | None) -> str:
 def error_for_status(
     status: int, detail: str, *, retry_after_s: float | None = None, paid_call: bool = False
 ) -> ParsegateError:
-    """The error for an HTTP status of the provider.
+    """Return the error for a provider response with an HTTP status of 300 or above.
 
     Args:
-        status: the HTTP status, 300 or above.
-        detail: the provider's own words.
-        retry_after_s: the `Retry-After` header in seconds, if there was one.
-        paid_call: True for a call that makes a job; after a 5xx or a 408 or 409 of such a call it may have been made.
+        detail: the provider's error message.
+        retry_after_s: the `Retry-After` header, if present.
+        paid_call: the call creates a job, which may exist despite a 5xx, 408, 409 or 425.
     """
     text = f"the provider returned HTTP {status}: {detail[:MAX_EVIDENCE_CHARS]}"
     if status == 401:

@@ -1,4 +1,4 @@
-"""Settings: environment or ``.env``, each secret also from a file (`NAME_FILE`)."""
+"""Settings, read from the environment or ``.env``. Secrets can also be read from a file (`NAME_FILE`)."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ from domain.errors import BadSetting
 from domain.money.prices import Override, Prices, parse_prices, parse_usd_per_credit, price_change_days, prices_at
 
 SIMULATOR_KEY: Final = "llx-simulator"
-"""The API key behind `--simulator`; the real service knows no such key."""
+"""The API key that `--simulator` uses. The real provider does not accept it."""
 DEFAULT_BASE_URL: Final = "https://api.cloud.llamaindex.ai"
 _RATE = re.compile(r"([0-9]{1,9})/([0-9]{1,9})")
 
@@ -76,11 +76,7 @@ class Rate:
 
 
 def parse_rate(text: object) -> Rate:
-    """``50/10`` is 50 in 10 seconds.
-
-    Raises:
-        ValueError: malformed, or a part is zero.
-    """
+    """Parse a rate such as ``50/10`` (50 calls in 10 seconds). Raise `ValueError` if it is malformed or zero."""
     match = _RATE.fullmatch(text) if isinstance(text, str) else None
     if match is None or not int(match[1]) or not int(match[2]):
         raise ValueError("must be COUNT/SECONDS with both numbers at least 1, such as 50/10")
@@ -88,11 +84,7 @@ def parse_rate(text: object) -> Rate:
 
 
 def parse_rates(text: object) -> tuple[Rate, ...]:
-    """``50/10,200/60``: all of them hold at once.
-
-    Raises:
-        ValueError: malformed, or a part is zero.
-    """
+    """Parse rates that all apply at once, such as ``50/10,200/60``. Raise `ValueError` if one is invalid."""
     if isinstance(text, tuple):
         return text
     parts = text.split(",") if isinstance(text, str) else [""]
@@ -109,7 +101,7 @@ def _setting(*names: str, default: Any = None, secret: bool = False) -> Any:
 
 
 class Settings(BaseModel):
-    """Every setting, validated. Unset ones have their default; None means that there is none."""
+    """The validated settings. None means that a setting is unset and has no default."""
 
     model_config = ConfigDict(frozen=True, extra="ignore", arbitrary_types_allowed=True, hide_input_in_errors=True)
     _files: tuple[Path, ...] = PrivateAttr(default=())
@@ -259,38 +251,32 @@ class Settings(BaseModel):
 
     @property
     def budget_is_set(self) -> bool:
-        """True if a daily budget was named, be it `unlimited`."""
+        """Whether a daily budget was configured, even as `unlimited`."""
         return "daily_budget_usd" in self.model_fields_set
 
     def prices_at(self, at: datetime) -> Prices:
-        """The prices in force at a moment."""
         return self.prices_on(at.astimezone(self.budget_timezone).date())
 
     def prices_on(self, day: date) -> Prices:
-        """The prices in force on a day of the budget's time zone."""
+        """Return the prices that apply on a day in the budget's time zone."""
         return prices_at(day, (*self.prices, *self.usd_per_credit))
 
     @property
     def price_change_days(self) -> list[date]:
-        """The days on which another price of a credit begins, oldest first."""
+        """The days on which the dollar price of a credit changes, oldest first."""
         return price_change_days(self.usd_per_credit)
 
     @property
     def effective_mode(self) -> Mode:
-        """The mode at start: as set, else `real` with an API key, else `mock`."""
+        """The mode at start-up: the configured one, else `real` with an API key, else `mock`."""
         return self.mode or (Mode.REAL if self.api_key is not None else Mode.MOCK)
 
     @property
     def mode_source(self) -> str:
-        """Where the mode at start comes from, for people."""
         return "setting" if self.mode is not None else "default"
 
     def amqp_url_with_vhost(self) -> str:
-        """The broker's URL; without a path its vhost is `parsegate`.
-
-        Raises:
-            BadSetting: it is unset.
-        """
+        """Return the broker URL, with `parsegate` as the default vhost. Raise `BadSetting` if it is unset."""
         if self.amqp_url is None:
             raise BadSetting("PARSEGATE_AMQP_URL is not set")
         url = self.amqp_url.get_secret_value()
@@ -299,39 +285,38 @@ class Settings(BaseModel):
 
     @property
     def max_file_bytes(self) -> int:
-        """The largest document that is taken, in bytes."""
         return self.max_file_mb * 1_000_000
 
     @property
     def secret_files(self) -> tuple[Path, ...]:
-        """The files in which secrets lie, as `NAME_FILE` settings say."""
+        """The files named by `NAME_FILE` settings."""
         return self._files
 
     @property
     def secret_key_bytes(self) -> tuple[bytes, ...]:
-        """Every secret key in force, 32 bytes each, newest first."""
+        """The active secret keys, 32 bytes each, newest first."""
         return tuple(bytes.fromhex(key.get_secret_value()) for key in self.secret_key)
 
 
 def setting_names(field: str) -> tuple[str, ...]:
-    """The environment names of a field of `Settings`, the preferred one first."""
+    """Return the environment variable names of a `Settings` field, the preferred one first."""
     alias = Settings.model_fields[field].validation_alias
     return tuple(str(choice) for choice in alias.choices) if isinstance(alias, AliasChoices) else ()
 
 
 def is_secret(field: str) -> bool:
-    """True if a field's value is shown to nobody."""
+    """Return whether a field's value must never be displayed."""
     extra = Settings.model_fields[field].json_schema_extra
     return isinstance(extra, dict) and bool(extra.get("secret"))
 
 
 def read_settings(environ: Mapping[str, str] | None = None, dotenv: Path | None = Path(".env")) -> Settings:
-    """Settings from `environ` (the process's own by default), over those of a ``.env`` file.
+    """Read the settings from `environ` (by default the process environment), which overrides the ``.env`` file.
 
     An empty value counts as unset.
 
     Raises:
-        BadSetting: one clear line, without the value if it is a secret.
+        BadSetting: a setting is invalid. The message never contains a secret.
     """
     settings, errors = validate_settings(environ, dotenv)
     if errors:
@@ -343,7 +328,7 @@ def read_settings(environ: Mapping[str, str] | None = None, dotenv: Path | None 
 def validate_settings(
     environ: Mapping[str, str] | None = None, dotenv: Path | None = Path(".env")
 ) -> tuple[Settings, list[str]]:
-    """The settings as `read_settings` reads them, those that can't be used left out, and a sentence about each."""
+    """Like `read_settings`, but skip invalid settings and return an error message for each."""
     variables, errors = _read_variables(environ, dotenv)
     values: dict[str, str] = {}
     given_names: dict[str, str] = {}
@@ -379,13 +364,13 @@ def validate_settings(
 
 
 def find_unknown_settings(environ: Mapping[str, str] | None = None, dotenv: Path | None = Path(".env")) -> list[str]:
-    """What looks like a setting of Parsegate and is none, a sentence each."""
+    """Return a message for each variable that has Parsegate's prefix but is not a setting."""
     known = (name for field in Settings.model_fields for name in setting_names(field))
     return describe_unknown_names(_read_variables(environ, dotenv)[0], known)
 
 
 def _read_variables(environ: Mapping[str, str] | None, dotenv: Path | None) -> tuple[dict[str, str], list[str]]:
-    """What is set, the environment over the file, and what is wrong with the file."""
+    """Return the environment merged over the ``.env`` file, and any errors from reading the file."""
     variables, errors = {}, []
     try:
         variables = read_dotenv(dotenv) if dotenv is not None else {}

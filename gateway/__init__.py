@@ -1,1 +1,1 @@
-"""The HTTP entrance: documents and events in, results out."""
+"""The HTTP API, webhook endpoints and dashboard."""

@@ -1,4 +1,4 @@
-"""The HTTP entrance: an ASGI application, its middleware and its routes."""
+"""The ASGI application: its middleware and routes."""
 
 from __future__ import annotations
 
@@ -52,23 +52,22 @@ Send = Callable[[Event], Awaitable[None]]
 Asgi = Callable[[Event, Receive, Send], Awaitable[None]]
 
 MAX_UNVERIFIED_BYTES: Final = 64 * 1024 * 1024
-"""Bytes of webhooks' bodies that are in memory at most before their signatures were looked at, over all senders."""
+"""Total size of webhook bodies held in memory before their signatures are verified."""
 
 __all__ = ["Dependencies", "create_app"]
 
 
 class EarlyRouting:
-    """An ASGI application around another one, which then answers without waiting for the first byte of a body.
+    """ASGI middleware that lets Falcon route a request before the first byte of its body arrives.
 
-    Falcon waits for it before routing. What is refused by its headers alone (no token, too large) would be refused
-    late, or never when nothing comes; and a sender of ``Expect: 100-continue`` be told to go on before anybody looked.
+    Falcon otherwise waits for it. A request rejected by its headers alone (no token, too large) would be rejected late
+    or never, and a client that sent ``Expect: 100-continue`` would be told to continue.
     """
 
     def __init__(self, app: Asgi) -> None:
         self._app = app
 
     async def __call__(self, scope: Event, receive: Receive, send: Send) -> None:
-        """One request."""
         await self._app(scope, _with_empty_first_chunk(receive) if scope["type"] == "http" else receive, send)
 
 
@@ -86,14 +85,14 @@ def _with_empty_first_chunk(receive: Receive) -> Receive:
 
 
 def create_app(dependencies: Dependencies) -> Asgi:
-    """The application. It connects to nothing by itself, and has no ASGI lifespan: serve it with ``lifespan="off"``.
+    """Build the application. It opens no connections and has no ASGI lifespan: serve it with ``lifespan="off"``.
 
     Raises:
         BadSetting: an entry of `PARSEGATE_PRIVATE_HOSTS` is malformed.
     """
     settings = dependencies.settings
     sessions = Sessions(settings.secret_key_bytes, dependencies.host_clock)
-    # Any: each implements another part of Falcon's union of protocols.
+    # Any: each implements a different part of Falcon's union of protocols.
     middleware: list[Any] = [
         RequestLog(dependencies.monotonic, dependencies.times),
         Authentication(dependencies.pool, dependencies.clock, dependencies.monotonic, settings.token_rate, sessions),
@@ -106,12 +105,10 @@ def create_app(dependencies: Dependencies) -> Asgi:
 
 
 def webhook_intake(dependencies: Dependencies) -> WebhookIntake:
-    """What takes the provider's events in."""
     return WebhookIntake(dependencies.settings.secret_key_bytes, dependencies.publisher, dependencies.host_clock)
 
 
 def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dict[str, Resource]:
-    """LlamaCloud's own interface."""
     creation, links = JobCreator(dependencies, counting), LinkSigner(dependencies)
     return {
         "/api/v1/beta/files": Files(dependencies),
@@ -130,7 +127,7 @@ def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dic
 
 
 def routes(dependencies: Dependencies) -> dict[str, Resource]:
-    """Every route: template to resource."""
+    """Map every route template to its resource."""
     keys, clock = dependencies.settings.secret_key_bytes, dependencies.host_clock
     rejections, allowance = RejectionLog(dependencies.pool, clock), ByteQuota(MAX_UNVERIFIED_BYTES)
     webhook_003 = Webhook003(dependencies, rejections, allowance)

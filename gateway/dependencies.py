@@ -1,4 +1,4 @@
-"""What the gateway works with, handed in when a process starts."""
+"""The gateway's dependencies, injected at start-up."""
 
 from __future__ import annotations
 
@@ -28,34 +28,32 @@ from models.storage.store import Store
 from models.tables import Job
 
 MAX_INLINE_BYTES: Final = 4 * 1024
-"""Bytes that take no longer to be read than a request takes anyway, whatever they say."""
+"""Requests up to this size are cheap enough to parse on the event loop."""
 PARSE_WAIT_S: Final = 5.0
-"""How long a large request waits until others of its token are read: it is in memory meanwhile."""
+"""How long a large request waits, in memory, for the same token's other requests to be parsed."""
 
 T = TypeVar("T")
 
 
 def host_now() -> datetime:
-    """This host's time."""
     return datetime.now(UTC)
 
 
 @dataclass(frozen=True)
 class Dependencies:
-    """Everything outside the gateway's own rules.
+    """Everything that the gateway needs from its process.
 
     Args:
-        publisher: where messages go; who wires it starts it in the server's loop and stops it there.
-        store: where raw files and results are.
-        clock: the present moment, as all hosts agree on it; it may ask the database, so it is asked in the pool only.
-        configured_mode: the mode that the settings say; it may be switched while running.
-        pool: threads for the database and the store. Each keeps a database connection, which whoever wires it closes
-            in the thread (`models.db.database.close_connection`).
-        host_clock: this host's time, for the event loop.
-        monotonic: seconds on a clock that never goes back.
-        parsers: count pages, in processes of their own; whoever wires it closes them.
-        times: how long requests took.
-        reading: whose turn it is to have a large request read.
+        publisher: sends messages. The caller starts and stops it in the server's event loop.
+        store: holds raw files and results.
+        clock: the time that all hosts share. It may query the database, so call it only in the pool.
+        configured_mode: the mode from the settings, which can be overridden at run time.
+        pool: threads for database and store calls. The caller closes each thread's connection.
+        host_clock: this host's time, safe on the event loop.
+        monotonic: monotonic time in seconds.
+        parsers: processes that count pages. The caller closes them.
+        times: the request duration histogram.
+        reading: limits concurrent parsing of large requests.
     """
 
     settings: Settings
@@ -66,19 +64,18 @@ class Dependencies:
     pool: ThreadPoolExecutor
     host_clock: Clock = host_now
     monotonic: Callable[[], float] = time.monotonic
-    # One more than a tenant's documents take (`gateway.v1.money.page_counts.MAX_COUNTS_PER_TENANT`): it starts only when another tenant comes.
+    # One process more than a tenant may use. It starts only when a second tenant needs it.
     parsers: ParserPool = field(default_factory=lambda: ParserPool(most=MOST_CHILDREN + 1))
     times: RequestTimes = field(default_factory=RequestTimes)
     reading: Bulkhead = field(default_factory=lambda: Bulkhead(1))
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
-        """What `reader` makes of so many bytes, or characters, of a request.
+        """Run `reader`, which parses `size` bytes or characters of a request.
 
-        Two megabytes can take it a second. So what is not small is read in a thread, one request of a token after the
-        other, and the event loop goes on.
+        Two megabytes can take a second, so large inputs are parsed in a thread, one request per token at a time.
 
         Raises:
-            Problem: 503, others of this token take too long.
+            Problem: 503, the token's other requests take too long.
         """
         if size <= MAX_INLINE_BYTES:
             return reader()
@@ -89,16 +86,16 @@ class Dependencies:
             return await run_in(self.pool, reader)
 
     async def read_json(self, req: falcon.asgi.Request, max_bytes: int, usage: str) -> Any:
-        """What a body says that may be large; see `gateway.http.bodies.read_json`."""
+        """Read and parse a JSON body that may be large."""
         body = await read_json_body(req, max_bytes, usage)
         return await self.read(req, len(body), lambda: parse_json_body(body))
 
     async def nudge_job(self, actor_name: str, job: Job) -> None:
-        """Have an actor look at a job now. If that fails, the log says so: what is unfinished is due again."""
+        """Enqueue a job for an actor. A failure is only logged, because the scheduler retries unfinished jobs."""
         message = Message.for_actor(actor_name, self.host_clock(), labels_of_job(job), job_id=job.job_id)
         await self.publisher.nudge(message)
 
     async def nudge(self, actor_name: str, **ids: UUID) -> None:
-        """The same for something else, or a job of which only the id is at hand."""
+        """Like `nudge_job`, given only ids."""
         labels = await run_in(self.pool, labels_of, ids)
         await self.publisher.nudge(Message.for_actor(actor_name, self.host_clock(), labels, **ids))

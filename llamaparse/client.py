@@ -1,7 +1,7 @@
-"""The provider's client: every v2 call of LlamaParse, typed, each sent exactly once.
+"""A typed client for the LlamaParse v2 API. It sends each request exactly once.
 
-Retries live in the database, so nothing here repeats a request. The SDK repeats POSTs by itself up to five times; a
-create has no idempotency key, so that would pay twice. What each error means is in `llamaparse.responses`.
+The official SDK repeats POSTs up to five times. A create call has no idempotency key, so that could pay twice. Retries
+are scheduled in the database instead. `llamaparse.responses` maps responses to errors.
 """
 
 from __future__ import annotations
@@ -46,28 +46,26 @@ MIB: Final = 1024 * 1024
 MAX_ID_LENGTH: Final = 512
 MIN_SECRET_LENGTH: Final = 8
 MAX_LIST_PAGES: Final = 10_000
-"""A list of more pages than this isn't one: the provider goes in circles."""
+"""A job list with more pages than this is assumed to loop."""
 FULL_RESULT_FACTOR: Final = 4
 """A full result repeats its text in `markdown_full`, `text_full` and the items, so it may be this much larger."""
 
 
 class LlamaParseClient:
-    """Speaks to LlamaParse, or to whatever speaks its API at `base_url`. Safe to share between threads.
+    """A client for LlamaParse or a compatible API. Thread-safe.
 
-    Every call raises, beside what it says itself, the errors of `domain.errors`: `ProviderUnavailable`,
-    `ProviderBusy`, `OddAnswer`, `CallRefused`, `CredentialRefused`, `CreditsExhausted`; the two that make a job raise
-    `AnswerLost` whenever the job may have been made.
+    Every call may raise `ProviderUnavailable`, `ProviderBusy`, `OddAnswer`, `CallRefused`, `CredentialRefused` or
+    `CreditsExhausted`. The two calls that create a job raise `AnswerLost` whenever the job may exist.
 
     Args:
-        base_url: such as ``https://api.cloud.llamaindex.ai``; a path in it is kept.
-        api_key: the bearer token; never shown, also where the provider echoes it.
-        timeouts: how long calls may take.
-        transport: the HTTP edge, for tests; it must honour `extensions["deadline_s"]` for deadlines to hold.
-        max_result_bytes: the largest decoded answer of `get_job`.
-        max_answer_bytes: the largest decoded answer of the other calls.
+        base_url: such as ``https://api.cloud.llamaindex.ai``; it may include a path.
+        api_key: the bearer token; redacted everywhere, even if the provider echoes it.
+        transport: for tests; deadlines apply only if it honours `extensions["deadline_s"]`.
+        max_result_bytes: the size limit of a decoded `get_job` response.
+        max_answer_bytes: the size limit of other decoded responses.
 
     Raises:
-        BadSetting: the URL or the key can't be used.
+        BadSetting: the URL or the key is invalid.
     """
 
     def __init__(
@@ -89,12 +87,12 @@ class LlamaParseClient:
 
     @property
     def base_url(self) -> str:
-        """Where the calls go, without a slash at the end: an attempt is settled only there."""
+        """The provider's URL, without a trailing slash."""
         return self._session.base_url
 
     @property
     def key_id(self) -> str:
-        """Tells one key from another without telling the key: the first 12 hex digits of its SHA-256."""
+        """Identifies the key without revealing it: the first 12 hex digits of its SHA-256."""
         return self._session.key_id
 
     def __repr__(self) -> str:
@@ -122,10 +120,10 @@ class LlamaParseClient:
         content_type: str | None = None,
         external_file_id: str | None = None,
     ) -> File:
-        """Upload a document for parsing; free of charge. `content` is sent from its start, in constant memory.
+        """Upload a document, free of charge. `content` is streamed from its start.
 
         Raises:
-            StoreUnavailable: `content` could not be read, or changed its length meanwhile.
+            StoreUnavailable: `content` could not be read, or its length changed during the upload.
         """
         form = {"purpose": "parse"} | ({} if external_file_id is None else {"external_file_id": external_file_id})
         call = Call(
@@ -140,16 +138,16 @@ class LlamaParseClient:
         return response.parse(File, server_date=response.raw.server_date)
 
     def get_file(self, file_id: str) -> File:
-        """What is known of an uploaded file."""
+        """Fetch an uploaded file's metadata."""
         response = self._request("GET", f"{FILES}/{_path_segment(file_id, 'file')}")
         file = response.parse(File, server_date=response.raw.server_date)
         _check_id(file.id, file_id, response)
         return file
 
     def list_files(self, *, external_file_id: str) -> FilePage:
-        """The first page of the files that were uploaded under an id of ours (SDK, `files.list`).
+        """The first page of the files with this external id.
 
-        Look at each one's id: a server that does not know the filter shows everybody's.
+        Check each file's `external_file_id`: a server that ignores the filter returns all files.
         """
         return self._request("GET", FILES, params={"external_file_id": external_file_id}).parse(FilePage)
 
@@ -160,14 +158,14 @@ class LlamaParseClient:
     # Jobs
 
     def create_job(self, request: ParseRequest, *, until: float | None = None) -> Created:
-        """Make a parse job for `request.file_id` or `request.source_url`. This is what costs money.
+        """Create a parse job for `request.file_id` or `request.source_url`. This is billable.
 
         Args:
-            until: nothing is sent later, in `domain.clock.boot_seconds`, however long this process stood still before.
+            until: nothing is sent after this time, in `domain.clock.boot_seconds`, even if the process was suspended.
 
         Raises:
-            AnswerLost: the job may have been made: look for it among the provider's jobs before paying again.
-            OrderRefused: the request can't be sent; nothing was.
+            AnswerLost: the job may exist. Search the provider's job list before paying again.
+            OrderRefused: the request is invalid and was not sent.
         """
         if (request.file_id is None) == (request.source_url is None):
             raise OrderRefused("a job needs either a file_id or a source_url")
@@ -187,13 +185,13 @@ class LlamaParseClient:
     def upload_and_create(
         self, content: BinaryIO, filename: str, request: ParseRequest, *, content_type: str | None = None
     ) -> Created:
-        """Upload a document and make its job in one call (`POST /api/v2/parse/upload`). This costs money.
+        """Upload a document and create its job in one call. This is billable.
 
-        Prefer `upload_file` and `create_job`: their doubt is shorter, since the bytes travel before the paid call.
+        Prefer `upload_file` and `create_job`: the billable call is shorter, so its outcome is less often unknown.
 
         Raises:
-            AnswerLost: the job may have been made.
-            OrderRefused: the request can't be sent; nothing was.
+            AnswerLost: the job may exist.
+            OrderRefused: the request is invalid and was not sent.
         """
         if request.file_id is not None or request.source_url is not None:
             raise OrderRefused("a job with an uploaded file must not have a file_id or source_url")
@@ -211,7 +209,7 @@ class LlamaParseClient:
         return Created(response.parse(Job), response.raw.server_date)
 
     def get_job(self, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
-        """A job with the expansions asked for, such as ``markdown``, ``text``, ``items``, ``metadata``, ``usage``."""
+        """Fetch a job with expansions such as ``markdown``, ``text``, ``items``, ``metadata`` or ``usage``."""
         call = Call(
             method="GET",
             path=f"{PARSE}/{_path_segment(job_id, 'job')}",
@@ -238,7 +236,7 @@ class LlamaParseClient:
         return result
 
     def downloader(self, guard: AddressGuard) -> AbstractContextManager[Downloader]:
-        """A downloader for a result's presigned links. `guard` decides about every address but the provider's own."""
+        """A downloader for a result's presigned links. `guard` checks every address except the provider's own."""
         return closing(Downloader(self.base_url, guard, self._timeouts, self._transport))
 
     def list_jobs(
@@ -251,7 +249,7 @@ class LlamaParseClient:
         page_size: int | None = None,
         page_token: str | None = None,
     ) -> JobPage:
-        """One page of the project's jobs. Times are aware datetimes; None, or no job id, filters nothing."""
+        """Fetch one page of the project's jobs. Times must be timezone-aware. Empty filters are ignored."""
         filters: dict[str, str | Sequence[str] | None] = {
             "created_at_on_or_after": _format_time(created_on_or_after),
             "created_at_on_or_before": _format_time(created_on_or_before),
@@ -272,10 +270,12 @@ class LlamaParseClient:
         job_ids: Sequence[str] | None = None,
         page_size: int | None = None,
     ) -> Iterator[Job]:
-        """Every job of the list, page by page. It ends well only after the last page: half a list proves nothing.
+        """Yield every job of the list.
+
+        It raises instead of ending early: a partial list does not prove a job's absence.
 
         Raises:
-            OddAnswer: a page token came twice, or the list has no end.
+            OddAnswer: a page token was repeated, or the list does not end.
         """
         token: str | None = None
         seen: set[str] = set()
@@ -316,7 +316,6 @@ class LlamaParseClient:
         return self._request("GET", f"{PARSE}/versions").parse(Versions)
 
     def _free_call(self, method: str, path: str, params: Mapping[str, str | Sequence[str]] | None = None) -> Call:
-        """A free call with the ordinary limits."""
         return Call(
             method=method,
             path=path,
@@ -330,10 +329,10 @@ class LlamaParseClient:
 
 
 def _path_segment(opaque_id: str, kind: str) -> str:
-    """An id as one segment of a path, whatever is in it.
+    """Quote an id as one path segment.
 
     Raises:
-        NotFound: nothing can have this id: empty it would name the list, and dots would name the folder above.
+        NotFound: the id is impossible. An empty one would address the list, and dots the parent path.
     """
     if opaque_id.strip(".") and len(opaque_id) <= MAX_ID_LENGTH:
         try:
@@ -344,10 +343,10 @@ def _path_segment(opaque_id: str, kind: str) -> str:
 
 
 def _encode_request(request: ParseRequest) -> bytes:
-    """The request's body.
+    """Serialize the request's body.
 
     Raises:
-        OrderRefused: an option is no JSON (NaN, an object of Python's, a circle).
+        OrderRefused: an option is not valid JSON, such as NaN or a circular reference.
     """
     try:
         return json.dumps(request.body(), allow_nan=False).encode()
@@ -356,7 +355,7 @@ def _encode_request(request: ParseRequest) -> bytes:
 
 
 def _secrets(request: ParseRequest) -> list[str | None]:
-    """What the request carries that nobody may see, but for words too short to be a secret."""
+    """The request's secrets. Very short header values are not treated as secrets."""
     webhooks = request.webhook_configurations
     headers = [value for webhook in webhooks for value in webhook.headers.values() if len(value) >= MIN_SECRET_LENGTH]
     return [*(webhook.signing_secret for webhook in webhooks), *headers]
@@ -371,10 +370,6 @@ def _format_time(moment: datetime | None) -> str | None:
 
 
 def _check_id(actual: str, expected: str, response: JsonResponse) -> None:
-    """A cache or a proxy that mixes up its answers must not settle one job with another's.
-
-    Raises:
-        OddAnswer: the answer is about something else than was asked for.
-    """
+    """Raise `OddAnswer` if a cache or proxy mixed up responses, so that one job is never settled with another's."""
     if actual != expected:
         raise response.invalid("the response has a different id than the request")

@@ -1,4 +1,4 @@
-"""Downloading the files behind the provider's presigned links.
+"""Downloads the files behind the provider's presigned links.
 
 A link is a credential and may point anywhere. So the API key is never sent with it, it appears in no error, and only
 the provider's own scheme, host and port are exempt from the address guard.
@@ -136,7 +136,7 @@ def _iter_body(response: httpx.Response, expected_bytes: int | None) -> Iterator
 
 @contextmanager
 def _translate_errors() -> Iterator[None]:
-    """Translate errors. Those of httpx can quote the link, so only their type is kept."""
+    """Raise `DownloadFailed` instead. httpx's errors can quote the link, so only their type is kept."""
     try:
         yield
     except OrderRefused as error:

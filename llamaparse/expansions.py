@@ -1,4 +1,4 @@
-"""Which `expand` values fetch a job's full result, and what to ask for instead when the provider refuses some.
+"""Chooses the `expand` values that fetch a job's full result.
 
 One request asks for everything. Tier ``fast`` may lack Markdown and items, and a self-hosted or future provider may
 refuse other values, so a refusal narrows the request until it is accepted.
@@ -29,7 +29,7 @@ _IF_PRESENT: Final = _FULL_TEXTS | frozenset(
         for kind in ("text", "markdown", "items", "metadata", "forms", "xlsx", "output_pdf", "raw_words")
     }
 )
-"""Asked for whatever the options say: some versions of the provider make these files without being asked."""
+"""Always requested: some versions of the provider make these files whatever the options say."""
 _ADDITIONAL_OUTPUTS: Final[Mapping[str, str]] = {
     "word_bbox": "raw_words_content_metadata",
     "stripped_md": "stripped_markdown_content_metadata",
@@ -68,7 +68,7 @@ class ResultRequest:
         return _STANDARD | wanted
 
     def lacking(self, expand: frozenset[str]) -> list[str]:
-        """What the user should have got, but `expand` leaves out."""
+        """The expansions that the job should have, but `expand` leaves out."""
         return sorted((self.wanted - self.not_on_tier) - expand)
 
     @property
@@ -82,7 +82,7 @@ class ResultRequest:
 
 
 class Expansions:
-    """Chooses the `expand` values for a result, and remembers refusals. Safe to share between threads.
+    """Chooses the `expand` values for a result, and remembers refusals. Thread-safe.
 
     What ``fast`` lacks is remembered by version, which saves two calls per job. Any other refusal may concern one job
     alone, and is remembered for that job only: under a tight rate limit a message may get just one call.

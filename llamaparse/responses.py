@@ -1,7 +1,7 @@
-"""How an answer of the provider is read, and what each bad one means.
+"""Reads the provider's responses and maps the bad ones to errors.
 
-One question decides: can the answer be the provider's own? Its errors are JSON with a `detail`; a proxy's are not. And
-after a paid call (one that makes a job) whatever is not the provider's own word is an `AnswerLost`: the job may exist.
+The provider's own errors are JSON with a `detail`; a proxy's are not. After a paid call (one that creates a job), any
+failure that is not provably the provider's is an `AnswerLost`, because the job may exist.
 """
 
 from __future__ import annotations
@@ -31,29 +31,28 @@ from domain.errors import (
 Model = TypeVar("Model", bound=BaseModel)
 
 MAX_ERROR_BYTES: Final = 64 * 1024
-"""How much of an error's body is read."""
 
 CHUNK_BYTES: Final = 64 * 1024
 MAX_RETRY_AFTER: Final = timedelta(days=1)
 REDACTED: Final = "[secret]"
 
 _MAY_ECHO_SECRETS: Final = frozenset({"error_message", "error", "name"})
-"""Fields in which a provider speaks of the call, and could echo it; the document's own text is never touched."""
+"""Fields in which the provider may echo the request. The document's text is never redacted."""
 
 NOTHING_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.UnsupportedProtocol)
 
-# Sorted by status even when a proxy says it: none of these fails a document, but 413, which is about its size whoever
-# says so; and none is what a proxy answers once it has let the request through, or (408, 409) it counts as lost.
+# These statuses are accepted even from a proxy. None of them fails a document, except 413, which is about its size
+# whoever sends it. A proxy sends none of them after forwarding a request, except 408 and 409, which count as lost.
 TRUSTED_STATUSES: Final = frozenset({401, 402, 408, 409, 413, 425, 429})
 
 
 class BadBody(Exception):
-    """The body can't be read as it was declared; the text says why."""
+    """The body does not match its declared encoding."""
 
 
 @dataclass(frozen=True)
 class RawResponse:
-    """What came back over HTTP, decoded and within its limit."""
+    """An HTTP response, decompressed and within its size limit."""
 
     status: int
     headers: httpx.Headers
@@ -61,34 +60,34 @@ class RawResponse:
 
     @property
     def server_date(self) -> datetime | None:
-        """The server's own time (`Date`), aware UTC; None if it sent none that can be read."""
+        """The `Date` header in UTC; None if it is missing or invalid."""
         return _http_date(self.headers.get("Date"))
 
 
 @dataclass(frozen=True)
 class ResponsePolicy:
-    """How strictly an answer is judged.
+    """How to interpret a response.
 
     Args:
-        paid: the call makes a job: after anything but the provider's own word the job may exist.
-        secrets: never to be shown, even if the server echoes them.
+        paid: the call creates a job, which may exist unless the provider itself refused the call.
+        secrets: redacted if the server echoes them.
     """
 
     paid: bool
     secrets: Sequence[str] = field(repr=False)
 
     def redact(self, text: str) -> str:
-        """`text` without the secrets."""
+        """Replace the secrets in `text`."""
         for secret in self.secrets:
             text = text.replace(secret, REDACTED)
         return text
 
     def printable(self, text: str) -> str:
-        """One line of `text` for people, without the secrets and without control characters."""
+        """`text` as one line, without secrets or control characters."""
         return " ".join("".join(char if char.isprintable() else " " for char in self.redact(text)).split())
 
     def invalid(self, message: str, body: bytes | str = b"") -> ParsegateError:
-        """The error for an answer that can't be the provider's own; the first 200 characters of `body` go with it."""
+        """The error for a response that cannot be the provider's. It quotes the start of `body`."""
         text = body if isinstance(body, str) else body[:MAX_ERROR_BYTES].decode("utf-8", "replace")
         evidence = self.printable(text)[:MAX_EVIDENCE_CHARS]
         if not self.paid:
@@ -97,7 +96,7 @@ class ResponsePolicy:
         return AnswerLost(f"the job may have been created, but {message}{suffix}")
 
     def transport_error(self, error: Exception) -> ParsegateError:
-        """The error for a call without an answer, or with half of one."""
+        """The error for a missing or incomplete response."""
         cause = self.printable(f"{type(error).__name__}: {error}" if str(error) else type(error).__name__)
         if isinstance(error, NOTHING_SENT):
             return ProviderUnavailable(f"the provider could not be reached and nothing was sent ({cause})")
@@ -108,35 +107,35 @@ class ResponsePolicy:
 
 @dataclass(frozen=True)
 class JsonResponse:
-    """A JSON object that came with a 2xx."""
+    """A 2xx response with a JSON object."""
 
     data: dict[str, object]
     raw: RawResponse
     policy: ResponsePolicy
 
     def parse(self, model: type[Model], **overrides: object) -> Model:
-        """The object as a `shape`, with the fields of `known` set by us.
+        """Validate the object as `model`, with `overrides` added to its fields.
 
         Raises:
-            OddAnswer: it has another shape; AnswerLost if the call was a paid one.
+            OddAnswer: validation failed (AnswerLost after a paid call).
         """
         try:
             return model.model_validate({**self.data, **overrides})
         except ValidationError as error:
             problem = _first_problem(error)
-        # Outside the handler: pydantic's error holds the whole input, and must not ride along as the context.
+        # Raised outside the handler: pydantic's error holds the whole input and must not become the context.
         raise self.invalid(f"the response has an unexpected format ({self.policy.printable(problem)})")
 
     def invalid(self, message: str) -> ParsegateError:
-        """The error for an object that means something else than was asked for."""
+        """The error for a response that does not match its request."""
         return self.policy.invalid(message, self.raw.body)
 
 
 def read_response(response: httpx.Response, limit_bytes: int, policy: ResponsePolicy) -> RawResponse:
-    """Read the body against its limit; of an error's body what can be had, since the status has spoken already.
+    """Read the body, up to its limit. An error's body may be incomplete, since the status is enough.
 
     Raises:
-        OddAnswer: the body is over the limit or not what its headers say (AnswerLost after a paid call).
+        OddAnswer: the body is too large or does not match its headers (AnswerLost after a paid call).
         httpx.TransportError: the connection failed.
     """
     body = io.BytesIO()  # unlike a bytearray, it becomes bytes without a copy
@@ -160,7 +159,7 @@ def read_response(response: httpx.Response, limit_bytes: int, policy: ResponsePo
 
 
 def _iter_decoded(response: httpx.Response) -> Iterator[bytes]:
-    """The body in pieces of bounded size: httpx's own decoders let 64 KB of a bomb grow to 64 MB at once."""
+    """Yield the body in bounded chunks. httpx's decoders would expand 64 KB of a gzip bomb to 64 MB at once."""
     encoding = response.headers.get("Content-Encoding", "identity").strip().lower()
     if encoding in {"", "identity"}:
         yield from response.iter_raw()
@@ -182,11 +181,11 @@ def _iter_decoded(response: httpx.Response) -> Iterator[bytes]:
 
 
 def status_error(raw: RawResponse, policy: ResponsePolicy) -> ParsegateError | None:
-    """The error that an HTTP status stands for (`domain.errors.error_for_status`), or None for a 2xx.
+    """The error for an HTTP status, or None for a 2xx.
 
-    A 400, 404 or 422 ends a document for good, so it must be proven to be the provider's own; without that it is an
-    odd answer. So is a 403, which stops all sending: filters that read requests and answers block them with a page of
-    their own, for what a single document says, and a paid call's after the job was made.
+    A 400, 404 or 422 fails a document permanently, so its body must look like the provider's; otherwise it is an
+    `OddAnswer`. The same goes for a 403, which stops all sending: content filters send one because of a single
+    document, and may block the response to a paid call after the job was created.
     """
     if 200 <= raw.status < 300:
         return None
@@ -205,7 +204,7 @@ def status_error(raw: RawResponse, policy: ResponsePolicy) -> ParsegateError | N
 
 
 def json_object(raw: RawResponse, policy: ResponsePolicy) -> dict[str, object]:
-    """The JSON object in a 2xx.
+    """Decode the JSON object in a 2xx response.
 
     Raises:
         OddAnswer: there is none (AnswerLost after a paid call).
@@ -223,7 +222,7 @@ def json_object(raw: RawResponse, policy: ResponsePolicy) -> dict[str, object]:
     echoed = any(secret.encode() in raw.body for secret in policy.secrets)
     try:
         data = json.loads(raw.body, parse_constant=_reject_constant, object_hook=without_secrets if echoed else None)
-    except (ValueError, RecursionError):  # ValueError covers truncated JSON, wrong UTF-8 and numbers without an end
+    except (ValueError, RecursionError):  # ValueError covers truncated JSON, invalid UTF-8 and overlong numbers
         data = None
     if not isinstance(data, dict):
         raise policy.invalid("the response is not a complete JSON object", raw.body)
@@ -235,7 +234,6 @@ def _reject_constant(name: str) -> NoReturn:
 
 
 def _try_json_object(raw: RawResponse) -> dict[str, object] | None:
-    """The body, if it is a JSON object."""
     try:
         data = json.loads(raw.body)
     except (ValueError, RecursionError):
@@ -244,7 +242,7 @@ def _try_json_object(raw: RawResponse) -> dict[str, object] | None:
 
 
 def _provider_detail(raw: RawResponse) -> str | None:
-    """The provider's words, with the correlation id of a 5xx if there is one; None if the body is not its own."""
+    """The provider's error text, with its correlation id if any; None if the body is not the provider's."""
     data = _try_json_object(raw)
     if data is None:
         return None
@@ -257,7 +255,7 @@ def _provider_detail(raw: RawResponse) -> str | None:
 
 
 def _format_detail(detail: object) -> str | None:
-    """`detail` as a sentence: it is text, or a list of validation errors. Their `input` is left out: it echoes us."""
+    """Format `detail`: text, or a list of validation errors, whose `input` is omitted because it echoes the request."""
     if isinstance(detail, str):
         return detail
     if isinstance(detail, dict):
@@ -280,7 +278,7 @@ def _first_problem(error: ValidationError) -> str:
 
 
 def _retry_after_s(raw: RawResponse) -> float | None:
-    """`Retry-After` in seconds (RFC 9110, 10.2.3): a number, or a date, which counts from the server's own time."""
+    """`Retry-After` in seconds (RFC 9110, 10.2.3). A date is measured from the server's own time."""
     value = raw.headers.get("Retry-After", "").strip()
     max_s = MAX_RETRY_AFTER.total_seconds()
     if re.fullmatch(r"[0-9]+(\.[0-9]+)?", value):
@@ -301,5 +299,5 @@ def _http_date(value: str | None) -> datetime | None:
 
 
 def sort_secrets(*candidates: str | None) -> tuple[str, ...]:
-    """Those that are set, longest first, so that one inside another can't leave a part of it behind."""
+    """The non-empty secrets, longest first, so that redacting one cannot leave part of another."""
     return tuple(sorted({secret for secret in candidates if secret}, key=len, reverse=True))

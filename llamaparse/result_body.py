@@ -1,4 +1,4 @@
-"""Reading a full result without decoding all of it: as Python objects, items take ten times their size."""
+"""Reads a full result without decoding all of it: as Python objects, items take ten times their size."""
 
 from __future__ import annotations
 

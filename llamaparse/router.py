@@ -1,4 +1,4 @@
-"""Who parses a document: the provider or the local parser."""
+"""Chooses between the provider and the local parser."""
 
 from __future__ import annotations
 
@@ -8,17 +8,16 @@ from domain.settings import Mode
 
 
 class Engine(StrEnum):
-    """Where an attempt goes."""
+    """The parser that handles an attempt."""
 
     PROVIDER = "provider"
     LOCAL = "local"
 
 
 def choose_engine(mode: Mode, *, is_down: bool = False) -> Engine:
-    """The way of an attempt that has not been sent. One that may have been sent never changes it.
+    """Choose the engine for an unsent attempt. An attempt that may have been sent never changes engine.
 
     Args:
-        is_down: the breaker of an endpoint that sending needs is open; the local parser may stand in for it in hybrid
-            mode only.
+        is_down: a circuit breaker prevents sending. Only hybrid mode then falls back to the local parser.
     """
     return Engine.LOCAL if mode is Mode.MOCK or (mode is Mode.HYBRID and is_down) else Engine.PROVIDER

@@ -1,7 +1,7 @@
-"""What goes to the provider and what comes back, typed.
+"""The provider's request and response types.
 
 The official SDK (`llama_cloud.types.parsing_*`, `file_*`) is the reference for names and shapes. Unknown fields are
-accepted and kept; a missing field, a wrong type or an unknown status is not.
+kept. A missing field, a wrong type or an unknown status is an error.
 """
 
 from __future__ import annotations
@@ -37,18 +37,18 @@ from domain.money.amounts import Millicredits, from_credits
 from domain.wire.strict_json import check_text
 
 MAX_CREDITS: Final = 10**9
-"""More than this for one job is no amount but a mistake."""
+"""A larger cost for one job is treated as invalid."""
 MAX_FAILURE_TEXT: Final = 290
 """How many characters of a failed job's `error_message` are kept."""
 
 
 Row = TypeVar("Row")
 Many = Annotated[tuple[Row, ...], FailFast()]
-"""The first wrong one is enough: an answer has room for millions, and to collect what is wrong takes seconds."""
+"""Validation stops at the first bad item: collecting millions of errors would take seconds."""
 
 
 def _parse_timestamp(value: object) -> datetime:
-    """RFC 3339 as aware UTC. Without an offset it is taken as UTC, which is what the provider's servers run on."""
+    """Parse RFC 3339 into UTC. A time without an offset is UTC, as on the provider's servers."""
     if not isinstance(value, str):
         raise ValueError("a timestamp must be a string")
     moment = datetime.fromisoformat(value)
@@ -56,26 +56,26 @@ def _parse_timestamp(value: object) -> datetime:
 
 
 def _millicredits(value: object) -> Millicredits | None:
-    """Credits as whole millicredits. The digits of the JSON number go to Decimal; no float arithmetic takes place."""
+    """Convert credits to whole millicredits, through Decimal, without float arithmetic."""
     if value is None:
         return None
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise ValueError("credits must be a number")
     if not 0 <= value <= MAX_CREDITS:
         raise ValueError("credits must be finite, not negative and within a plausible range")
-    # A sum of floats at the provider's (0.1 + 0.2) must not round up to a millicredit of its own.
+    # The provider's float error (0.1 + 0.2) must not round up to an extra millicredit.
     return from_credits(round(Decimal(repr(value)), 9))
 
 
 def _sanitize(value: object) -> object:
-    """Text that can be stored: JSON can carry lone surrogates and NULs, which UTF-8 files and PostgreSQL can't."""
+    """Replace lone surrogates and NULs, which JSON allows but UTF-8 files and PostgreSQL do not."""
     if not isinstance(value, str):
         return value
     try:
         value.encode()
     except UnicodeEncodeError:
         value = value.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
-    # What needs no change is not copied: a result may have a hundred megabytes.
+    # This copies nothing unless there is a NUL. A result may have a hundred megabytes.
     return value.replace("\0", "\ufffd")
 
 
@@ -86,14 +86,14 @@ def _check_storable(value: str) -> str:
 
 Text = Annotated[str, BeforeValidator(_sanitize)]
 Name = Annotated[str, AfterValidator(_check_storable)]
-"""What we store and give back to the provider as it is: one that can't be stored is refused, and never changed."""
+"""A value that is stored and sent back verbatim, so it is rejected instead of sanitized."""
 Id = Annotated[Name, Field(min_length=1)]
 Timestamp = Annotated[datetime, BeforeValidator(_parse_timestamp)]
 PageNumber = Annotated[int, Field(strict=True, ge=1)]
 
 
 class JobStatus(StrEnum):
-    """Where a parse job is."""
+    """The status of a parse job."""
 
     PENDING = "PENDING"
     RUNNING = "RUNNING"
@@ -103,18 +103,18 @@ class JobStatus(StrEnum):
 
     @property
     def is_final(self) -> bool:
-        """Whether it will never change again."""
+        """True if the status can no longer change."""
         return self in {JobStatus.COMPLETED, JobStatus.FAILED, JobStatus.CANCELLED}
 
 
 class ResponseModel(BaseModel):
-    """Part of an answer. Unknown fields are in `model_extra`."""
+    """Part of a response. Unknown fields are in `model_extra`."""
 
     model_config = ConfigDict(frozen=True, extra="allow")
 
 
 class File(ResponseModel):
-    """An uploaded file. `server_date` is the answer's own `Date`, an aware UTC datetime."""
+    """An uploaded file. `server_date` is the response's `Date` header, in UTC."""
 
     id: Id
     name: Text | None = None
@@ -132,7 +132,7 @@ class FilePage(ResponseModel):
 
 
 class Usage(ResponseModel):
-    """What was billed; None until billing has recorded it, which can be after the result is there."""
+    """The billed cost. None until billing has recorded it, which can be after the result is ready."""
 
     millicredits: Annotated[Millicredits | None, BeforeValidator(_millicredits)] = Field(default=None, alias="credits")
 
@@ -153,12 +153,12 @@ class Job(ResponseModel):
 
     @property
     def millicredits(self) -> Millicredits | None:
-        """What was billed, or None while that is not known."""
+        """The billed cost, or None while it is unknown."""
         return None if self.usage is None else self.usage.millicredits
 
 
 class MarkdownPage(ResponseModel):
-    """A page's Markdown (`success`), or why there is none (`error`)."""
+    """A page's Markdown, or its `error` if `success` is false."""
 
     page_number: PageNumber
     success: StrictBool
@@ -192,9 +192,9 @@ class TextPages(ResponseModel):
 
 
 class ParseResult(ResponseModel):
-    """A job with whatever expansions were asked for; the others (`items`, `metadata`, ...) are in `raw` as they came.
+    """A job with the requested expansions. Those without a field (`items`, `metadata`, ...) are in `raw`.
 
-    `server_date` is the answer's own `Date`, an aware UTC datetime.
+    `server_date` is the response's `Date` header, in UTC.
     """
 
     job: Job
@@ -207,12 +207,12 @@ class ParseResult(ResponseModel):
 
     @property
     def markdown_pages(self) -> tuple[MarkdownPage, ...] | None:
-        """The Markdown page by page, or None if it was not asked for or is not there yet."""
+        """The Markdown pages, or None if they were not requested or are not ready."""
         return None if self.markdown is None else self.markdown.pages
 
     @property
     def text_pages(self) -> tuple[TextPage, ...] | None:
-        """The text page by page, or None if it was not asked for or is not there yet."""
+        """The text pages, or None if they were not requested or are not ready."""
         return None if self.text is None else self.text.pages
 
 
@@ -225,7 +225,7 @@ class JobPage(ResponseModel):
 
 
 class Deleted(ResponseModel):
-    """What was deleted."""
+    """The response to deleting a job."""
 
     id: Id
     project_id: Name
@@ -243,7 +243,7 @@ class Versions(ResponseModel):
 
 @dataclass(frozen=True)
 class Created:
-    """A job that was made, and the provider's own time when it was (its `Date`, aware UTC; None if it sent none)."""
+    """A created job, and the response's `Date` header in UTC, if there was one."""
 
     job: Job
     server_date: datetime | None
@@ -251,14 +251,14 @@ class Created:
 
 @dataclass(frozen=True, kw_only=True)
 class WebhookConfiguration:
-    """Where the provider is to send a job's events. The secret and the headers are left out of `repr`.
+    """Where the provider sends a job's events. `repr` omits the secret and the headers.
 
     Args:
-        url: public https.
-        signing_secret: keys the HMAC in `LC-Signature`; None for unsigned events.
-        events: such as ``parse.success``; none means all.
-        headers: sent along as they are.
-        output_format: ``json``; the provider's default, ``string``, is a JSON string that holds JSON.
+        url: a public HTTPS URL.
+        signing_secret: the key of the HMAC in `LC-Signature`; None for unsigned events.
+        events: such as ``parse.success``; empty means all.
+        headers: sent with every event.
+        output_format: ``json``, or the provider's default ``string``, a JSON string that contains JSON.
     """
 
     url: str
@@ -268,7 +268,7 @@ class WebhookConfiguration:
     output_format: Literal["json", "string"] = "json"
 
     def body(self) -> dict[str, object]:
-        """As the API wants it."""
+        """The JSON object for the API."""
         optional = {
             "webhook_signing_secret": self.signing_secret,
             "webhook_events": list(self.events) or None,
@@ -280,23 +280,23 @@ class WebhookConfiguration:
 
 @dataclass(frozen=True, kw_only=True)
 class ParseRequest:
-    """What a job is asked to do.
+    """The parameters of a new parse job.
 
     Args:
-        tier: ``fast``, ``cost_effective``, ``agentic``, ``agentic_plus``.
-        version: of the tier.
-        file_id: an uploaded file; this or `source_url`, or neither for `upload_and_create`.
-        source_url: where the provider is to fetch the document.
-        user_metadata: comes back on get and list; our own ids travel in it.
-        max_pages: the most pages to parse.
-        target_pages: such as ``1,3,5-8``, from 1; overrides `max_pages`.
+        tier: ``fast``, ``cost_effective``, ``agentic`` or ``agentic_plus``.
+        version: the tier's version.
+        file_id: an uploaded file. Give this or `source_url`, or neither for `upload_and_create`.
+        source_url: a URL from which the provider fetches the document.
+        user_metadata: returned by get and list.
+        max_pages: the maximum number of pages to parse.
+        target_pages: such as ``1,3,5-8``, counted from 1; overrides `max_pages`.
         webhook_configurations: where to send events.
-        disable_cache: parse again what was parsed in the last 48 hours.
-        options: the API's further fields (`processing_options`, `output_options`, ...), as they are.
+        disable_cache: bypass the provider's 48-hour cache.
+        options: other API fields (`processing_options`, `output_options`, ...), sent unchanged.
 
     Raises:
-        OrderRefused: `options` sets one of the fields above, or a page limit is empty: the provider would take
-            that for no limit, and bill every page.
+        OrderRefused: `options` sets one of the fields above, or a page limit is empty, which the provider would
+            treat as no limit.
     """
 
     tier: str
@@ -321,7 +321,7 @@ class ParseRequest:
             raise OrderRefused("target_pages must not be empty")
 
     def body(self) -> dict[str, object]:
-        """As the API wants it; what was not given is left out."""
+        """The JSON object for the API, without unset fields."""
         pages = {"max_pages": self.max_pages, "target_pages": self.target_pages}
         optional = {
             "file_id": self.file_id,
@@ -336,10 +336,10 @@ class ParseRequest:
 
 
 def failure_error(job: Job) -> ParsegateError | None:
-    """Why a FAILED job failed, as the error that says what to do next; None for any other job.
+    """The error for a FAILED job; None for any other job.
 
-    The rule is the provider's: all are permanent but TIMEOUT. An unknown reason is permanent too,
-    named ``UNKNOWN``, with the provider's own text as its message: repeating it could cost once more.
+    Only TIMEOUT is transient. An unknown reason is permanent, because a retry could be billed again. Its code is
+    ``UNKNOWN`` and its message is the provider's text.
     """
     if job.status is not JobStatus.FAILED:
         return None

@@ -1,4 +1,4 @@
-"""One request to the provider, one reply: connections, time limits, the document's bytes on their way out."""
+"""The HTTP session with the provider: connections, timeouts and streamed uploads."""
 
 from __future__ import annotations
 
@@ -33,16 +33,16 @@ _MEDIA_TYPE: Final = re.compile(r"[\w!#$&^.+-]+/[\w!#$&^.+-]+( *; *[\w.-]+=[\w.-
 
 @dataclass(frozen=True)
 class Timeouts:
-    """How long a call may take, in seconds. The first four start anew with every byte, the deadlines never.
+    """Timeouts in seconds. The first four restart with every byte; the deadlines do not.
 
     Args:
-        connect_s: for the look-up and the connection, and again for the TLS handshake.
-        read_s: for the next bytes of an answer.
+        connect_s: for the DNS lookup and the connection, and again for the TLS handshake.
+        read_s: for the next bytes of a response.
         write_s: for the next bytes of a request.
         pool_s: for a free connection.
-        deadline_s: for a whole call, from the look-up to the answer's last byte.
-        result_deadline_s: the same for `get_job`, whose answer can be large.
-        upload_deadline_s: the same for a call that carries a document.
+        deadline_s: for a whole call, from the lookup to the response's last byte.
+        result_deadline_s: the same for `get_job`, whose response can be large.
+        upload_deadline_s: the same for a call that uploads a document.
     """
 
     connect_s: float = 5.0
@@ -55,19 +55,18 @@ class Timeouts:
 
 
 class UploadStream:
-    """A document's bytes as httpx's multipart form reads them: from the start, and exactly as many as it announced.
+    """A file for httpx's multipart encoder that yields exactly as many bytes as it announced.
 
     Args:
-        content: its length is announced if it can seek; otherwise it goes out in chunks from where it stands.
-        filename: as the provider is to see it.
+        content: sent from its start if it is seekable; otherwise in chunks from its current position.
         content_type: guessed from the file name if None or malformed.
 
     Raises:
-        StoreUnavailable: the bytes can't be read, or their number changed meanwhile.
+        StoreUnavailable: the content cannot be read, or its length changed.
     """
 
     def __init__(self, content: BinaryIO, filename: str, content_type: str | None = None) -> None:
-        # A lone surrogate (a file name that isn't UTF-8) can't be sent; without a name it would be no file at all.
+        # A name that is not UTF-8 cannot be sent, and a part without a name would not count as a file.
         self.filename = filename.encode("utf-8", "replace").decode() or "document"
         self.content_type = content_type if content_type and _MEDIA_TYPE.fullmatch(content_type) else None
         self._content = content
@@ -78,13 +77,13 @@ class UploadStream:
             raise StoreUnavailable(f"cannot read the document: {error}") from error
 
     def tell(self) -> int:
-        """How many bytes have been read."""
+        """The number of bytes read."""
         if self._length is None:
             raise io.UnsupportedOperation("tell")
         return self._sent
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
-        """Back to the start, or ask for the length: all that httpx does."""
+        """Rewind or return the length, which is all that httpx needs."""
         if self._length is None:
             raise io.UnsupportedOperation("seek")
         if whence == os.SEEK_END:
@@ -96,7 +95,7 @@ class UploadStream:
         return self._sent
 
     def read(self, size: int = -1) -> bytes:
-        """The next bytes."""
+        """Read the next bytes."""
         try:
             chunk = self._content.read(size)
         except OSError as error:
@@ -112,17 +111,16 @@ class Call:
     """One request, to be sent once.
 
     Args:
-        method: of HTTP.
-        path: quoted, starts with a slash.
-        deadline_s: for the whole call, in seconds.
-        until: the latest deadline, in `domain.clock.boot_seconds`; None for none but that.
-        limit_bytes: the largest decoded answer.
-        params: for the query; a list repeats its name.
+        path: quoted, with a leading slash.
+        deadline_s: for the whole call.
+        until: an absolute deadline as well, in `domain.clock.boot_seconds`.
+        limit_bytes: the size limit of the decoded response.
+        params: the query; a list repeats its name.
         body: JSON.
-        form: fields of a multipart form, beside `document`.
+        form: the multipart fields other than `document`.
         document: sent as the field `file`.
-        paid: the call makes a job.
-        secrets: in the request, never to be shown if they come back.
+        paid: the call creates a job.
+        secrets: redacted if the response echoes them.
     """
 
     method: str
@@ -139,17 +137,17 @@ class Call:
 
 
 class Session:
-    """Sends calls to one base URL with one key. Safe to share between threads.
+    """Sends calls to one base URL with one key. Thread-safe.
 
     Raises:
-        BadSetting: the URL or the key can't be used.
+        BadSetting: the URL or the key is invalid.
     """
 
     def __init__(
         self, base_url: str, api_key: str, *, timeouts: Timeouts, transport: httpx.BaseTransport | None
     ) -> None:
         if not _KEY.fullmatch(api_key):
-            # `from None` and no value: the sentence, and all that hangs on it, must not hold the key.
+            # The message must not quote the key.
             raise BadSetting("LLAMA_CLOUD_API_KEY is empty or contains a space, a line break or a non-ASCII character")
         self.base_url = _checked_base_url(base_url)
         self._key, self._host = api_key, httpx.URL(self.base_url).host
@@ -158,8 +156,8 @@ class Session:
             connect=timeouts.connect_s, read=timeouts.read_s, write=timeouts.write_s, pool=timeouts.pool_s
         )
         self._http = self._client(transport or DeadlineTransport())
-        # A paid call has a connection to itself: an idle one that the server is just closing would cost a long doubt,
-        # and one on which an earlier answer lied about its length could hand us the answer to something else.
+        # A paid call gets a new connection. If the server is just closing an idle one, the attempt ends up in doubt.
+        # And after a response with a wrong length, a reused one could deliver another request's response.
         self._paid_http = self._client(transport or DeadlineTransport(max_keepalive_connections=0))
 
     def _client(self, transport: httpx.BaseTransport) -> httpx.Client:
@@ -184,21 +182,13 @@ class Session:
         self._paid_http.close()
 
     def request_json(self, call: Call) -> JsonResponse:
-        """Send the call once; the JSON object of a 2xx.
-
-        Raises:
-            ParsegateError: any other outcome, by the rules of `llamaparse.responses`.
-        """
+        """Send the call once and return its JSON object. Raises the errors of `llamaparse.responses`."""
         policy = self.policy(call)
         raw = self.send(call)
         return JsonResponse(json_object(raw, policy), raw, policy)
 
     def send(self, call: Call) -> RawResponse:
-        """Send the call once; a 2xx, whatever its body.
-
-        Raises:
-            ParsegateError: any other outcome, by the rules of `llamaparse.responses`.
-        """
+        """Send the call once and return a 2xx response. Raises the errors of `llamaparse.responses`."""
         name = f"{call.method} {_ID.sub('/{id}', call.path)}"
         attributes = {"http.request.method": call.method, "server.address": self._host}
         with tracer.start_as_current_span(
@@ -206,9 +196,9 @@ class Session:
         ) as span:
             outcome = self._try_send(call, self.policy(call))
             if isinstance(outcome, ParsegateError):
-                # By its name alone: its words may be the provider's, about a document.
+                # Only the type: the message may quote the provider's text about a document.
                 span.set_status(Status(StatusCode.ERROR, type(outcome).__name__))
-        # Raised here, far from the handlers: httpx's errors hold the request, and with it the key.
+        # Raised outside the handlers: httpx's errors hold the request, and with it the key.
         if isinstance(outcome, ParsegateError):
             raise outcome
         return outcome
@@ -216,7 +206,7 @@ class Session:
     def _try_send(self, call: Call, policy: ResponsePolicy) -> RawResponse | ParsegateError:
         try:
             raw = self._transfer(call, policy)
-        except (httpx.TransportError, httpx.InvalidURL) as error:  # InvalidURL: of a redirect's location
+        except (httpx.TransportError, httpx.InvalidURL) as error:  # InvalidURL: a redirect's location
             return policy.transport_error(error)
         except StoreUnavailable as error:
             return policy.transport_error(error) if call.paid else error
@@ -245,19 +235,19 @@ class Session:
             response.close()
 
     def policy(self, call: Call) -> ResponsePolicy:
-        """How the answer to a call is judged."""
+        """The policy for interpreting a call's response."""
         return ResponsePolicy(paid=call.paid, secrets=sort_secrets(self._key, *call.secrets))
 
 
 def _checked_base_url(base_url: str) -> str:
-    """The URL without a slash at its end.
+    """Return the URL without a trailing slash.
 
     Raises:
-        BadSetting: it isn't a plain http or https URL. A password in it would replace the key, and would be shown.
+        BadSetting: it is not a plain HTTP or HTTPS URL. A password in it would replace the key and appear in logs.
     """
     try:
         url = httpx.URL(base_url)
-    except httpx.InvalidURL:  # its words could hold a part of a password
+    except httpx.InvalidURL:  # its message could quote part of a password
         raise BadSetting("LLAMA_CLOUD_BASE_URL is not a valid URL") from None
     is_valid_port = url.port is None or 0 < url.port < 65536
     if url.scheme not in {"http", "https"} or not url.host or not is_valid_port:

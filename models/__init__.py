@@ -1,1 +1,1 @@
-"""The state: what is true is what is committed here."""
+"""Persistent state: database tables, transactions and the file store."""

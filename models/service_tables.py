@@ -1,4 +1,4 @@
-"""Tables that are about the service and no document: settings, tokens, pace, who fails, and who changed what."""
+"""Table models for the service itself: settings, tokens, rate limits, failing endpoints and the audit log."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from models.db.database import Base, OptionalUtcField, UtcField
 
 
 class Slot(Base):
-    """One call to the provider: promised for `at`, then used, then ended. `holder` is whoever the slot belongs to.
+    """A rate-limit permit for one provider call: granted for `at`, then used, then finished.
 
-    Once it is used, `at` is when its lease was last renewed (`models.ratelimit.permit_leases`).
+    Once it is used, `at` is when its lease was last renewed.
     """
 
     slot_id = BigAutoField()
@@ -25,10 +25,7 @@ class Slot(Base):
 
 
 class PastCall(Base):
-    """What is kept of a `Slot` for its job's story once no window counts it: the limiter's own table stays small.
-
-    Webhooks that told what was known already are here too (`models.ratelimit.call_log.record_late_webhook`).
-    """
+    """A finished provider call or a late webhook, kept for the job's timeline so that the limiter's table stays small."""
 
     job_id = UUIDField()
     slot_id = BigIntegerField()
@@ -42,7 +39,7 @@ class PastCall(Base):
 
 
 class PastMessage(Base):
-    """A job's messages to one actor that had the same `models.jobs.message_log.MessageOutcome`: how many, and when."""
+    """How many of a job's messages to one actor had the same outcome (`fate`), and when."""
 
     job_id = UUIDField()
     actor = TextField()
@@ -56,10 +53,10 @@ class PastMessage(Base):
 
 
 class Pace(Base):
-    """What is set and learned for a route, for all of them by the hour, and for the documents in flight.
+    """Rate-limit and circuit-breaker state for one route, for the hourly limit, or for the in-flight limit.
 
-    `override` is what was set while running. `ceiling`, `cut_at`, `proven` and `window_s` are `domain.ratelimit.policy.Learned`;
-    `broken_at` and what follows `domain.ratelimit.breaker.Breaker`, with the slot of its last probe.
+    `override` is a limit set at run time. `ceiling`, `cut_at`, `proven` and `window_s` are the limit learned from 429
+    responses. The columns from `broken_at` on are the circuit breaker; `probe` is the permit of its last probe.
     """
 
     name = TextField(primary_key=True)
@@ -82,7 +79,7 @@ class Pace(Base):
 
 
 class RejectedWebhook(Base):
-    """A webhook that was not let in, or that changed nothing. `said` is what is known of a signed one."""
+    """A webhook that was rejected or had no effect. `said` summarizes the payload if the signature was valid."""
 
     rejection_id = BigAutoField()
     at = UtcField()
@@ -96,14 +93,14 @@ class RejectedWebhook(Base):
 
 
 class RejectionCount(Base):
-    """How many webhooks were rejected for a reason, since the beginning."""
+    """The total number of webhooks rejected for a reason."""
 
     reason = TextField(primary_key=True)
     count = BigIntegerField()
 
 
 class Setting(Base):
-    """What there is one of: the mode and the installation's id, among others."""
+    """An installation-wide value, such as the mode or the installation's id."""
 
     name = TextField(primary_key=True)
     value = JSONField()
@@ -127,7 +124,7 @@ class Token(Base):
 
 
 class Change(Base):
-    """An entry of the audit log (`models.admin.audit_log`)."""
+    """An entry in the audit log."""
 
     change_id = BigAutoField()
     at = UtcField()
@@ -139,7 +136,7 @@ class Change(Base):
 
 
 class IdempotencyKey(Base):
-    """What an `Idempotency-Key` was first sent with (`models.jobs.idempotency`)."""
+    """An `Idempotency-Key` and the request that it was first used with."""
 
     key_id = UUIDField(primary_key=True)
     stands_for = TextField()
@@ -147,7 +144,7 @@ class IdempotencyKey(Base):
 
 
 class Endpoint(Base):
-    """A receiver of events that has failed since `failing_since`; nothing is posted to it from `disabled_at` on."""
+    """An event receiver that has been failing since `failing_since`. Nothing is posted to it after `disabled_at`."""
 
     endpoint_id = UUIDField(primary_key=True)
     tenant = TextField()
@@ -159,7 +156,7 @@ class Endpoint(Base):
 
 
 class SettledSum(Base):
-    """Millicredits settled for a budget's subject in a quarter of an hour since 1970. A trigger alone writes it."""
+    """Millicredits settled for a budget's subject per quarter of an hour since 1970. Only a trigger writes it."""
 
     scope = TextField()
     subject = TextField()

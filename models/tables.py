@@ -1,4 +1,4 @@
-"""The tables. Money is integer millicredits, times are UTC; the schema itself is in `models/migrations`."""
+"""Table models. Money is integer millicredits and times are UTC. The schema itself is in `models/migrations`."""
 
 from __future__ import annotations
 
@@ -35,9 +35,12 @@ from models.service_tables import (
 
 
 class Document(Base):
-    """One document that was ordered. It stays after deletion as a tombstone, so that an old message can't order again.
+    """A submitted document.
 
-    `order_sha256` is `Order.fingerprint`; `raw_sha256` and `raw_bytes` are unset until its bytes are in our store.
+    The row remains after deletion as a tombstone, so that a redelivered message cannot submit it again.
+
+    `order_sha256` is the submission's fingerprint. `raw_sha256` and `raw_bytes` are None until the file is in the
+    store.
     """
 
     document_id = UUIDField(primary_key=True)
@@ -54,27 +57,24 @@ class Document(Base):
 
 
 class Job(Base):
-    """One order to parse a document. `due_at` is set in every state that is not final.
+    """One request to parse a document. `due_at` is set in every state that is not final.
 
-    `pages` is what was priced; `parsed_pages` what the result has. `turn` is its place among those that wait to be
-    admitted (`models.jobs.queue`), and `waits_for` the budget that it waits for. `mode` is the order's own, if it named
-    one. `work_key` is equal for the same work (`domain.job.duplicates`), `twin_of` the job that does it now, and `reused_from`
-    the one whose result this is a copy of; `redoes` the one that this does again. `user_metadata` is what a caller of
-    LlamaCloud's interface wrote on it. `token` names the one that it was ordered with; None came as a message,
-    or is from before migration 0018.
-    `erased_at` is set once its document was deleted; it is there for the index of those that are kept still,
-    `Document.deleted_at` is what counts.
+    `pages` is the number of pages priced, `parsed_pages` the number in the result. `turn` is the job's position in the
+    admission queue, and `waits_for` the budget that refused it. `mode` is set if the submission chose one. `work_key`
+    is equal for duplicates; `twin_of` is the running duplicate that this job waits for, `reused_from` the job whose
+    result it copied, and `redoes` the job that it repeats. `user_metadata` comes from callers of the
+    LlamaCloud-compatible API. `token` names the submitter's API token; it is None for queue messages and before
+    migration 0018. `erased_at` mirrors `Document.deleted_at`, which is authoritative, for the sake of a partial index.
 
-    `page_count` is the `domain.job.documents.PageCount` of a document whose pages are estimated. Then `pages` is the page
-    limit with headroom, and until the job is admitted `estimate` is the smallest reservation it can start with.
+    `page_count` is the `PageCount` of a document whose pages are estimated. Then `pages` is the page limit with
+    headroom, and until the job is admitted `estimate` is the smallest reservation it can start with.
 
-    `archive_bytes` is the size of the archive with the provider's full result, if there is one. `failed_pages` lists
-    the numbers of pages that could not be parsed, and `warnings` says which parts of the result could not be fetched.
-    All three are None for results stored before migration 0029.
+    `archive_bytes` is the size of the archive with the provider's full result. `failed_pages` lists the pages that
+    could not be parsed, and `warnings` the parts of the result that could not be fetched. All three are None for
+    results stored before migration 0029.
 
-    `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader (`models.jobs.reader_jobs`).
-
-    `message` is for people. `message_code` is set for the messages that the program must recognize later.
+    `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader. `message` is for people; `message_code`
+    is set for the messages that the program must recognize later.
     """
 
     document_id: UUID
@@ -126,23 +126,23 @@ class Job(Base):
 
 
 class Attempt(Base):
-    """One try to have a job's document parsed. It outlives its job's end until it is settled.
+    """One attempt to parse a job's document. It stays active after the job has ended, until it is settled.
 
-    `base_url` and `project_id` say where it went: it is looked for and settled only there. `provider_date` is the
-    provider's own time of the upload, which was before the paid call. `due_at` is set once it has ended and its
-    cost is to be asked for. `page_price` is in millicredits; `assumed` marks one that was settled at its estimate,
-    because the provider never told or said zero; `key_id` says which API key it was sent with.
+    `base_url` and `project_id` identify the provider it was sent to; it is searched for and settled only there.
+    `key_id` identifies the API key. `provider_date` is the provider's time of the upload, which precedes the billable
+    call. `due_at` is set when the attempt needs attention apart from its job, such as asking for its cost. `page_price`
+    is in millicredits. `assumed` marks an attempt settled at its estimate because the provider reported no cost, or
+    zero.
 
-    `told_of` is the provider's id of a job that a signed event named while none was known: a hint, until a `GET` bears
-    it out. `asked_in_vain` counts how often an earlier, paid result could not be had in this attempt's place.
-    `page_limit` is the number of pages that it reserved, where the document's pages are estimated.
-    `download_failures` counts how often storing the result was postponed because a linked file failed to download.
+    `told_of` is a provider job id known only from a signed webhook: a hint until a `GET` confirms it. `asked_in_vain`
+    counts failures to fetch an earlier paid result in place of this attempt. `page_limit` is the number of pages
+    reserved, if the page count is an estimate. `download_failures` counts how often a linked file failed to download.
 
     `borrowed` means that the provider's cache answered with an earlier job: this attempt did not create
     `provider_job_id`, pays nothing for it, and must never cancel or delete it. `started_at` is when the provider's job
     was first seen running, `ended_at` when it was seen completed or failed. `deadline_at` is when it counts as stuck,
-    if that was extended (`actors.results.deadlines`), and `cancel_requested_at` when it was first cancelled for being stuck.
-    `unreachable_since` is set while every request for the job fails.
+    if that was extended, and `cancel_requested_at` when it was first cancelled for being stuck. `unreachable_since` is
+    set while every request for the job fails.
     """
 
     job_id: UUID
@@ -179,7 +179,7 @@ class Attempt(Base):
 
 
 class Result(Base):
-    """What came out of a job; the texts themselves are in the store."""
+    """A completed job's result. The content is in the store."""
 
     job_id: UUID
     attempt_id: UUID
@@ -197,9 +197,10 @@ class Result(Base):
 
 
 class Delivery(Base):
-    """One event for one receiver: the events exchange (`target` is ``events``), a callback URL, or a caller's webhook.
+    """One outbox event for one receiver.
 
-    That one is written ``webhook:<id>``, and ``deleted:<id>`` once its document was deleted.
+    `target` is ``events`` (the exchange), a callback URL, or ``webhook:<id>``, which becomes ``deleted:<id>`` when the
+    document is deleted.
     """
 
     job_id: UUID | None
@@ -220,7 +221,7 @@ class Delivery(Base):
 
 
 class History(Base):
-    """Every transition of a job or attempt: who, when, why. Only ever added to.
+    """An append-only log of job and attempt transitions.
 
     `why` is for people, and a deletion blanks it. `code` is the reason code of the error that reopened an attempt.
     """
@@ -237,10 +238,10 @@ class History(Base):
 
 
 class Budget(Base):
-    """A limit in force, millicredits a window; NULL is unlimited. `budget` is a `domain.money.budgets.BudgetKey` as text.
+    """A spending limit in millicredits per window; NULL is unlimited. `budget` is a `BudgetKey` as text.
 
-    `usd` is the limit as it was written, if that was in dollars. `extra` is granted on top until `extra_until`.
-    `configured` is the setting that it was last taken from.
+    `usd` is the limit as entered, if it was in dollars. `extra` is a temporary increase until `extra_until`.
+    `configured` is the value of the setting that the limit was last taken from.
     """
 
     budget = TextField(primary_key=True)
@@ -254,10 +255,9 @@ class Budget(Base):
 
 
 class BudgetWindow(Base):
-    """One day or month of a budget: its limit, and what is held and spent in it, millicredits.
+    """One day or month of a budget: its limit and the amounts reserved and spent, in millicredits.
 
-    `fired` is the highest threshold, in percent, that was told of; `exhausted_at` is when the first document did not
-    fit.
+    `fired` is the highest threshold reported so far, in percent. `exhausted_at` is when it first refused a job.
     """
 
     budget = TextField()
@@ -275,7 +275,7 @@ class BudgetWindow(Base):
 
 
 class LedgerEntry(Base):
-    """Why a balance is what it is. Only ever added to; the rules stand in the schema too."""
+    """One change to a budget window's balances. Append-only; the schema enforces the rules too."""
 
     attempt_id: UUID
     entry_id = BigAutoField()
@@ -298,7 +298,7 @@ class LedgerEntry(Base):
 
 
 class Drift(Base):
-    """What the provider billed otherwise than was priced, until it is explained; at `due_at` the provider is asked."""
+    """A billing discrepancy, open until it is explained. At `due_at` the provider is asked again."""
 
     attempt_id: UUID
     drift_id = BigAutoField()
@@ -315,11 +315,11 @@ class Drift(Base):
 
 
 ALL_TENANTS: Final = ""
-"""Stands for all tenants; a tenant's name is never empty."""
+"""A tenant's name is never empty."""
 
 
 class TenantTurn(Base):
-    """The last turn that a tenant's documents of a priority were given; of `EVERYBODY`, the last one admitted."""
+    """The last queue position given to a tenant at a priority. For `ALL_TENANTS`, the last position admitted."""
 
     priority = IntegerField()
     tenant = TextField()
@@ -330,7 +330,7 @@ class TenantTurn(Base):
 
 
 class UploadFile(Base):
-    """A file that was uploaded by LlamaCloud's interface, to be ordered by its id; `user_id` as its token says."""
+    """A file uploaded through the LlamaCloud-compatible API, to be parsed by its id. `user_id` comes from the token."""
 
     file_id = UUIDField(primary_key=True)
     tenant = TextField()
@@ -345,7 +345,7 @@ class UploadFile(Base):
 
 
 class MadeCall(Base):
-    """The job that a call of LlamaCloud's interface made, by the call's own hash; `was_repeat` if that was a repeat."""
+    """The job created by a call to the LlamaCloud-compatible API, keyed by the call's hash to detect repeats."""
 
     call_sha256 = TextField(primary_key=True)
     job_id = UUIDField(null=True)
@@ -354,7 +354,7 @@ class MadeCall(Base):
 
 
 class JobWebhook(Base):
-    """A webhook that an order asked for (`models.outbox.job_webhooks`)."""
+    """A LlamaCloud-style webhook requested with a submission."""
 
     job_id: UUID
     webhook_id = UUIDField(primary_key=True)
@@ -366,7 +366,7 @@ class JobWebhook(Base):
 
 
 class Batch(Base):
-    """Documents that were ordered together. `finished_at` is when the end of the last one was told."""
+    """Documents submitted together. `finished_at` is when the batch's completion event was created."""
 
     batch_id = UUIDField(primary_key=True)
     tenant = TextField()
@@ -380,7 +380,7 @@ class Batch(Base):
 
 
 class Erasure(Base):
-    """A document that was deleted: while `due_at` is set, something of it may be there still."""
+    """A document's deletion. While `due_at` is set, some of its data may remain."""
 
     document_id: UUID
     document = ForeignKeyField(Document, column_name="document_id", primary_key=True, on_delete="RESTRICT")
@@ -394,7 +394,7 @@ class Erasure(Base):
 
 
 class ErasedThing(Base):
-    """What an erasure has removed: `place` is a path in the store, or a URL at the provider."""
+    """An item that an erasure removed. `place` is a path in the store or a URL at the provider."""
 
     thing_id = BigAutoField()
     document = ForeignKeyField(Erasure, column_name="document_id", on_delete="RESTRICT")

@@ -1,1 +1,1 @@
-"""The roof: command line, wiring, demo."""
+"""The command line, process wiring and demo."""

@@ -1,7 +1,7 @@
-"""Admission: waiting documents get their reservation one at a time, in order.
+"""Admission: reserves budget for waiting jobs, one at a time and in queue order.
 
-It is one step that any process may take, one process at a time (`models.jobs.queue.admission_lock`). A document that a
-budget refuses is deferred to that budget's next window, where it comes first; what fits meanwhile goes on.
+Any process may run it, under the admission lock. A job that a budget refuses is deferred to that budget's next window,
+where it goes first. Smaller jobs that fit are admitted meanwhile.
 """
 
 from __future__ import annotations
@@ -34,10 +34,11 @@ from models.money.ledger import Refusal, reserve
 from models.tables import Attempt, Job
 
 MAX_UNSENT: Final = 100
-"""How many documents are admitted and not sent at most: enough for the provider's pace, few enough that a document of
-higher priority, or of another tenant, does not wait long behind them."""
+"""The most jobs that may be admitted and not yet sent: enough to use the provider's rate limit, few enough that an
+urgent job or another tenant's does not wait long behind them.
+"""
 DUPLICATE_WAIT: Final = timedelta(minutes=5)
-"""When a job that waits for its twin is looked at in any case; it is due as soon as that one has ended."""
+"""When a job that waits for a duplicate is checked at the latest. It is also woken when the duplicate ends."""
 
 
 class NoRoom(ParsegateError):

@@ -1,4 +1,4 @@
-"""Telling that budgets fill up and run out."""
+"""Events and log warnings for budgets that reach a threshold or run out."""
 
 from __future__ import annotations
 
@@ -24,13 +24,9 @@ _CONSEQUENCES: Final = {
 
 
 def report_thresholds(context: Context) -> None:
-    """Tell of every budget that has reached a threshold since the last look. The clock calls it.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Report every budget threshold reached since the last call. The scheduler calls this."""
     now, zone = context.clock(), context.settings.budget_timezone
-    # What was reached just before midnight is told just after it.
+    # A threshold reached just before midnight is reported just after it.
     moments = (now, now - LOOKBACK)
     names = sorted({window_at(period, moment, zone).name for period in Period for moment in moments})
     thresholds = context.settings.thresholds
@@ -42,7 +38,7 @@ def report_thresholds(context: Context) -> None:
 
 
 def report_exhausted(context: Context, refusal: Refusal) -> None:
-    """Tell that a document did not fit in a budget, once in each window, and again once its limit was changed."""
+    """Report that a budget refused a job: once per window, and again after its limit has changed."""
     now = context.clock()
     if not is_unreported(refusal):
         return

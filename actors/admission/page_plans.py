@@ -11,7 +11,7 @@ from models.tables import Job
 
 
 def plan_of(context: Context, job: Job) -> PagePlan:
-    """The plan of a job that was counted. One that can't be priced any more keeps its last price."""
+    """A counted job's page plan at today's prices. A job that can no longer be priced keeps its last price."""
     pages, prices = job.pages or 1, context.settings.prices_at(context.clock())
     try:
         return replan_pages(pages, job.page_count, job.tier, job.options, prices)

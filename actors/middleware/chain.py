@@ -1,4 +1,4 @@
-"""The middleware that every message passes, over RabbitMQ and embedded."""
+"""The middleware chain, shared by RabbitMQ and embedded mode."""
 
 from __future__ import annotations
 
@@ -18,11 +18,7 @@ from models.jobs.correlation import labels_of
 
 
 def build_middleware(context: Callable[[], Context]) -> list[Middleware]:
-    """Outermost first: before an actor Dramatiq calls them in this order, and after it in the reverse one.
-
-    Args:
-        services: asked for with every message, since they are there only once a process has booted.
-    """
+    """Return the middleware, outermost first. `context` is called per message: it exists only after start-up."""
     return [
         Correlation(labels_of),
         MessageLog(lambda: context().clock()),

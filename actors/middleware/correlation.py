@@ -1,4 +1,4 @@
-"""Every log line of an actor says which message and job it is about."""
+"""Adds the message's and job's ids to every log line of an actor."""
 
 from __future__ import annotations
 
@@ -12,31 +12,28 @@ IDS: Final = ("job_id", "document_id", "delivery_id")
 
 
 class Correlation(Middleware):
-    """Binds the message's ids, and its order's correlation id and tenant, for as long as its actor runs.
+    """Binds a message's ids, correlation id and tenant to the log context while its actor runs.
 
     Args:
-        labels_of: what a message's kwargs don't say themselves of the order that they are about.
+        labels_of: looks up the correlation id and tenant for kwargs that lack them.
     """
 
     def __init__(self, labels_of: Callable[[Mapping[str, Any]], Mapping[str, str]] = lambda kwargs: {}) -> None:
         self._labels_of = labels_of
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
-        """Bind the ids."""
         clear_contextvars()
         ids = {name: message.kwargs[name] for name in IDS if name in message.kwargs}
         given = {name: message.kwargs[name] for name in ("correlation_id", "tenant") if message.kwargs.get(name)}
         found = {} if "correlation_id" in given else self._labels_of(message.kwargs)
         if message.actor_name == "submit_document" and "document_id" in message.kwargs:
-            found = {"correlation_id": str(message.kwargs["document_id"]), **found}  # as its job will have it
+            found = {"correlation_id": str(message.kwargs["document_id"]), **found}  # the job's default
         bind_contextvars(actor=message.actor_name, message_id=message.message_id, **ids, **{**found, **given})
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
     ) -> None:
-        """Forget them."""
         clear_contextvars()
 
     def after_skip_message(self, broker: Broker, message: MessageProxy) -> None:
-        """Forget them."""
         clear_contextvars()

@@ -1,4 +1,4 @@
-"""What becomes of a message whose actor raised: back to its queue, or to the dead letters with the reason."""
+"""Requeues or dead-letters a message whose actor raised."""
 
 from __future__ import annotations
 
@@ -19,33 +19,36 @@ from domain.wire.messages import DELIVERY_LIMIT
 FIRST_PAUSE_S: Final = 1.0
 MAX_PAUSE_S: Final = 60.0
 MAX_WAIT_S: Final = 25 * 60.0
-"""Below RabbitMQ's consumer timeout, which is 30 minutes where nobody has set another."""
+"""Below RabbitMQ's default consumer timeout of 30 minutes."""
 MAX_DELIVERIES: Final = DELIVERY_LIMIT - 10
-"""How often a message about a job is handed out again. RabbitMQ would bury it later, but count nothing on its job, and
-the clock would send the next one."""
+"""Redeliveries of a job's message.
+
+RabbitMQ's own limit would not record a failure on the job, and the scheduler would keep sending new messages.
+"""
 MAX_SUBMISSION_DELIVERIES: Final = DELIVERY_LIMIT - 3
-"""An order is buried a little before RabbitMQ would do it: in 3.10 one message with a malformed `x-death` stops a
-quorum queue's own dead-lettering for good (`docs/rabbitmq.md`)."""
+"""Submissions are dead-lettered just before RabbitMQ would do it: in 3.10, one malformed `x-death` header permanently
+stops a quorum queue's own dead-lettering (`docs/rabbitmq.md`).
+"""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 class NeverFinished(Exception):
-    """A message was handed out again and again: each worker that took it ended before it was done."""
+    """A message was redelivered too often: every worker that received it stopped before finishing it."""
 
 
 class FailureHandler(Middleware):
-    """Keeps what could not be done now, and buries what never can.
+    """Requeues messages that failed temporarily and dead-letters the rest.
 
-    While our own database or store is away, the worker's threads wait here with what they hold, so nothing more is
-    consumed; then the message goes back to its queue. Dramatiq's `Retries` is not used: it would acknowledge the
-    message and publish another.
+    During an outage of the database or file store, worker threads block here with their messages, which stops
+    consumption. The messages are requeued afterwards. Dramatiq's `Retries` is not used, because it acknowledges a
+    message and publishes a copy.
 
     Args:
-        probe: raises StoreUnavailable while our own database or store is away.
-        count: counts a failure on the job that a message's kwargs name, so that it does not go round for ever.
-        monotonic: seconds on a clock that never goes back, `Delivered.taken_at` among them.
-        pause: waits so many seconds, or answers True as soon as the worker stops.
+        probe: raises `StoreUnavailable` during an outage.
+        record_failure: counts a failure on the job that the kwargs name, so that it is not retried forever.
+        monotonic: the clock of `DeliveredMessage.received_at`.
+        pause: sleeps for the given seconds; returns True early if the worker stops.
     """
 
     def __init__(
@@ -60,20 +63,19 @@ class FailureHandler(Middleware):
         self._stopping = threading.Event()
         self._pause = pause or self._stopping.wait
         self._pause_s = 0.0
-        """The least that is waited after a failure; 0 while the last message was done."""
+        """The current backoff; 0 after a success."""
         self._paused_at = 0.0
 
     @property
     def actor_options(self) -> set[str]:
-        """`throws`: exceptions that are expected, and not logged with a traceback."""
+        """`throws` lists expected exceptions, which are logged without a traceback."""
         return {"throws"}
 
     def before_worker_shutdown(self, broker: Broker, worker: Worker) -> None:
-        """Let waiting threads go."""
         self._stopping.set()
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
-        """Hand back what comes while the store is known to be away and the worker stops; bury what ends workers."""
+        """Requeue when stopping during an outage, and dead-letter a message that keeps killing workers."""
         if self._pause_s and self._stopping.is_set():
             self._requeue(message)
             raise SkipMessage("worker is stopping")
@@ -87,15 +89,14 @@ class FailureHandler(Middleware):
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
     ) -> None:
-        """Sort a failure."""
         if exception is None:
             self._pause_s = 0.0
             return
         if isinstance(exception, StoreUnavailable):
             min_s = self._back_off()
-            # First: whatever fails from here on must not acknowledge it.
+            # Mark the message first, so that no later failure can acknowledge it.
             if not _is_submission(message) and _delivery_count(message) + 1 >= MAX_DELIVERIES:
-                # A disk may have room for a probe, and none for this. Its job stays due: to wait is no failure.
+                # A disk may have room for the probe but not for this job. The job stays due, and no failure is counted.
                 _dead_letter(message, exception)
             else:
                 self._requeue(message)
@@ -105,7 +106,7 @@ class FailureHandler(Middleware):
         self._fail_permanently(message, exception)
 
     def _back_off(self) -> float:
-        """Seconds to wait at least: twice the last pause, once that is over. Threads fail together, and count once."""
+        """Return the backoff in seconds. It doubles once per elapsed pause, so threads that fail together count once."""
         now, pause_s = self._monotonic(), self._pause_s
         if not pause_s or now >= self._paused_at + pause_s:
             pause_s = min(2 * pause_s or FIRST_PAUSE_S, MAX_PAUSE_S)
@@ -125,7 +126,7 @@ class FailureHandler(Middleware):
         message.fail()
 
     def _wait_for_storage(self, message: MessageProxy, min_s: float) -> None:
-        # RabbitMQ's patience began when it handed the message out, and a probe of a dead database takes long too.
+        # The consumer timeout runs from delivery, and probing a dead database takes time too.
         received_at = message.received_at if isinstance(message, DeliveredMessage) else self._monotonic()
         pause_s = min_s
         while (remaining_s := received_at + MAX_WAIT_S - self._monotonic()) > 0 and not self._pause(
@@ -148,11 +149,11 @@ def _dead_letter(message: MessageProxy, error: BaseException) -> None:
 
 
 def _is_submission(message: MessageProxy) -> bool:
-    """An order may exist nowhere else: it is never buried while there is hope."""
+    """A submission may exist only as this message, so an outage does not dead-letter it early."""
     return bool(message.actor_name == "submit_document")
 
 
 def _delivery_count(message: MessageProxy) -> int:
-    # RabbitMQ's own header, on what comes from a quorum queue for the second time or later.
+    # Quorum queues set this header from the second delivery on.
     count = (message.headers or {}).get("x-delivery-count") if isinstance(message, DeliveredMessage) else None
     return count if isinstance(count, int) else 0

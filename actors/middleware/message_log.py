@@ -1,4 +1,4 @@
-"""Messages about a job go into that job's story (decision 0040)."""
+"""Records each message in its job's timeline (decision 0040)."""
 
 from __future__ import annotations
 
@@ -23,19 +23,19 @@ from models.jobs.message_log import BATCH_SIZE, ID_NAMES, HandledMessage, Messag
 
 FLUSH_INTERVAL_S: Final = 1.0
 FINAL_FLUSH_S: Final = 1.0
-"""How long a worker that stops waits for what is not written yet."""
+"""How long shutdown waits for the last flush."""
 MAX_BUFFERED: Final = 10_000
-"""What is held while the database is away; beyond that the oldest are forgotten."""
+"""The buffer's size during a database outage. Beyond it, the oldest entries are dropped."""
 
 
 class MessageLog(Middleware):
-    """Notes what became of each message; a thread of its own writes the notes, so that no message waits for that.
+    """Buffers each message's outcome. A background thread writes the buffer, so no message waits for it.
 
-    It stands after `Correlation`, whose ids it reads, and before those that decide a message's fate.
+    It must come after `Correlation`, whose ids it reads, and before any middleware that decides the outcome.
 
     Args:
-        clock: the database's time, UTC.
-        monotonic: seconds on a clock that never goes back; unlike `clock`, it never asks the database.
+        clock: the database's time.
+        monotonic: used per message, because `clock` may query the database.
     """
 
     def __init__(self, clock: Callable[[], datetime], monotonic: Callable[[], float] = boot_seconds) -> None:
@@ -47,36 +47,32 @@ class MessageLog(Middleware):
         self._writer: threading.Thread
 
     def before_worker_boot(self, broker: Broker, worker: Worker) -> None:
-        """Begin to write."""
         self._stopping.clear()
         self._writer = threading.Thread(target=self._flush_periodically, name="journal", daemon=True)
         self._writer.start()
 
     def after_worker_shutdown(self, broker: Broker, worker: Worker) -> None:
-        """Write what is left."""
         self._stopping.set()
         self._writer.join(FINAL_FLUSH_S)
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
-        """Note when it began: in a story it stands before what it did."""
+        """Note the start time, so that the timeline shows the message before its effects."""
         self._current.since = self._monotonic()
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
     ) -> None:
-        """Note a message whose actor ran."""
         failure = MessageOutcome.INTERRUPTED if isinstance(exception, StoreUnavailable) else MessageOutcome.FAILED
         self._record(message, MessageOutcome.DONE if exception is None else failure)
 
     def after_skip_message(self, broker: Broker, message: MessageProxy) -> None:
-        """Note a message whose actor did not."""
         failure = MessageOutcome.INTERRUPTED if getattr(message, "requeue", False) else MessageOutcome.FAILED
         self._record(message, failure if message.failed else MessageOutcome.POSTPONED)
 
     def flush(self) -> None:
-        """Write what is noted; while the database is away it is held for the next time."""
+        """Write the buffer. During a database outage, keep it for the next flush."""
         try:
-            # Not until none is left: under load that would be a commit for each message.
+            # A fixed number of batches: draining the buffer under load would cost a commit per message.
             for _ in range(bool(self._unwritten) + ceil(len(self._buffer) / BATCH_SIZE)):
                 self._unwritten = self._unwritten or self._pop_batch()
                 record_messages(self._unwritten)
@@ -88,7 +84,7 @@ class MessageLog(Middleware):
             log.debug("job timeline write postponed", error=str(error))
 
     def _record(self, message: MessageProxy, outcome: MessageOutcome) -> None:
-        # Not the message's own kwargs: an order's job is known only once its actor has made it.
+        # Not the message's kwargs: a submission's job id is known only after its actor has run.
         ids = get_contextvars()
         name = next((name for name in ID_NAMES if name in ids), None)
         if name is not None:

@@ -1,4 +1,4 @@
-"""What workers do, in numbers for Prometheus, if `parsegate worker --metrics-port` asks for it."""
+"""Prometheus metrics for workers, enabled by `parsegate worker --metrics-port`."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from typing import Final
 from dramatiq import Middleware
 
 PORT: Final = "dramatiq_prom_port"
-"""Dramatiq's own name for where to serve."""
+"""The environment variable that Dramatiq reads the port from."""
 
 
 def exporters() -> Sequence[Middleware]:
-    """Dramatiq's exporter, if it has a port: messages by actor, their times, failures and dead letters."""
+    """Return Dramatiq's Prometheus middleware if a port is set."""
     if PORT not in os.environ:
         return ()
-    # Its import alone makes a folder.
+    # Importing it creates a directory.
     from dramatiq.middleware.prometheus import Prometheus  # noqa: PLC0415
 
     return (Prometheus(),)

@@ -1,4 +1,4 @@
-"""The provider's pace: a message whose call may not go yet is acknowledged, and its job is due when it may."""
+"""Middleware that takes a rate-limit permit for a message, or skips it and reschedules its job."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stopping within seconds: what is nearly done is finished, the rest goes back to its queue."""
+"""Fast worker shutdown: messages that are nearly done finish, and the rest are requeued."""
 
 from __future__ import annotations
 
@@ -12,27 +12,24 @@ from dramatiq.worker import Worker
 from actors.broker import RabbitBroker
 
 FINISH_S: Final = 4.0
-"""For the messages at hand. Dramatiq takes some three seconds more, to notice the signal and to disconnect, the
-journal one at most, and a container is usually given ten for all."""
+"""The grace period. Dramatiq needs about three more seconds to disconnect and the message log one; containers usually
+get ten in all.
+"""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 class FastShutdown(Middleware):
-    """Waits a little for the threads that are at work when a worker stops, and then leaves them behind.
+    """Waits `finish_s` seconds for busy threads at shutdown, then abandons them.
 
-    Dramatiq's own command line would wait for ten minutes. A message that is left was not acknowledged, so RabbitMQ
-    hands it out again; what its thread had begun ends with the process, which every step is made for.
-
-    Args:
-        finish_s: how long is waited.
+    Dramatiq's CLI would wait ten minutes. RabbitMQ redelivers the unacknowledged messages, and every step is safe to
+    interrupt.
     """
 
     def __init__(self, finish_s: float = FINISH_S) -> None:
         self._finish_s = finish_s
 
     def before_worker_shutdown(self, broker: Broker, worker: Worker) -> None:
-        """Let no thread begin with another message, and wait for those that are at work."""
         if isinstance(broker, RabbitBroker):
             broker.stopping.set()
         for thread in worker.workers:

@@ -1,4 +1,4 @@
-"""A span for each message, in the trace of its order. The actor's calls to the provider are within it."""
+"""Creates a span for each message, in its submission's trace."""
 
 from __future__ import annotations
 
@@ -14,20 +14,19 @@ from domain.telemetry.traces import begin_span
 
 
 class _CurrentSpan(threading.local):
-    """The span of the message in this thread, and what the context was before it."""
+    """This thread's span, and the token that restores the previous context."""
 
     span: Span | None = None
     token: Any = None
 
 
 class Tracing(Middleware):
-    """Comes after `Correlation`, which finds out what a message is about."""
+    """Must come after `Correlation`, whose ids it reads."""
 
     def __init__(self) -> None:
         self._current = _CurrentSpan()
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
-        """Begin it."""
         attributes = {
             "messaging.system": "rabbitmq",
             "messaging.operation.type": "process",
@@ -42,7 +41,6 @@ class Tracing(Middleware):
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
     ) -> None:
-        """End it."""
         span, self._current.span = self._current.span, None
         if span is None:
             return
@@ -52,5 +50,4 @@ class Tracing(Middleware):
         span.end()
 
     def after_skip_message(self, broker: Broker, message: MessageProxy) -> None:
-        """End it."""
         self.after_process_message(broker, message)

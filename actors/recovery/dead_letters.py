@@ -1,4 +1,4 @@
-"""Orders among the dead letters: nobody knows of them but RabbitMQ, so each becomes a failed job."""
+"""Records dead-lettered submissions as failed jobs, since otherwise only RabbitMQ knows of them."""
 
 from __future__ import annotations
 
@@ -20,26 +20,25 @@ from models.jobs import records
 
 WHO: Final = "dead letters"
 INTERVAL_S: Final = 60.0
-"""Seconds between two looks."""
 RESCAN_AFTER: Final = timedelta(minutes=5)
-"""How long no more is done than to count them while there are as many as before: others may have taken their place."""
+"""While the count is unchanged, the queue is reread only this often: other letters may have replaced the old ones."""
 
 
 class DeadLetterMonitor:
-    """Looks at the dead letters of `submit`, for a clock. The letters stay where they are."""
+    """Scans the dead letters of the `submit` queue without removing them."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._last_count, self._rescan_at = 0, datetime.min.replace(tzinfo=UTC)
 
     def watch(self, stop: Event) -> None:
-        """Look now and once a minute until `stop` is set. It may take long, so that nothing else waits for it."""
+        """Scan once a minute until `stop` is set. A scan can be slow, so run this in its own thread."""
         self.scan(stop)
         while not stop.wait(INTERVAL_S):
             self.scan(stop)
 
     def scan(self, stop: Event) -> None:
-        """Make each order that nobody was told of a failed job. Without RabbitMQ, or while it is away, do nothing."""
+        """Record each unknown submission as a failed job. Does nothing if RabbitMQ is not used or unavailable."""
         context = self._context
         if context.settings.amqp_url is None:
             return
@@ -60,22 +59,18 @@ class DeadLetterMonitor:
 
 
 def fail_dead_submission(context: Context, letter: DeadLetter) -> bool:
-    """Make an order that was never taken in a failed job, and tell its sender; False if there is nothing to do.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Record a dead-lettered submission as a failed job and notify its sender. Return False if none was created."""
     try:
         message = validate_message(letter.body, letter.queue)
     except MessageRefused as refusal:
         malformed = read_malformed(letter, refusal)
-        # Its sender has mended it since, or deleted the document: to tell of a failure now would mislead.
+        # The sender has since resubmitted or deleted the document, so reporting a failure would mislead.
         if malformed.document_id is not None and records.latest_job(malformed.document_id) is not None:
             return False
         return _fail(context, malformed.placeholder, Permanent(malformed.message, reason=MALFORMED_SUBMISSION))
-    # What follows the first word is for who runs this: the text of an error may hold paths and values.
+    # Only the reason code is shown to the sender: the error text may contain paths and values.
     kind = letter.reason.partition(":")[0]
-    # The id of one that was in conflict is another order's, also if a restored copy does not know that one yet.
+    # A conflicting message has another submission's id, even if a restored database does not know that one yet.
     if message.actor_name != "submit_document" or kind == OrderConflict.reason:
         return False
     text = f"The submit message could not be processed ({kind}). An operator can replay it from the dead letters."
@@ -99,5 +94,5 @@ def _record(context: Context, letter: DeadLetter) -> None:
     try:
         fail_dead_submission(context, letter)
     except (DatabaseError, ValueError) as error:
-        # What the database refused to a worker it refuses here too; the others are still to be looked at.
+        # The database rejects here what it rejected in the worker. Continue with the other letters.
         log.error("could not record a dead letter as a failed job", letter=letter.letter_id, error=repr(error))

@@ -1,4 +1,4 @@
-"""Attempts in doubt: the paid call may have had its effect, so it is looked for, and never simply repeated."""
+"""Resolve in-doubt attempts: a create request with an unknown outcome is searched for, never simply repeated."""
 
 from __future__ import annotations
 
@@ -32,23 +32,19 @@ from models.storage.erasures import reopen_erasure
 from models.tables import Attempt, Job
 
 MAX_CREATE_CALL_S: Final = 150.0
-"""Seconds after which a paid call that was not heard of again counts as in doubt; above the client's own deadline."""
+"""Seconds after which an unanswered create request is in doubt. Longer than the client's own deadline."""
 LIST_MARGIN: Final = timedelta(hours=1)
-"""How far beyond the time in question, on both sides, the list is searched."""
+"""Added to both ends of the searched period, for clock skew."""
 ONE_DAY: Final = timedelta(days=1)
 
 
 def bind_provider_job(
     services: Context, job_id: UUID, attempt_id: UUID, provider_job: ProviderJob, *, borrowed: bool = False
 ) -> bool:
-    """The provider's job of an attempt is known: the attempt is sent, and its job is parsing.
+    """Record the attempt's provider job: the attempt becomes sent and the job parsing.
 
-    Args:
-        borrowed: it is an earlier job from the provider's cache (`actors.results.ownership`).
-
-    Returns:
-        False if that was known already, or the attempt was given up in the meantime, or, as far as the database knows,
-        was never sent.
+    `borrowed` means an earlier job from the provider's cache. Returns False if the attempt was already bound, was
+    abandoned meanwhile, or is not recorded as submitted.
     """
     now = services.clock()
     with records.lock_job(job_id) as job:
@@ -67,11 +63,11 @@ def bind_provider_job(
             provider_job_id=provider_job.id,
             project_id=provider_job.project_id,
             borrowed=borrowed,
-            # Nobody waits for it any more: it is looked at now, and stopped there.
+            # The job has already ended, so poll now and cancel the provider job.
             due_at=now if job.state in FINAL else attempt.due_at,
         )
         if job.state in {JobState.SUBMITTING, JobState.IN_DOUBT}:
-            # Its event has come, or would have: the provider tells only once.
+            # The provider sends each webhook only once, and this one is already past. Poll soon.
             webhook_is_past = borrowed or provider_job.status.is_final or attempt.told_of == provider_job.id
             records.step(
                 job_id,
@@ -89,20 +85,14 @@ def bind_provider_job(
 
 
 def report_surplus(services: Context, attempt: Attempt, provider_job: ProviderJob) -> None:
-    """The provider made a job for an attempt that was given up: it is put on record once, and stopped there.
-
-    If that fails, the next comparison with the provider's list tries again (`actors.recovery.orphans`).
-    """
+    """Record and cancel a provider job created for an abandoned attempt. Reconciliation retries a failed cancellation."""
     record_surplus(services, attempt, provider_job)
     if not provider_job.status.is_final:
         after_commit(lambda: cancel_provider_job(services.provider, provider_job.id))
 
 
 def record_surplus(services: Context, attempt: Attempt, provider_job: ProviderJob) -> None:
-    """Put on record that the provider made a job for an attempt that was given up, and have it asked what that cost.
-
-    Call it in a transaction that owns the job.
-    """
+    """Record a provider job created for an abandoned attempt, and schedule its settlement. Requires the job's lock."""
     if any(
         known.provider_job_id == provider_job.id and not known.borrowed for known in attempts.for_job(attempt.job_id)
     ):
@@ -119,16 +109,13 @@ def record_surplus(services: Context, attempt: Attempt, provider_job: ProviderJo
 
 
 def cancel_at_provider(services: Context, attempt: Attempt, provider_job_id: str) -> None:
-    """Ask the provider that an attempt was sent to to stop a job that nobody waits for; it may refuse.
-
-    A borrowed job is left alone: its creator may still want it.
-    """
+    """Ask the provider to cancel the attempt's job. A borrowed job is left alone: its creator may still want it."""
     if not attempt.borrowed:
         cancel_provider_job(provider_for(services, attempt), provider_job_id)
 
 
 def cancel_provider_job(provider: LlamaParseClient | None, provider_job_id: str) -> bool:
-    """Stop a job that nobody waits for; False if the provider can't be asked now. What it refuses to stop goes on."""
+    """Cancel a provider job. Return False if the call should be retried; a refusal is final."""
     if provider is None:
         return False
     try:
@@ -140,7 +127,7 @@ def cancel_provider_job(provider: LlamaParseClient | None, provider_job_id: str)
 
 
 def mark_in_doubt(services: Context, job_id: UUID, attempt_id: UUID, *, why: str) -> None:
-    """The paid call's answer is lost: it may have made a job."""
+    """Record that the response to a create request was lost, so a provider job may exist."""
     now = services.clock()
     with records.lock_job(job_id):
         attempt = attempts.get_attempt(attempt_id)
@@ -160,12 +147,9 @@ def mark_in_doubt(services: Context, job_id: UUID, attempt_id: UUID, *, why: str
 
 
 def recover_after_restart(services: Context) -> None:
-    """At the start of the only process of an installation: whatever was under way in the last one is due now.
+    """Make all unfinished work due when the installation's only process starts.
 
-    A paid call that was under way is in doubt at once, since nobody else can still be making it.
-
-    Raises:
-        StoreUnavailable: our own database can't be used now.
+    Create requests that were in flight are in doubt at once, because no other process can still be making them.
     """
     for attempt in attempts.submitting():
         mark_in_doubt(services, attempt.job_id, attempt.attempt_id, why="the process stopped during the create request")
@@ -177,13 +161,10 @@ def recover_after_restart(services: Context) -> None:
 
 
 def search_in_doubt(services: Context, job_id: UUID) -> None:
-    """Look for a doubtful attempt among the provider's jobs; pay again only when it is proved that none was made.
+    """Search the provider's job list for an in-doubt attempt, and retry the job only once its absence is proven.
 
-    Proof are two complete listings without it that began after the time in which a slow request could still land
-    (`PARSEGATE_DOUBT_SECONDS`). While the list can't be had, the attempt is held.
-
-    Raises:
-        StoreUnavailable: our own database can't be used now.
+    Proof is two complete listings that began after a slow request could still have arrived (`PARSEGATE_DOUBT_SECONDS`).
+    While the list is unavailable, the attempt keeps its reservation.
     """
     job, attempt = records.find_job(job_id), attempts.active_attempt(job_id)
     if job is None or attempt is None or attempt.submitted_at is None:
@@ -205,7 +186,7 @@ def search_in_doubt(services: Context, job_id: UUID) -> None:
 
 
 def has_same_key(provider: LlamaParseClient, attempt: Attempt) -> bool:
-    """True unless the attempt is known to have been sent with another key."""
+    """Return True unless the attempt is known to have been sent with another API key."""
     return attempt.key_id in {None, provider.key_id}
 
 
@@ -224,14 +205,14 @@ def _search(services: Context, job: Job, attempt: Attempt, turn: SearchLease) ->
     _postpone(job, attempt, began + LEASE)
     lease = Lease(services.clock, partial(_postpone, job, attempt), turn.extend)
     try:
-        # What the list has of the time in which it was most likely made: that grows with no further document.
+        # Search the likely period first: unlike the full list, it does not grow with later documents.
         likely = provider.iterate_jobs(
             created_on_or_after=search_start(attempt), created_on_or_before=_likely_end(services, attempt)
         )
         provider_job = _find(services, attempt, lease.renewing(likely))
         same_project = provider_job is not None or is_same_project(provider, attempt)
         if provider_job is None and same_project and is_absence_conclusive(services, attempt, began):
-            for _ in range(2):  # see `is_proof`
+            for _ in range(2):  # see `is_absence_conclusive`
                 provider_job = provider_job or _find(
                     services, attempt, lease.renewing(list_jobs_since(provider, search_start(attempt), began))
                 )
@@ -248,7 +229,7 @@ def _search(services: Context, job: Job, attempt: Attempt, turn: SearchLease) ->
 
 
 def _handle_list_failure(services: Context, job: Job, attempt: Attempt, error: ParsegateError) -> None:
-    """The list can't be had: the attempt is held, unless an event has named its job."""
+    """Bind the attempt if a webhook named its provider job; otherwise search again later."""
     assert services.provider is not None, "it has just been asked"
     with suppress(Transient, Misconfigured):
         provider_job = fetch_hinted_job(services.provider, attempt, services.instance)
@@ -259,7 +240,7 @@ def _handle_list_failure(services: Context, job: Job, attempt: Attempt, error: P
 
 
 def wait_for_original_key(services: Context, job: Job, attempt: Attempt) -> None:
-    """The list that can be had is another project's: it proves nothing."""
+    """Postpone the search: the API key lists another project's jobs, which proves nothing."""
     message = "In doubt. The API key belongs to another project. Set the key that the job was sent with."
     search_later(services, job, attempt, message)
     log.error(
@@ -270,9 +251,9 @@ def wait_for_original_key(services: Context, job: Job, attempt: Attempt) -> None
 
 
 def handle_not_listed(services: Context, job: Job, attempt: Attempt, began: datetime) -> None:
-    """Complete listings of its project's jobs, the first begun at `began`, have none of a doubtful attempt.
+    """Handle an in-doubt attempt that is missing from complete listings, the first of which started at `began`.
 
-    If they are proof, and no event has named its job, it was never made; otherwise it is looked for again.
+    It was never created if the listings are conclusive and no webhook named its job. Otherwise search again later.
     """
     assert services.provider is not None, "it has just been listed"
     try:
@@ -282,7 +263,7 @@ def handle_not_listed(services: Context, job: Job, attempt: Attempt, began: date
         if isinstance(error, ProviderBusy) or not is_absence_conclusive(services, attempt, began - patience):
             search_later(services, job, attempt, f"In doubt. Could not fetch the job named by a webhook: {error}")
             return
-        provider_job = None  # it would hold its money, and a deletion, for ever
+        provider_job = None  # waiting for ever would block the reservation and any deletion
     if provider_job is not None and is_job_of_attempt(services, attempt, provider_job):
         bind_provider_job(services, job.job_id, attempt.attempt_id, provider_job)
     elif is_absence_conclusive(services, attempt, began):
@@ -292,7 +273,7 @@ def handle_not_listed(services: Context, job: Job, attempt: Attempt, began: date
 
 
 def _retry_never_made(services: Context, job: Job, attempt: Attempt) -> None:
-    """Give an attempt up, unless an event has named a job since it was read: that is asked for first."""
+    """Abandon the attempt and retry the job, unless a webhook has named a provider job since the attempt was read."""
     with records.lock_job(job.job_id):
         if attempts.get_attempt(attempt.attempt_id).told_of != attempt.told_of:
             _postpone(job, attempt, services.clock())
@@ -301,13 +282,13 @@ def _retry_never_made(services: Context, job: Job, attempt: Attempt) -> None:
 
 
 def is_absence_conclusive(services: Context, attempt: Attempt, began: datetime) -> bool:
-    """True if listings that begin now show that an attempt in doubt made nothing: no slow request could still land.
+    """Return True if no slow create request could still arrive after `began`, so that listings can prove absence.
 
-    It takes two of them. Where pages are counted from the list's beginning, a job that is deleted between two pages
-    moves another one from the page that comes to the page that was read.
+    Proof takes two listings. With offset pagination, deleting a job between two pages moves another job onto a page
+    that was already read.
     """
     assert attempt.submitted_at is not None
-    # Since the call was over: until then the provider was at work. A worker that died was at it no longer than that.
+    # Count from the end of the call. If the worker died, the call ended by MAX_CREATE_CALL_S at the latest.
     lost_at = min(attempts.in_doubt_since(attempt), attempt.submitted_at + timedelta(seconds=MAX_CREATE_CALL_S))
     return began >= lost_at + timedelta(seconds=services.settings.doubt_seconds)
 
@@ -315,11 +296,7 @@ def is_absence_conclusive(services: Context, attempt: Attempt, began: datetime) 
 def search_later(
     services: Context, job: Job, attempt: Attempt, message: str | None, *, first_s: float = 2.0, most_s: float = 300.0
 ) -> None:
-    """Search again later; a job that was cancelled has ended, and only its attempt is due.
-
-    Args:
-        message: why the search was not possible, if it was not.
-    """
+    """Schedule another search. `message` says why this one was not possible, if so."""
     if message is not None and is_overdue(services, attempt, OPERATOR_WAIT.total_seconds()):
         _give_up(services, attempt, message)
     elif job.state in FINAL:
@@ -340,23 +317,23 @@ def _give_up(services: Context, attempt: Attempt, message: str) -> None:
 
 
 def search_start(attempt: Attempt) -> datetime:
-    """From when on the provider's list has the job of an attempt that was sent."""
+    """Return the earliest creation time that the attempt's provider job can have."""
     assert attempt.submitted_at is not None
-    # The provider's own time, unless it lies ahead of ours: then a filter by it would hide the very job. It was told at
+    # Use the provider's clock unless it is ahead of ours, when the filter would hide the job. That clock was read at
     # the upload, which may be long ago.
     provider_time = max(attempt.provider_date or attempt.submitted_at, attempt.submitted_at - ONE_DAY)
     return min(provider_time, attempt.submitted_at) - LIST_MARGIN
 
 
 def _likely_end(services: Context, attempt: Attempt) -> datetime:
-    """Until when it should be there. It is no proof that it is not: a provider that was ill may have made it later."""
+    """Return the latest likely creation time. A degraded provider may create the job later, so this proves nothing."""
     assert attempt.submitted_at is not None
     max_delay = timedelta(seconds=MAX_CREATE_CALL_S + services.settings.doubt_seconds)
     return max(attempt.provider_date or attempt.submitted_at, attempt.submitted_at) + max_delay + LIST_MARGIN
 
 
 def list_jobs_since(provider: LlamaParseClient, since: datetime, now: datetime) -> Iterator[ProviderJob]:
-    """All that the provider's list has from a moment on, a day at a time: the client reads no list without end."""
+    """Yield all provider jobs created since `since`, one day at a time, because the client caps a listing's length."""
     while now - since > ONE_DAY + 2 * LIST_MARGIN:
         yield from provider.iterate_jobs(created_on_or_after=since, created_on_or_before=since + ONE_DAY)
         since += ONE_DAY
@@ -364,7 +341,7 @@ def list_jobs_since(provider: LlamaParseClient, since: datetime, now: datetime) 
 
 
 def _postpone(job: Job, attempt: Attempt, due_at: datetime) -> None:
-    """Let the clock leave it alone until then, while it is searched for or waits for that; it is no try."""
+    """Move the due time without counting a retry."""
     if job.state in FINAL:
         attempts.set_attempt(attempt, due_at=due_at)
     else:
@@ -379,9 +356,9 @@ def _find(services: Context, attempt: Attempt, listed: Iterable[ProviderJob]) ->
 
 
 def is_same_project(provider: LlamaParseClient, attempt: Attempt) -> bool:
-    """True unless the key was changed for one of another project, whose list proves nothing about this attempt.
+    """Return True if the current API key lists the project that the attempt was sent to.
 
-    With the same key it is the same project. With another one, the file that the attempt was for must be there.
+    After a key change, the attempt's uploaded file must be visible to the new key.
     """
     if has_same_key(provider, attempt):
         return True
@@ -394,7 +371,7 @@ def is_same_project(provider: LlamaParseClient, attempt: Attempt) -> bool:
 
 
 def is_job_of_attempt(services: Context, attempt: Attempt, provider_job: ProviderJob) -> bool:
-    """True if the provider's job carries this attempt's id and this installation's."""
+    """Return True if the provider job is tagged with this attempt and this installation."""
     metadata = provider_job.user_metadata or {}
     return (
         metadata.get("parsegate_attempt") == str(attempt.attempt_id)
@@ -403,7 +380,7 @@ def is_job_of_attempt(services: Context, attempt: Attempt, provider_job: Provide
 
 
 def poll_delay_s(services: Context, attempt: Attempt, tries: int) -> float:
-    """Seconds until a silent job is asked for: a webhook is given time; without webhooks it is asked for soon."""
+    """Return the seconds until the next poll: long if a webhook is expected, short otherwise."""
     settings = services.settings
     # A borrowed job sends its webhooks to its creator.
     has_webhooks = settings.public_url is not None and not attempt.borrowed
@@ -412,6 +389,6 @@ def poll_delay_s(services: Context, attempt: Attempt, tries: int) -> float:
 
 
 def next_poll_at(services: Context, attempt: Attempt, tries: int) -> datetime:
-    """When a silent job is asked for next (UTC): after `poll_wait_s`, and at the latest when it begins to be stuck."""
+    """Return the time of the next poll, no later than the attempt's deadline."""
     poll_at, stuck_at = services.after(poll_delay_s(services, attempt, tries)), deadline_of(services, attempt)
     return min(poll_at, stuck_at) if stuck_at is not None and stuck_at > services.clock() else poll_at

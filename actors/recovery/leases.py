@@ -1,4 +1,4 @@
-"""Keeping a claim for as long as a list is read: of a busy account it has thousands of pages."""
+"""Keep claims alive while reading a job list, which can have thousands of pages."""
 
 from __future__ import annotations
 
@@ -13,17 +13,13 @@ T = TypeVar("T")
 
 
 class Lease:
-    """Claims that were just taken for `LEASE`. They run out by themselves if their holder dies or gets no further.
-
-    Args:
-        claims: each lets one last until the moment that it is given.
-    """
+    """Claims just taken for `LEASE`, each given as a function that extends it. They expire if the holder stalls."""
 
     def __init__(self, clock: Clock, *claims: Callable[[datetime], None]) -> None:
         self._clock, self._claims, self._renewed_at = clock, claims, clock()
 
     def renewing(self, rows: Iterable[T]) -> Iterator[T]:
-        """The rows; while they come, the claims are renewed whenever a quarter of their time has passed."""
+        """Yield the rows, renewing the claims whenever a quarter of their duration has passed."""
         for row in rows:
             now = self._clock()
             if now - self._renewed_at >= LEASE / 4:

@@ -1,6 +1,6 @@
-"""Jobs at the provider that carry our mark and that we don't know as paid: a document adopts them, or they are stopped.
+"""Adopt or cancel orphans: provider jobs with this installation's tags that no attempt records.
 
-There are some after a copy of the database was restored, and where an answer that said "not made" was wrong.
+Orphans appear after a database restore, or when an attempt was wrongly taken as never created.
 """
 
 from __future__ import annotations
@@ -30,18 +30,11 @@ _UNPAID: Final = (JobState.RECEIVED, JobState.DEFERRED, JobState.RESERVED)
 
 
 class _NotAdopted(Exception):
-    """Rolls back what was begun: the job is as it was."""
+    """Rolls back a partial adoption."""
 
 
 def handle_orphan(services: Context, provider_job: ProviderJob) -> bool:
-    """Adopt a job of the provider's that no attempt is known to have made, or stop it; either is put on record once.
-
-    Returns:
-        False if it should be stopped, and the provider can't be asked now.
-
-    Raises:
-        StoreUnavailable: our own database can't be used now.
-    """
+    """Adopt an orphan, or record and cancel it. Return False if the cancellation must be retried."""
     metadata = provider_job.user_metadata or {}
     try:
         attempt = attempts.get_attempt(UUID(metadata.get("parsegate_attempt", "")))
@@ -63,20 +56,20 @@ def handle_orphan(services: Context, provider_job: ProviderJob) -> bool:
 
 
 def _adopt(services: Context, attempt: Attempt, provider_job: ProviderJob) -> bool:
-    """True if an attempt that was not sent, as far as we knew, is the one that the provider has made."""
+    """Adopt the provider job of an attempt that is recorded as not yet sent."""
     if attempt.provenance != Provenance.REAL:
         return False
     with records.lock_job(attempt.job_id) as job:
         if not _mark_submitting(services, job, attempt, provider_job):
             return False
-        # In the same transaction: who is half adopted would be looked for among jobs that are younger.
+        # In the same transaction: a search for a half-adopted attempt would cover only newer provider jobs.
         bind_provider_job(services, attempt.job_id, attempt.attempt_id, provider_job)
     log.warning("existing provider job adopted", job_id=str(attempt.job_id), provider_job_id=provider_job.id)
     return True
 
 
 def _mark_submitting(services: Context, job: Job, attempt: Attempt, provider_job: ProviderJob) -> bool:
-    """Take a reserved job and its attempt to where they are while the paid call is under way."""
+    """Move a reserved job and its attempt to submitting, as if the create request were in flight."""
     now, why = services.clock(), f"adopted existing provider job {provider_job.id}"
     if job.state != JobState.RESERVED or attempt.state != AttemptState.OPEN:
         return False
@@ -96,7 +89,10 @@ def _mark_submitting(services: Context, job: Job, attempt: Attempt, provider_job
 
 
 def adopt_unknown(services: Context, job_id: UUID, provider_job: ProviderJob) -> bool:
-    """Give a job that was not paid, as far as we know, what an unknown attempt has made; False if that is not so."""
+    """Give an unpaid job the provider job of an attempt missing from the database.
+
+    Return False if that is not possible.
+    """
     try:
         attempt_id = UUID((provider_job.user_metadata or {}).get("parsegate_attempt", ""))
     except ValueError:
@@ -116,9 +112,9 @@ def adopt_unknown(services: Context, job_id: UUID, provider_job: ProviderJob) ->
 
 
 def _recreate_attempt(services: Context, job: Job, attempt_id: UUID, provider_job: ProviderJob) -> Attempt | None:
-    """The attempt that made a job of which we knew nothing, with a reservation, in place of one that was not sent."""
+    """Recreate the missing attempt with a reservation, replacing the job's unsent attempt."""
     fingerprints = {job_fingerprint(job), (provider_job.user_metadata or {}).get("parsegate_order")} - {None, ""}
-    if job.state not in _UNPAID or len(fingerprints) > 1:  # a source that was fetched anew may have other bytes
+    if job.state not in _UNPAID or len(fingerprints) > 1:  # a refetched source may have different content
         return None
     now, why = services.clock(), f"adopted existing provider job {provider_job.id}"
     unsent = attempts.active_attempt(job.job_id)
@@ -133,10 +129,10 @@ def _recreate_attempt(services: Context, job: Job, attempt_id: UUID, provider_jo
         now=now,
         due_at=now,
         message=None,
-        work_key=work_key_of(services, job),  # it may not have been priced, and its twins must find it
+        work_key=work_key_of(services, job),  # the job may not have been priced yet, and its duplicates must find it
     ):
         return None
-    # What it costs is told with its result; more than is held here is settled as a drift.
+    # The cost arrives with the result. Any excess over this reservation is settled as a drift.
     for amount in (ZERO if job.pages is None else price_now(services, job), ZERO):
         try:
             with savepoint():
@@ -157,9 +153,9 @@ def _recreate_attempt(services: Context, job: Job, attempt_id: UUID, provider_jo
 
 
 def _find_job_id(metadata: Mapping[str, str]) -> UUID | None:
-    """The job that was sent, or, if an older copy of the database has lost it, the one that its document has now.
+    """Return the tagged job or, if a restore lost it, its document's current job.
 
-    That must be the same order: the id of a lost document may have been given to another one.
+    The fingerprints must match, because a lost document's id may have been reused.
     """
     try:
         job_id, document_id = UUID(metadata.get("parsegate_job", "")), UUID(metadata.get("parsegate_document", ""))
@@ -174,7 +170,7 @@ def _find_job_id(metadata: Mapping[str, str]) -> UUID | None:
 
 
 def job_fingerprint(job: Job) -> str | None:
-    """What a job's order is (`domain.job.duplicates.submission_tag`); None while its document was not fetched."""
+    """Return the fingerprint of a job's submission, or None until its document is fetched."""
     document = job.document
     if document.raw_sha256 is None:
         return None
@@ -182,7 +178,6 @@ def job_fingerprint(job: Job) -> str | None:
 
 
 def _record_orphan(services: Context, provider_job: ProviderJob) -> None:
-    """Nobody here waits for it: that is put on record once."""
     with transaction():
         is_new = not is_recorded(ChangeKind.ORPHAN_JOB, provider_job.id)
         if is_new:
@@ -190,7 +185,7 @@ def _record_orphan(services: Context, provider_job: ProviderJob) -> None:
             metadata = {**(provider_job.user_metadata or {}), "status": provider_job.status.value, "base_url": base_url}
             record_change(ChangeKind.ORPHAN_JOB, provider_job.id, who=WHO, now=services.clock(), after=metadata)
             with suppress(ValueError):
-                # If its document was deleted meanwhile, this is to be removed as well.
+                # If the document was deleted meanwhile, this provider job must be erased too.
                 reopen_erasure(UUID(metadata.get("parsegate_document", "")), services.clock())
     if is_new:
         log.error(

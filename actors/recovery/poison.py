@@ -1,4 +1,4 @@
-"""What becomes of a job whose actor raised what nobody expected: it is tried a few times, and then it fails."""
+"""Handles unexpected exceptions in actors: the job is retried a few times and then fails."""
 
 from __future__ import annotations
 
@@ -24,12 +24,7 @@ MAX_BACKOFF_S: Final = 3600.0
 
 
 class JobCrash(Exception):
-    """An unexpected failure of a message that is about many jobs.
-
-    Args:
-        job_id: the job that it looked at.
-        cause: what was raised.
-    """
+    """An unexpected exception, attributed to one job of a message that handles many."""
 
     def __init__(self, job_id: UUID, cause: Exception) -> None:
         super().__init__(f"job {job_id}: {type(cause).__name__}: {cause}")
@@ -37,11 +32,7 @@ class JobCrash(Exception):
 
 
 class attribute_errors_to:  # noqa: N801 - read as a statement: `with about(job_id):`
-    """What nobody expects in here counts on this job, not on nobody.
-
-    Raises:
-        AboutJob: it happened.
-    """
+    """Re-raise unexpected exceptions as `JobCrash`, so that they count against this job."""
 
     def __init__(self, job_id: UUID) -> None:
         self._job_id = job_id
@@ -57,16 +48,10 @@ class attribute_errors_to:  # noqa: N801 - read as a statement: `with about(job_
 
 
 def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseException) -> None:
-    """Count an unexpected failure on the job or delivery of a message; the message itself is a dead letter anyway.
+    """Count an unexpected exception against the job, delivery or erasure that a message's `kwargs` name.
 
-    A job fails with the fifth, unless it may have been paid for: then it is tried for as long as that is open, with
-    growing waits.
-
-    Args:
-        said: the message's kwargs.
-
-    Raises:
-        StoreUnavailable: our own database can't be used now; the next failure counts.
+    The message itself is dead-lettered. A job fails on its fifth exception, unless it may have been billed: then it is
+    retried with backoff until its attempt is closed.
     """
     if isinstance(error, JobCrash):
         kwargs, error = {"job_id": error.job_id}, error.cause
@@ -77,7 +62,7 @@ def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseExcepti
         job_id = UUID(str(kwargs["job_id"]))
         try:
             with records.lock_job(job_id):
-                # The text of an error may hold paths and values, and a job's history is its tenant's to read.
+                # Only the type: the text may contain paths and values, and tenants can read the history.
                 counted = count_failure(job_id, type(error).__name__, now=context.clock())
                 if counted is None:
                     _postpone_settlement(context, job_id)
@@ -85,7 +70,7 @@ def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseExcepti
                     _retry_or_fail(context, counted, type(error).__name__)
         except NotFound:
             log.warning("unexpected error for an unknown job", job_id=str(job_id), error=description)
-    elif set(kwargs) == {"document_id"}:  # an order names one too
+    elif set(kwargs) == {"document_id"}:  # A submission has a document_id too, among other arguments.
         _erasure_failed(context, UUID(str(kwargs["document_id"])), description)
 
 
@@ -104,7 +89,7 @@ def _retry_or_fail(context: Context, counted: Counted, kind: str) -> None:
 
 
 def _postpone_settlement(context: Context, job_id: UUID) -> None:
-    """The job has ended; what may still be asked about its money is asked later, and later again."""
+    """Back off the cost queries of a job that has ended."""
     for attempt in attempts.ended_unsettled(job_id):
         due_at = context.retry_at(attempt.tries, first_s=FIRST_WAIT_S, max_s=MAX_BACKOFF_S)
         attempts.set_attempt(attempt, due_at=due_at, tries=attempt.tries + 1)

@@ -1,8 +1,7 @@
-"""One listing of the provider's jobs that answers many questions: who is in doubt, who is silent, and what is astray.
+"""Check many due jobs with one listing of the provider's jobs, and find orphans in the same listing.
 
-A question about one job is one call. When many are due, a listing of all of them is a few, and each row carries the
-ids that we sent. The same listing is compared with what is on record: a job with our mark that we don't know as paid
-is adopted by the document that it was made for, or cancelled, and reported.
+An orphan is a provider job with this installation's tags that no attempt records. It is adopted by its document, or
+cancelled and reported.
 """
 
 from __future__ import annotations
@@ -45,11 +44,10 @@ from models.recovery.sent_attempts import count_sent_since, last_sent_before
 from models.tables import Attempt, Job
 
 MAX_JOBS_PER_LISTING: Final = 1000
-"""How many are asked about with one listing."""
 MIN_PAGE_SIZE: Final = 20
-"""What a page of the list may have at least: so many jobs must be asked about before a page is worth its call."""
+"""Rows per page of the provider's list, at least. Used to weigh a listing against polling each job."""
 LOOKUP_BATCH: Final = 200
-"""So many rows of the list are compared with the record at a time: it may have all that is in flight."""
+"""Listed jobs that are compared with the database in one query."""
 _SINGLE_JOB_ACTORS: Final[Mapping[str, str]] = {
     JobState.IN_DOUBT: "search_in_doubt",
     JobState.PARSING: "ingest_result",
@@ -61,28 +59,23 @@ _ADOPTION_ORDER: Final = (
     JobStatus.FAILED,
     JobStatus.CANCELLED,
 )
-"""Of several that were made for a document it adopts the first."""
+"""A document with several orphans adopts the first in this order."""
 
 
 @dataclass(frozen=True)
 class Target:
-    """Somebody about whom the list is asked."""
+    """A job and attempt to look for in the provider's list."""
 
     job: Job
     attempt: Attempt
 
     @property
     def is_in_doubt(self) -> bool:
-        """Whether only the list can tell of it; the others have an id to be asked for by."""
         return self.attempt.state == AttemptState.IN_DOUBT
 
 
 def reconcile(services: Context) -> None:
-    """List the provider's jobs once, for everybody who is due, and for what we don't know of. Repeating it is harmless.
-
-    Raises:
-        StoreUnavailable: our own database can't be used now.
-    """
+    """List the provider's jobs once, for all due jobs and for orphans. Idempotent."""
     began, provider = services.clock(), services.provider
     release_poll_message(began)
     targets = _claim_due(services, provider, began)
@@ -103,7 +96,7 @@ def reconcile(services: Context) -> None:
 
 
 def _claim_due(services: Context, provider: LlamaParseClient | None, now: datetime) -> list[Target]:
-    """Claim who is due; whoever a listing would not help is looked at alone."""
+    """Claim the due jobs, and enqueue a single check for those that a listing would not help."""
     shared, alone = list[Target](), list[Job]()
     for job_id in claim_polls(now, now + LEASE, MAX_JOBS_PER_LISTING):
         job, attempt = records.get_job(job_id), attempts.active_attempt(job_id)
@@ -116,7 +109,7 @@ def _claim_due(services: Context, provider: LlamaParseClient | None, now: dateti
 
 
 def _postpone_in_doubt(services: Context, targets: Sequence[Target]) -> list[Target]:
-    """Those in doubt wait for the next turn at the list; the others need none."""
+    """Postpone the in-doubt targets until the search lease may be free, and return the others."""
     in_doubt = [target.job for target in targets if target.is_in_doubt]
     due_at = next_shared_retry(services.clock(), waiting=len(in_doubt))
     for job in in_doubt:
@@ -125,7 +118,7 @@ def _postpone_in_doubt(services: Context, targets: Sequence[Target]) -> list[Tar
 
 
 def _share_or_enqueue(services: Context, targets: list[Target]) -> list[Target]:
-    """All of them if a listing is worth it; otherwise each is looked at alone."""
+    """Return the targets if a shared listing is worthwhile; otherwise enqueue a single check for each."""
     if _is_listing_cheaper(targets):
         return targets
     _enqueue_single_checks(services, [target.job for target in targets])
@@ -139,17 +132,17 @@ def _enqueue_single_checks(services: Context, alone: Sequence[Job]) -> None:
 
 
 def _can_share_listing(services: Context, provider: LlamaParseClient, attempt: Attempt) -> bool:
-    """True if the provider's list may have it; one that is stuck must be looked at more closely."""
+    """Return True if a shared listing can answer for this attempt. An overdue one needs its own check."""
     if attempt.provenance != Provenance.REAL or attempt.submitted_at is None or attempt.base_url != provider.base_url:
         return False
     if attempt.state == AttemptState.SENT:
         return not attempt.borrowed and not is_overdue(services, attempt)
-    # Of another key's project the whole list would be read in vain, each time.
+    # After a key change the list may be another project's, and would be read in vain each time.
     return attempt.state == AttemptState.IN_DOUBT and has_same_key(provider, attempt)
 
 
 def _is_listing_cheaper(targets: Sequence[Target]) -> bool:
-    """Each that is in doubt would need a listing of its own; the others one call each."""
+    """Compare one listing with single checks, which cost a listing per in-doubt attempt and a call per other."""
     if not targets:
         return False
     in_doubt = sum(target.is_in_doubt for target in targets)
@@ -175,7 +168,7 @@ def _run_listing(
         proving = list(map(search_start, in_doubt)) if is_proved else []
         proving += [scan.since] if scan is not None and scan.restored_at is not None else []
         if proving:
-            orphans |= _match_listing(services, provider, pending, min(proving), lease)  # it takes two: see `is_proof`
+            orphans |= _match_listing(services, provider, pending, min(proving), lease)  # proof takes two listings
         same_project = (
             scan is None or scan.restored_at is None or _covers_restore_gap(provider, orphans, scan.restored_at)
         )
@@ -201,7 +194,7 @@ def _run_listing(
 
 
 def _extend(pending: Mapping[str, Target], scan: Scan | None, until: datetime) -> None:
-    """Nobody else lists for these, nor for the round, before `until`."""
+    """Extend the claims on the targets and on the scan."""
     for target in pending.values():
         records.postpone(target.job, until, counts=False)
     if scan is not None:
@@ -209,11 +202,9 @@ def _extend(pending: Mapping[str, Target], scan: Scan | None, until: datetime) -
 
 
 def _covers_restore_gap(provider: LlamaParseClient, listed: Mapping[str, ProviderJob], restored_at: datetime) -> bool:
-    """False if the list can't have what an older copy lacks: it is of another project than was paid in, or elsewhere.
+    """Return False if the list is of another provider or project than the restored database last paid in.
 
-    Args:
-        listed: of each project, jobs with our mark that nobody asked about.
-        restored_at: since when the database is an older copy.
+    `listed` holds at least one of this installation's jobs from each listed project.
     """
     newest = last_sent_before(restored_at)
     if newest is None:
@@ -228,10 +219,9 @@ def _covers_restore_gap(provider: LlamaParseClient, listed: Mapping[str, Provide
 def _match_listing(
     services: Context, provider: LlamaParseClient, pending: dict[str, Target], since: datetime, lease: Lease
 ) -> dict[str, ProviderJob]:
-    """List the provider's jobs, and take out of `left` who is among them.
+    """List the provider's jobs, handle those that match a target, and remove these from `pending`.
 
-    Returns:
-        By their ids, other jobs with our mark: at least all unknown ones, and one of each project.
+    Returns this installation's other jobs by id: at least every unknown one, and one from each project.
     """
     unknown, unchecked, by_project = list[ProviderJob](), list[ProviderJob](), dict[object, ProviderJob]()
     for provider_job in lease.renewing(list_jobs_since(provider, since, services.clock())):
@@ -267,7 +257,7 @@ def _handle_list_failure(services: Context, target: Target, error: ParsegateErro
     if target.is_in_doubt:
         search_later(services, target.job, target.attempt, f"In doubt. Could not list the provider's jobs: {error}")
     elif isinstance(error, OddAnswer):
-        # It may be another one's row that can't be read, each time anew.
+        # Another job's row may be the unreadable one, every time, so poll this job by its id.
         services.enqueue("ingest_result", job_id=target.job.job_id)
     else:
         due_at = services.retry_at(target.job.tries)  # see `actors.results.ingest`
@@ -275,9 +265,8 @@ def _handle_list_failure(services: Context, target: Target, error: ParsegateErro
 
 
 def _handle_missing(services: Context, provider: LlamaParseClient, target: Target, began: datetime) -> None:
-    """Complete listings do not have it."""
     if not target.is_in_doubt:
-        # Lists lag: whoever has its id asks for it by that.
+        # The list lags, so poll by id.
         services.enqueue("ingest_result", job_id=target.job.job_id)
         return
     try:
@@ -292,14 +281,14 @@ def _handle_missing(services: Context, provider: LlamaParseClient, target: Targe
 
 
 def _unknown(provider_jobs: Sequence[ProviderJob]) -> list[ProviderJob]:
-    """Those that no attempt is known to have made."""
+    """Return the provider jobs that no attempt records."""
     ids = {job.id: _uuid((job.user_metadata or {}).get("parsegate_attempt")) for job in provider_jobs}
     known = attempts.by_ids([attempt_id for attempt_id in ids.values() if attempt_id is not None])
     return [job for job in provider_jobs if not _is_known(job, known.get(ids[job.id] or UUID(int=0)))]
 
 
 def _is_known(provider_job: ProviderJob, attempt: Attempt | None) -> bool:
-    # Of one that is being sent the answer may be on its way.
+    # While an attempt is submitting, the response may still be on its way.
     return attempt is not None and (
         attempt.provider_job_id == provider_job.id or attempt.state == AttemptState.SUBMITTING
     )

@@ -1,4 +1,4 @@
-"""The last look before a document is paid for: what the provider has made of it already is taken instead."""
+"""The last check before paying: use a result that the provider has already produced for the document."""
 
 from __future__ import annotations
 
@@ -31,17 +31,12 @@ from models.money.ledger import release
 from models.tables import Attempt, Job
 
 MAX_FAILED_FETCHES: Final = 10
-"""How often an earlier result is asked for in vain before the document is paid for again: with the waits between, about
-ten minutes."""
+"""Failed fetches of an earlier result before the document is paid for again: about ten minutes with backoff."""
 
 
 @dataclass
 class _Salvage:
-    """One look for one reserved job.
-
-    Args:
-        missed: why something that may have been paid for could not be had. The others are still asked for.
-    """
+    """The state of one check. `errors` collects failed fetches, which do not stop the other candidates."""
 
     services: Context
     provider: LlamaParseClient
@@ -53,22 +48,16 @@ class _Salvage:
 def salvage_paid_result(
     services: Context, provider: LlamaParseClient, job: Job, attempt: Attempt, abandoned: Sequence[Attempt]
 ) -> bool:
-    """Give a reserved job what the provider has made for its document, or for the same work, and nobody took in.
+    """Give a reserved job an unclaimed provider job of its document or of an `abandoned` duplicate.
 
-    Args:
-        abandoned: see `actors.steps.reuse.find_abandoned`.
-
-    Returns:
-        False if there is nothing of that kind, or it came to nothing: then it is to be paid.
-
-    Raises:
-        Transient, Misconfigured: the provider can't be asked now.
+    Returns False if there is none, so the job must be paid for. Raises Transient or Misconfigured if the provider is
+    unavailable.
     """
     salvage = _Salvage(services, provider, job, attempt)
     own = attempts.for_document(job.document_id) if _has_earlier_attempts(job, attempt) else [attempt]
     confirmed = [other.attempt_id for other in (*own, *abandoned) if _confirm_hint(salvage, other)]
     if confirmed and records.get_job(job.job_id).state != JobState.RESERVED:
-        return True  # it was this very attempt's
+        return True  # the webhook named this attempt's own provider job, which is now adopted
     if _adopt_orphan(salvage) or any(
         _take_result(salvage, paid) for paid in _paid_attempts(salvage, abandoned, confirmed)
     ):
@@ -83,7 +72,7 @@ def _has_earlier_attempts(job: Job, attempt: Attempt) -> bool:
 
 
 def _confirm_hint(salvage: _Salvage, attempt: Attempt) -> bool:
-    """True if the job is there that an event has named for an attempt: it is adopted then, or put on record."""
+    """Adopt or record the provider job that a webhook named for the attempt. Return True if it exists."""
     try:
         provider_job = fetch_hinted_job(salvage.provider, attempt, salvage.services.instance)
     except (ProviderUnavailable, OddAnswer) as error:
@@ -95,10 +84,10 @@ def _confirm_hint(salvage: _Salvage, attempt: Attempt) -> bool:
 
 
 def _adopt_orphan(salvage: _Salvage) -> bool:
-    """Adopt what nobody waited for when it was found: a restored copy did not know the order, or it had ended.
+    """Adopt an orphan that was recorded when no job was waiting for it.
 
-    A parse of the same document that failed counts as well, as it would have without the restore, but not for who
-    orders it once more on purpose, or if another one may have been completed.
+    A failed orphan of the same document counts too, as it would have without the restore, unless this job is a redo or
+    another orphan may have completed.
     """
     services, job = salvage.services, salvage.job
     fingerprint = job_fingerprint(job) if job.work_key else None
@@ -116,7 +105,7 @@ def _adopt_orphan(salvage: _Salvage) -> bool:
             has_only_failed = False
             to_parsed_document(response, job.tier)
         except (CallRefused, NotFound):
-            has_only_failed = False  # it is gone there, or another project's
+            has_only_failed = False  # deleted at the provider, or in another project
         except (ProviderUnavailable, OddAnswer) as error:
             has_only_failed = False
             salvage.errors.append(error)
@@ -127,7 +116,7 @@ def _adopt_orphan(salvage: _Salvage) -> bool:
 
 
 def _adopt(services: Context, job: Job, provider_job: ProviderJob) -> bool:
-    # Not by the document's id alone: that of a lost document may have been given to another one.
+    # The document id is not enough: a lost document's id may have been reused.
     metadata = provider_job.user_metadata or {}
     is_same = metadata.get("parsegate_job") == str(job.job_id) or metadata.get("parsegate_order") == job_fingerprint(
         job
@@ -136,7 +125,7 @@ def _adopt(services: Context, job: Job, provider_job: ProviderJob) -> bool:
 
 
 def _is_being_erased(metadata: Mapping[str, str]) -> bool:
-    """True if a stray was made for a job whose document is deleted here (`models.storage.erasures`)."""
+    """Return True if the orphan belongs to a deleted document."""
     try:
         found = records.find_job(UUID(metadata.get("parsegate_job", "")))
     except ValueError:
@@ -145,13 +134,10 @@ def _is_being_erased(metadata: Mapping[str, str]) -> bool:
 
 
 def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: Sequence[UUID]) -> Iterator[Attempt]:
-    """The attempts that may have a job's result: its document's own, then those of abandoned orders of the same work.
+    """Yield the attempts that may hold the job's result: its document's own, then those of abandoned duplicates.
 
-    Args:
-        told: the attempts whose `told_of` the provider has borne out.
-
-    Raises:
-        ProviderBusy: it will soon be known whether one of them was made.
+    `confirmed` holds the attempts whose webhook hint the provider confirmed. Raises ProviderBusy while a duplicate's
+    doubt is about to be resolved.
     """
     if _has_earlier_attempts(salvage.job, salvage.attempt):
         yield from attempts.paid_without_result(salvage.job.document_id)
@@ -162,16 +148,13 @@ def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: S
             yield other
         elif other.state == AttemptState.NEVER_MADE:
             continue
-        # What was sent with another key may never be found: to cancel it is how a person lets its twins go on.
+        # An attempt sent with another key may never be found. Cancelling it is how an operator unblocks duplicates.
         elif other.key_id == salvage.provider.key_id and not is_overdue(salvage.services, other):
             raise ProviderBusy("Checking whether an earlier job already paid for this document.")
 
 
 def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
-    """Take the result of an earlier attempt, if it has one.
-
-    It was completed when its job had ended already, or after a listing had shown that it was never made.
-    """
+    """Use the result of an attempt that completed after its job had ended, or after it was taken as never created."""
     services, job, provider_job_id = salvage.services, salvage.job, paid.provider_job_id or paid.told_of
     if paid.base_url != salvage.provider.base_url or provider_job_id is None:
         return False
@@ -189,14 +172,14 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
                 services, job, salvage.attempt, paid, parsed, why=f"provider job {provider_job_id} was already paid for"
             )
     except (CallRefused, NotFound):
-        return False  # it is gone there
+        return False  # deleted at the provider
     except (ProviderUnavailable, OddAnswer) as error:
         salvage.errors.append(error)
         return False
 
 
 def _settle_surplus(services: Context, job_id: UUID, response: ParseResult) -> None:
-    """Book what a job cost that nothing is held for, before the hold of who takes its result is free for others."""
+    """Settle an unreserved provider job before the salvaging job's reservation is released to other jobs."""
     with records.lock_job(job_id):
         for ended in attempts.ended_unsettled(job_id):
             if ended.provider_job_id == response.job.id and not ended.estimate:
@@ -204,12 +187,9 @@ def _settle_surplus(services: Context, job_id: UUID, response: ParseResult) -> N
 
 
 def _count_failed_fetch(provider: LlamaParseClient, attempt: Attempt) -> bool:
-    """Count an earlier result that could not be had; False once that has happened too often.
+    """Count a failed fetch of an earlier result, and return False at the limit: that result may be lost for good.
 
-    Its pages may be no more, or this one answer be what the provider can't give.
-
-    Raises:
-        Transient, Misconfigured: the provider answers nothing else either, so it does not count.
+    Raises Transient or Misconfigured, without counting, if the provider answers no other call either.
     """
     assert attempt.file_id is not None, "it is about to be sent"
     with suppress(CallRefused):
@@ -224,8 +204,8 @@ def _complete_from(
     now = services.clock()
     with records.lock_job(job.job_id):
         if not attempts.begin_ingest(attempt, JobState.RESERVED, who=WHO, why=why, now=now, due_at=now + LEASE):
-            return True  # somebody else was faster
-        # Whoever dies after this finds no source for the copy, and begins anew (`actors.steps.reuse`).
+            return True  # another worker was first
+        # After a crash here, the next worker finds no source to copy from and starts the job again.
         attempts.set_attempt(attempt, provenance=Provenance.CACHED, estimate=0)
         release(attempt.attempt_id, now=now, why=why)
         adopt_page_limit(paid, job)
@@ -238,14 +218,7 @@ def _complete_from(
 def _fetch_when_ended(
     services: Context, provider: LlamaParseClient, job: Job, provider_job_id: str, *, since: datetime
 ) -> ParseResult:
-    """What the provider says of an earlier job for the same document, once that has ended, or never does.
-
-    Args:
-        since: from when on it is waited for.
-
-    Raises:
-        ProviderBusy: it has not ended yet.
-    """
+    """Fetch an earlier provider job. Raises ProviderBusy while it runs, until the stuck timeout after `since`."""
     response = fetch_result(provider, job, provider_job_id)
     patience = timedelta(seconds=services.settings.stuck_after_seconds)
     if not response.job.status.is_final and services.clock() <= since + patience:

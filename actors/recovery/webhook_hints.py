@@ -1,7 +1,4 @@
-"""Asking for a job that only a signed event has named (`models.recovery.webhook_hints`).
-
-That is done before its attempt is given up, and before its document is paid for again.
-"""
+"""Fetch a provider job whose id is known only from a webhook."""
 
 from __future__ import annotations
 
@@ -12,10 +9,9 @@ from models.tables import Attempt
 
 
 def fetch_hinted_job(provider: LlamaParseClient, attempt: Attempt, instance: str) -> ProviderJob | None:
-    """The job that was told of for an attempt; None unless it is there, and was made for the attempt's own job.
+    """Return the provider job that a webhook named, if it exists and is tagged with the attempt's job.
 
-    Raises:
-        Transient, Misconfigured: the provider can't be asked now.
+    Raises Transient or Misconfigured if the provider is unavailable.
     """
     if attempt.told_of is None or attempt.provider_job_id is not None or attempt.base_url != provider.base_url:
         return None

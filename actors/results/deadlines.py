@@ -1,4 +1,4 @@
-"""When a job at the provider counts as stuck.
+"""Decides when a provider job counts as stuck.
 
 A job gets `PARSEGATE_STUCK_AFTER_SECONDS` from its submission. Small plans run a few jobs at once and queue the rest,
 so that period restarts for a pending job whenever a job ahead of it makes progress. A running job gets its own timeout.
@@ -19,13 +19,13 @@ from models.recovery.sent_attempts import last_progress_before
 from models.tables import Attempt, Job
 
 PAGES_PER_PERIOD: Final = 100
-"""A running job gets one `PARSEGATE_STUCK_AFTER_SECONDS` for every so many pages, and at least one."""
+"""A running job gets one `PARSEGATE_STUCK_AFTER_SECONDS` per this many pages, and at least one."""
 DEFAULT_BASE_TIMEOUT_S: Final = 1800
 """The provider's documented default for `processing_control.timeouts.base_in_seconds`."""
 TIMEOUT_GRACE_S: Final = 300
 """Time for the provider to enforce a requested timeout itself."""
 MAX_PERIODS_BEHIND_OTHERS: Final = 12
-"""Other clients' jobs extend a pending job's wait to at most so many `PARSEGATE_STUCK_AFTER_SECONDS`."""
+"""Other clients' jobs extend a pending job's wait to at most this many `PARSEGATE_STUCK_AFTER_SECONDS`."""
 OPERATOR_WAIT: Final = timedelta(days=30)
 """How long a job that may be paid for waits for an operator, for example to restore the key that it was sent with."""
 
@@ -38,7 +38,7 @@ def deadline_of(context: Context, attempt: Attempt) -> datetime | None:
 
 
 def is_overdue(context: Context, attempt: Attempt, margin_s: float = 0.0) -> bool:
-    """True if an attempt's deadline passed at least `further_s` seconds ago."""
+    """True if an attempt's deadline passed at least `margin_s` seconds ago."""
     deadline = deadline_of(context, attempt)
     return deadline is not None and context.clock() >= deadline + timedelta(seconds=margin_s)
 

@@ -1,4 +1,4 @@
-"""Fetching a provider job's result, and collecting everything that belongs to it."""
+"""Fetches a provider job's result and collects its linked files."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from models.jobs import attempts, records
 from models.tables import Attempt, Job
 
 MAX_DOWNLOAD_FAILURES: Final = 5
-"""How often a result is postponed because a file fails, for about a minute in all, before it is stored without it."""
+"""Failed downloads postpone a result this many times, about a minute in all. Then it is stored without those files."""
 _MAY_CONCERN_ONE_PART: Final = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.UNPROCESSABLE_ENTITY}
 FIRST_RENEWAL: Final = timedelta(seconds=1)
 
 
 def fetch_result(provider: LlamaParseClient, job: Job, provider_job_id: str) -> FullResult:
-    """Get a provider job with its cost and, once it is completed, everything that the provider made for it."""
+    """Fetch a provider job with its cost and, if it is completed, its full result."""
     request, expansions = ResultRequest(provider_job_id, job.tier, job.options), provider.expansions
     provider_is_up = False
     while True:
@@ -60,14 +60,14 @@ def _has_text(provider: LlamaParseClient, provider_job_id: str) -> bool:
 
 @contextmanager
 def collect_result(context: Context, job: Job, attempt: Attempt, result: ParseResult) -> Iterator[ParsedDocument]:
-    """The result of a completed provider job, ready for `actors.steps.finish.complete_job` inside the block.
+    """Download a completed job's files and yield the result. Call `complete_job` inside the block.
 
     Args:
         attempt: the job's current attempt, which counts failed downloads.
-        answer: from `fetch_result`.
+        result: from `fetch_result`.
 
     Raises:
-        OddAnswer: the answer holds no usable result.
+        OddAnswer: the response has no usable result.
         ProviderBusy: a linked file could not be downloaded; fetch the result again after `retry_after_s`.
     """
     parsed, failures = to_parsed_document(result, job.tier), attempt.download_failures
@@ -93,7 +93,7 @@ def collect_result(context: Context, job: Job, attempt: Attempt, result: ParseRe
 
 @contextmanager
 def with_archive(context: Context, parsed: ParsedDocument, archive: StagedArchive) -> Iterator[ParsedDocument]:
-    """The pages together with their archive, which is deleted afterwards unless the block has put it in place."""
+    """Yield the pages with their archive, which is deleted afterwards unless the block has moved it into place."""
     try:
         yield replace(parsed, archive=archive, warnings=archive.warnings)
     finally:
@@ -114,10 +114,10 @@ def _lease_renewer(context: Context, job: Job) -> Callable[[], None]:
 
 
 def to_parsed_document(result: ParseResult, tier: str) -> ParsedDocument:
-    """The provider's pages in our own form.
+    """Convert the provider's pages.
 
     Raises:
-        OddAnswer: a completed job without pages, the same page twice, or text or Markdown that was asked for missing.
+        OddAnswer: there are no pages, a page appears twice, or the requested text or Markdown is missing.
     """
     markdown_pages, text_pages = result.markdown_pages, result.text_pages
     if text_pages is None or (markdown_pages is None and tier != "fast"):

@@ -1,4 +1,4 @@
-"""Taking in what the provider says of an attempt. A signed event only starts this; what counts is the `GET`."""
+"""Polls the provider for a job's attempt and applies the outcome. A webhook only triggers the `GET`."""
 
 from __future__ import annotations
 
@@ -50,9 +50,9 @@ from models.recovery.webhook_hints import record_hint
 from models.tables import Attempt, Job
 
 CANCEL_TIMEOUT_S: Final = 600.0
-"""How long the provider has to cancel what is stuck, in seconds. Only its word lets the document be sent again."""
+"""How long the provider has to cancel a stuck job. The document is sent again only after the provider confirms."""
 ABANDON_AFTER_S: Final = 86_400.0
-"""How long after its deadline a job that the provider does not end keeps its reservation at least, in seconds."""
+"""How long past its deadline a provider job that never ends keeps its reservation, at least."""
 ATTEMPT_STATE_FOR: Final = {
     JobStatus.COMPLETED: AttemptState.COMPLETED,
     JobStatus.FAILED: AttemptState.FAILED,
@@ -61,10 +61,10 @@ ATTEMPT_STATE_FOR: Final = {
 
 
 def ingest_result(context: Context, event: EventMessage) -> None:
-    """Ask the provider how a job's attempt stands, and take the result in if there is one. Repeating it is harmless.
+    """Fetch the status of a job's attempt, and store the result if it is ready. Idempotent.
 
     Raises:
-        StoreUnavailable: our own store or database can't be used now.
+        StoreUnavailable: the store or the database is unavailable.
     """
     job = records.find_job(event.job_id)
     if job is None:
@@ -80,21 +80,21 @@ def ingest_result(context: Context, event: EventMessage) -> None:
     else:
         _record_ignored(context, event)
     if ended := [other.attempt_id for other in job_attempts if other.state in ATTEMPT_FINAL]:
-        # After the result: only a message's first call is sure of a slot.
+        # The result comes first: only a message's first call is guaranteed a permit.
         settle_late(context, records.get_job(job.job_id), ended)
         recheck_drifts(context, job)
     admit_after(context, job)
 
 
 def _end_if_abandoned(context: Context, job: Job, attempt: Attempt) -> None:
-    """Stop waiting for the provider to end the attempt of a job that ended long ago, so that it can be settled."""
+    """Abandon the attempt of a job that ended long ago, so that its reservation can be settled."""
     wait_s = max(ABANDON_AFTER_S, context.settings.usage_wait_seconds)
     if job.state in FINAL and attempt.state == AttemptState.SENT and is_overdue(context, attempt, wait_s):
         _abandon(context, attempt, DocumentRefused("The provider never finished the job.", reason="stuck"))
 
 
 def _record_ignored(context: Context, event: EventMessage) -> None:
-    """Keep an event that is late, or that names a job at the provider which is none of ours."""
+    """Record an event that is late or names a provider job that this job never created."""
     if was_sent(event.job_id, event.provider_job_id):
         record_late_event(context, event, event.event_type)
     elif event.provider_job_id is not None:
@@ -103,7 +103,7 @@ def _record_ignored(context: Context, event: EventMessage) -> None:
 
 def _poll_attempt(context: Context, job: Job, attempt: Attempt, event: EventMessage) -> None:
     if attempt.state == AttemptState.OPEN and job.state not in FINAL:
-        # Of a job that has ended, the paid call may have been under way: then the event may be true.
+        # Not for an ended job: its create call may have been in flight, so the event may be genuine.
         _record_ignored(context, event)
     if attempt.provenance == Provenance.MOCK:
         finish_local_parse(context, job.job_id)
@@ -116,7 +116,7 @@ def _poll_attempt(context: Context, job: Job, attempt: Attempt, event: EventMess
     provider_job_id = attempt.provider_job_id or event.provider_job_id
     if provider_job_id is None or attempt.state == AttemptState.OPEN:
         if job.state in FINAL:
-            # It was cancelled while the paid call was under way: what that made is looked for, and stopped.
+            # The job was cancelled during the create call. Find the provider job, if any, and cancel it.
             context.enqueue("search_in_doubt", job_id=job.job_id)
         return
     result = _fetch(context, job, attempt, provider_job_id, event)
@@ -132,7 +132,7 @@ def _poll_attempt(context: Context, job: Job, attempt: Attempt, event: EventMess
 def _fetch(
     context: Context, job: Job, attempt: Attempt, provider_job_id: str, event: EventMessage
 ) -> ParseResult | None:
-    """The provider's word, or None if it can't be had or isn't about this attempt; then the job is due later."""
+    """Fetch the provider job. None if that failed and was rescheduled, or if it belongs to another attempt."""
     provider = provider_for(context, attempt)
     if provider is None:
         message = f"The job was sent to {attempt.base_url}, but this worker is not configured for that provider."
@@ -140,17 +140,17 @@ def _fetch(
         if is_overdue(context, attempt, wait_s) and attempt.state == AttemptState.SENT:
             _abandon(context, attempt, DocumentRefused(message, reason="sent_elsewhere"))
         else:
-            # The address may be put back: what was paid for there is not given up.
+            # The operator may restore the URL, so keep waiting for the paid result.
             schedule_poll(context, job, attempt, message)
         return None
     try:
-        # Nobody waits for the result of a job that has ended: it may be the very part that can't be read.
+        # An ended job needs only the cost, and its result may be the part that cannot be read.
         if job.state in FINAL:
             result = provider.get_job(provider_job_id, expand=COST_EXPANSIONS)
         else:
             result = fetch_result(provider, job, provider_job_id)
     except (OddAnswer, CallRefused, NotFound) as error:
-        # Its own words, or nobody's: if that does not change, no result will ever come.
+        # If this error persists, no result will ever come.
         log.warning("could not fetch result", job_id=str(job.job_id), error=_describe(attempt, error))
         _retry_or_give_up(context, job, attempt, error)
         return None
@@ -160,9 +160,9 @@ def _fetch(
         return None
     if attempt.unreachable_since is not None:
         attempts.set_attempt(attempt, unreachable_since=None)
-    # An id that is on record was verified when it was bound, and a GET need not repeat the metadata.
+    # A stored id was verified when it was bound, and a GET may omit the metadata.
     if attempt.provider_job_id is None and not is_job_of_attempt(context, attempt, result.job):
-        # A signed event may name any job of the provider's; only its own metadata binds it to an attempt.
+        # A signed event may name any provider job. Only that job's metadata binds it to an attempt.
         log.error(
             "provider job does not belong to this attempt", job_id=str(job.job_id), provider_job_id=provider_job_id
         )
@@ -175,13 +175,9 @@ def _fetch(
 def schedule_poll(
     context: Context, job: Job, attempt: Attempt, message: str | None, *, due_at: datetime | None = None
 ) -> None:
-    """The provider is asked about an attempt again, after a wait that grows.
-
-    Args:
-        due_at: when, if not at the next poll.
-    """
+    """Schedule the attempt's next poll: at `due_at`, or after a backoff."""
     if attempt.state != AttemptState.SENT:
-        # An event asked about it; what is in doubt is looked for at its own time.
+        # A webhook triggered this poll. The in-doubt search has its own schedule.
         return
     if job.due_at is not None:
         records.postpone(job, due_at or next_poll_at(context, attempt, job.tries + 1), message=message)
@@ -190,12 +186,12 @@ def schedule_poll(
 
 
 def _describe(attempt: Attempt, error: ParsegateError) -> str:
-    """An error's text, unless it may quote the name or metadata of a borrowed job."""
+    """The error's text, unless it could quote a borrowed job's name or metadata."""
     return f"Could not read the provider's cached result ({error.reason})." if attempt.borrowed else str(error)
 
 
 def _retry_unreachable(context: Context, job: Job, attempt: Attempt, error: ParsegateError) -> None:
-    """Retry a request that failed for a temporary reason, unless every request has failed for too long."""
+    """Retry after a transient error, unless every request has failed for too long."""
     settings, now = context.settings, context.clock()
     max_wait = OPERATOR_WAIT
     if isinstance(error, ProviderUnavailable):
@@ -204,11 +200,11 @@ def _retry_unreachable(context: Context, job: Job, attempt: Attempt, error: Pars
         if attempt.unreachable_since is None:
             attempts.set_attempt(attempt, unreachable_since=now)
         elif now >= attempt.unreachable_since + max_wait:
-            # The attempt stays recoverable: a retry asks for its result before it pays again.
+            # The attempt stays recoverable: a retry fetches its result before paying again.
             message = f"Could not fetch the result: {_describe(attempt, error)}"
             _abandon(context, attempt, DocumentRefused(message, reason="no_result"))
             return
-    # An event may have said that the result is there: that is not left to the next poll, minutes from now.
+    # A webhook may have announced the result, so retry soon instead of at the next poll.
     schedule_poll(
         context, job, attempt, f"Will poll again: {_describe(attempt, error)}", due_at=context.retry_at(job.tries)
     )
@@ -229,7 +225,7 @@ def _retry_or_give_up(context: Context, job: Job, attempt: Attempt, error: Parse
 
 
 def _stop_borrowing(context: Context, job: Job, attempt: Attempt, why: str) -> None:
-    """Leave a borrowed job that gives no result, at no cost. The document is sent once more, bypassing the cache."""
+    """Drop a borrowed job that yields no result, at no cost, and send the document once more, bypassing the cache."""
     if attempts.has_borrowed_before(attempt):
         _abandon(context, attempt, DocumentRefused(f"Could not fetch the result: {why}", reason="no_result"))
     else:
@@ -237,7 +233,7 @@ def _stop_borrowing(context: Context, job: Job, attempt: Attempt, why: str) -> N
 
 
 def _abandon(context: Context, attempt: Attempt, error: Permanent) -> None:
-    """End an attempt that the provider made and will not tell of any more: its cost is assumed in the end."""
+    """End an attempt that the provider no longer reports on. Its cost is eventually assumed."""
     now = context.clock()
     with records.lock_job(attempt.job_id) as job:
         if attempts.step_attempt(attempt, AttemptState.SENT, AttemptState.CANCELLED, why=str(error), now=now):
@@ -246,7 +242,7 @@ def _abandon(context: Context, attempt: Attempt, error: Permanent) -> None:
 
 
 def _give_up(context: Context, job: Job, attempt: Attempt, error: Permanent) -> None:
-    """End a job whose result never comes. Its attempt stays, and with it the money, until the provider has ended it."""
+    """Fail a job whose result never comes. Its attempt keeps the reservation until the provider ends it."""
     with records.lock_job(job.job_id) as locked:
         if not attempts.is_active(attempt):
             return
@@ -278,7 +274,7 @@ def _handle_status(context: Context, job: Job, attempt: Attempt, result: ParseRe
 
 
 def _failure_error(provider_job: ProviderJob) -> ParsegateError:
-    """Why a job failed, in the provider's own words where it gave more than a reason code."""
+    """The error for a failed provider job, with the provider's text if it says more than the reason code."""
     error, text = (
         failure_error(provider_job) or DocumentRefused("The provider could not parse the document."),
         failure_text(provider_job),
@@ -289,7 +285,7 @@ def _failure_error(provider_job: ProviderJob) -> ParsegateError:
 def _handle_unfinished(context: Context, job: Job, attempt: Attempt, provider_job: ProviderJob) -> None:
     if job.state in FINAL:
         if attempt.provider_job_id is not None:
-            # Nobody waits for it: what it has done so far is billed, and no more.
+            # The result is no longer needed. Cancel, so that no more pages are billed.
             cancel_at_provider(context, attempt, attempt.provider_job_id)
         schedule_poll(context, job, attempt, None)
         return
@@ -302,7 +298,7 @@ def _handle_unfinished(context: Context, job: Job, attempt: Attempt, provider_jo
         _handle_stuck(context, job, attempt, provider_job)
         return
     with records.lock_job(job.job_id) as locked:
-        # An event that was put off for this very question has moved the time, and may be newer than the answer.
+        # A webhook that arrived during this poll has moved `due_at`, and may be newer than the response.
         if locked.due_at == job.due_at:
             schedule_poll(context, job, attempt, None)
 
@@ -320,7 +316,7 @@ def _handle_stuck(context: Context, job: Job, attempt: Attempt, provider_job: Pr
         _give_up(context, job, attempt, DocumentRefused(message, reason="stuck"))
     else:
         if attempt.cancel_requested_at is None:
-            # From now on the deadline stays, so the cancellation is recognized as ours when it shows.
+            # This freezes the deadline, so that the cancellation is later recognized as ours.
             attempts.set_attempt(attempt, cancel_requested_at=now)
         cancel_at_provider(context, attempt, provider_job.id)
         due_at = context.after(min(max(cancelling_s, 5.0), 120.0))
@@ -333,7 +329,7 @@ def _handle_completed(context: Context, job: Job, attempt: Attempt, result: Pars
             bill = read_bill(result, parsed_pages=len(parsed.pages), price_varies=price_varies(job))
             bill = with_cache_hit(attempt, bill)
             provenance = Provenance.CACHED if bill.cached else Provenance.REAL
-            # Whatever state `job` was read in: the answer to the paid call may have been taken in since.
+            # The job's state may be stale: the create call's response may have been recorded since.
             complete_job(context, job, attempt, parsed, provenance=provenance, bill=bill, webhook_event=event_id)
     except ProviderBusy as error:
         schedule_poll(context, job, attempt, str(error), due_at=context.after(error.retry_after_s or 1.0))
@@ -368,17 +364,13 @@ def _handle_cancelled(context: Context, job: Job, attempt: Attempt, result: Pars
 
 
 def _send_again(context: Context, job: Job, attempt: Attempt, result: ParseResult, *, why: str) -> None:
-    """Once: a document gets two attempts that the provider makes, each with a reservation of its own."""
+    """Retry with a new reservation. A document gets at most two provider jobs."""
     bill = read_bill(result, parsed_pages=None, price_varies=False)
     retry_job(context, job, attempt, ATTEMPT_STATE_FOR[result.job.status], bill, why=why)
 
 
 def _close(context: Context, job: Job, attempt: Attempt, result: ParseResult, error: ParsegateError | None) -> None:
-    """The provider's word ends the attempt without a result; its job fails, and what was billed is settled.
-
-    Args:
-        error: why the job fails; None if it has ended before.
-    """
+    """End the attempt without a result and settle its cost. Fail the job with `error`; None if it has already ended."""
     ended = ATTEMPT_STATE_FOR[result.job.status]
     with records.lock_job(job.job_id) as locked:
         why = str(error or f"provider job {result.job.id} is {result.job.status.value}")

@@ -1,4 +1,4 @@
-"""Taking in what a signed "003" webhook carries, if it is about the very parse that its job waits for."""
+"""Applies a signed "003" webhook, if it names the provider job that its job is waiting for."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ ROUTE: Final = "003"
 
 
 def ingest_003(context: Context, event: Event003Message) -> None:
-    """Take a result or a failure in; whatever does not belong changes nothing and is kept as evidence.
+    """Store the event's result or failure. An event that does not match is recorded and changes nothing.
 
     Raises:
-        StoreUnavailable: our own store or database can't be used now.
+        StoreUnavailable: the store or the database is unavailable.
     """
     job_attempts = attempts.for_job(event.job_id)
-    if not any(other.told_of for other in job_attempts):  # the provider's own word is worth more
+    if not any(other.told_of for other in job_attempts):  # a hint from the provider's own webhook takes precedence
         record_hint(job_attempts, event.parse_job_id)
     job, attempt = records.find_job(event.job_id), attempts.active_attempt(event.job_id)
     if job is None or attempt is None or job.state in FINAL:
         if was_sent(event.job_id, event.parse_job_id):
-            # It was told before, or the provider's own word was faster.
+            # A duplicate, or polling got the result first.
             log.info("a late event", job_id=str(event.job_id), status=event.status)
             record_late_event(context, event, event.status)
         else:
@@ -51,7 +51,7 @@ def ingest_003(context: Context, event: Event003Message) -> None:
 
 
 def _fail(context: Context, job: Job, attempt: Attempt, event: Event003Message) -> None:
-    """The job fails; its money stays with the attempt until the provider tells what it cost."""
+    """Fail the job. The attempt keeps its reservation until the provider reports the cost."""
     error = DocumentRefused(event.error or "the parse failed", reason="failed_003")
     with records.lock_job(job.job_id) as locked:
         if locked.state not in FINAL and attempts.is_active(attempt):
@@ -63,7 +63,7 @@ def _complete(context: Context, job: Job, attempt: Attempt, path: str) -> None:
     try:
         parsed = decode_pages(context.store.read(path))
     except NotFound:
-        # The message came twice.
+        # A redelivered message: the first delivery deleted the file.
         return
     now, why = context.clock(), "result received in a signed 003 event"
     attempts.begin_ingest(attempt, JobState.PARSING, who="ingest_003", why=why, now=now, due_at=now + LEASE)

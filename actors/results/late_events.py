@@ -1,4 +1,4 @@
-"""Signed events that come late or can't be meant: they change nothing, and are kept for people to see."""
+"""Records signed events that are late or match nothing. They change no job."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from models.ratelimit import call_log
 
 
 def was_sent(job_id: UUID, provider_job_id: str | None) -> bool:
-    """True if an attempt of the job was made as this one at the provider: an event about it is late, not impossible."""
+    """True if one of the job's attempts has this provider job, so that an event about it is late but genuine."""
     if provider_job_id is None:
         return False
     return any(attempt.provider_job_id == provider_job_id for attempt in attempts.for_job(job_id))
 
 
 def record_late_event(context: Context, event: EventMessage | Event003Message, event_type: str | None) -> None:
-    """Put an event on its job's record that was told before, or that the provider's own word was faster than."""
+    """Add a duplicate or late event to its job's timeline."""
     if event.body_sha256 is not None:
         call_log.record_late_webhook(event.job_id, event_type or "an event", event.body_sha256, context.clock())
 
 
 def record_rejected_event(context: Context, event: EventMessage | Event003Message, route: str, reason: str) -> None:
-    """Put an event on record: what it names, and the hash of its body, but none of the body's own words.
+    """Record an event's ids and the hash of its body, but none of its free text.
 
     Args:
-        route: where it came in.
-        reason: a stable word.
+        route: the route that received it.
+        reason: a stable reason code.
     """
     payload = event.model_dump(mode="json", exclude_none=True, exclude={"body_sha256", "error"})
     rejection = Rejection(

@@ -1,4 +1,4 @@
-"""Writing a provider job's response and all its linked files into a staged archive."""
+"""Writes a provider job's response and its linked files into a staged archive."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from models.tables import Job
 
 TRIES_PER_FILE: Final = 3
 MAX_UNREACHABLE: Final = 3
-"""After this many files in a row whose server does not answer, the rest are not tried: each would wait for timeouts."""
+"""After this many consecutive files whose server does not respond, the rest are skipped: each would time out."""
 _EXPIRED: Final = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.GONE})
 _ECHOES_REQUEST: Final = frozenset({"job_metadata", "raw_parameters"})
 
@@ -69,7 +69,7 @@ def stage_archive(
 
 
 class _Links:
-    """A result's links. They expire, so during a long download they are asked for again."""
+    """A result's links. They expire, so a long download renews them."""
 
     def __init__(self, provider: LlamaParseClient, result: FullResult) -> None:
         self._provider, self._result = provider, result
@@ -77,7 +77,7 @@ class _Links:
         self.may_renew = True
 
     def renew(self) -> None:
-        """Ask the provider for new links, unless no file was downloaded since the last time."""
+        """Fetch new links, unless no file has been downloaded since the last renewal."""
         if not self.may_renew:
             return
         self.may_renew = False
@@ -89,8 +89,6 @@ class _Links:
 
 
 class _FileCollector:
-    """Downloads files into an archive."""
-
     def __init__(
         self, downloader: Downloader, archive: ArchiveWriter, links: _Links, on_progress: Callable[[], None]
     ) -> None:

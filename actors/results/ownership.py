@@ -22,9 +22,9 @@ from models.jobs import attempts, records
 from models.tables import Attempt
 
 DATE_LAG: Final = timedelta(seconds=2)
-"""How far an HTTP `Date` may be behind its server's clock: it has whole seconds, and servers cache it for one more."""
+"""How far an HTTP `Date` may lag its server's clock: it has whole seconds, and servers cache it for one more."""
 MAX_CLOCK_SKEW: Final = timedelta(minutes=5)
-"""How far the provider's clock is assumed to be behind ours at most, if it sends no `Date`."""
+"""The assumed maximum lag of the provider's clock, if it sends no `Date`."""
 
 
 class Origin(Enum):
@@ -68,8 +68,8 @@ def predates_call(created: Created, *, began: datetime, ended: datetime) -> bool
     if created.job.status.is_final:
         # A new job is hardly ever finished when its create call returns, so a small margin is enough.
         return created_at < began + max(timedelta(), (server_date or ended) - ended)
-    # A new job that is taken for an earlier one would be booked at 0. So compare with the earliest time at which the
-    # call can have begun by the provider's clock.
+    # A new job mistaken for an earlier one would be billed as free. So compare with the earliest time at which the call
+    # can have begun by the provider's clock.
     earliest = began - MAX_CLOCK_SKEW if server_date is None else server_date - (ended - began) - DATE_LAG
     return created_at < earliest.replace(microsecond=0)
 

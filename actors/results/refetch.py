@@ -1,4 +1,4 @@
-"""Fetching a lost, damaged or incomplete result again, for as long as the provider keeps it. That is free."""
+"""Fetches a lost, damaged or incomplete result again, which is free while the provider keeps it."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ from models.tables import Attempt, Job
 def refetch_result(context: Context, job_id: UUID) -> None:
     """Store a completed job's result again, if the provider still has it with the same checksum.
 
-    A request that finds something missing sends the message, so what can't be done now is left to the next request.
+    Failures are not retried: the next request that finds a file missing sends another message.
 
     Raises:
-        StoreUnavailable: our own store or database can't be used now.
+        StoreUnavailable: the store or the database is unavailable.
     """
     requested = records.find_job(job_id)
     if requested is None:
@@ -80,13 +80,13 @@ def _covers(result: FullResult, earlier: ResultArchive) -> bool:
 
 
 def find_source_attempt(job: Job) -> Attempt | None:
-    """The attempt whose job at the provider made a job's result, or what that is a copy of; None if none did."""
+    """The attempt that produced a job's result, or the result that it is a copy of."""
     if job.state != JobState.COMPLETED or job.document.deleted_at is not None:
         return None
     original = job if job.reused_from is None else records.get_job(job.reused_from)
     candidates = [
         *attempts.for_job(original.job_id),
-        # It may have taken what was paid for a job that ended too soon (`actors.recovery.orphans.take_paid_result`).
+        # The job may have salvaged the paid result of a job that ended too soon.
         *attempts.paid_without_result(original.document_id),
         *duplicates.abandoned_attempts(original, original.created_at - timedelta(hours=CACHE_HOURS)),
     ]

@@ -1,4 +1,4 @@
-"""Settling: what an attempt cost, by the provider's word, or, where that is missing, by what was reserved."""
+"""Settles attempts at the cost that the provider reports, or at their reservation if it reports none."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ from models.money import drifts
 from models.tables import Attempt, Job
 
 COST_EXPANSIONS: Final = ("usage", "job_metadata")
-"""Expansions that say what was billed, and whether the provider took it from its cache."""
+"""The expansions that report the cost and cache hits."""
 CACHE_HOURS: Final = 48
-"""How long the provider serves the same file with the same options without billing, as it documents."""
+"""How long the provider serves the same file with the same options for free, according to its docs."""
 STOP_POLLING_AFTER: Final = timedelta(days=30)
-"""After this, requests that fail count towards a drift's limit too: its job may be gone for good."""
+"""After this, failed requests count towards a drift's limit too: the provider job may be gone for good."""
 
 
 def read_bill(result: ParseResult, *, parsed_pages: int | None, price_varies: bool) -> Bill:
-    """What the provider's answer says of the cost."""
+    """Extract the billing facts from a response."""
     metadata = result.raw.get("job_metadata")
     cached = isinstance(metadata, dict) and metadata.get("job_is_cache_hit") is True
     error = failure_error(result.job)
@@ -43,9 +43,9 @@ def read_bill(result: ParseResult, *, parsed_pages: int | None, price_varies: bo
 
 
 def with_cache_hit(attempt: Attempt, bill: Bill) -> Bill:
-    """The bill, corrected for the cache hits that the provider does not label.
+    """Correct a bill for cache hits that the provider does not label.
 
-    A borrowed job's usage is what its creator paid. A new job's zero is believed if we sent the same bytes recently.
+    A borrowed job's usage is what its creator paid. A new job's zero is accepted if we sent the same bytes recently.
     """
     if attempt.borrowed:
         return Bill(ZERO, cached=True)
@@ -59,9 +59,9 @@ def _may_be_cached(attempt: Attempt) -> bool:
 
 
 def settle_or_wait(context: Context, attempt: Attempt, bill: Bill) -> None:
-    """Settle an attempt that has ended, or ask again later if the provider has not told what it cost.
+    """Settle an ended attempt, or schedule another check if its cost is not known yet.
 
-    Call it in a transaction that owns the job.
+    Call it in a transaction that has locked the job.
     """
     now, bill = context.clock(), with_cache_hit(attempt, bill)
     since = attempt.submitted_at or attempt.created_at
@@ -90,14 +90,14 @@ def settle_or_wait(context: Context, attempt: Attempt, bill: Bill) -> None:
 
 
 def settle_late(context: Context, job: Job, attempt_ids: Collection[UUID]) -> None:
-    """Ask what these closed attempts of a job cost, where the provider had not told when they ended."""
+    """Fetch and settle the cost of attempts that ended before the provider reported it."""
     for attempt in attempts.ended_unsettled(job.job_id):
         if attempt.attempt_id not in attempt_ids:
             continue
         try:
             result = _fetch_cost(context, attempt)
         except ProviderBusy:
-            # It was not asked, so nothing is assumed of its silence.
+            # No request was answered, so do not assume a cost.
             attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
             continue
         bill = (
@@ -110,7 +110,7 @@ def settle_late(context: Context, job: Job, attempt_ids: Collection[UUID]) -> No
 
 
 def recheck_drifts(context: Context, job: Job) -> None:
-    """Ask again what an attempt cost that was settled at its estimate, and correct it if the provider tells now."""
+    """Fetch the cost of attempts that were settled at their estimate, and correct those that now have one."""
     now = context.clock()
     for drift in drifts.find_pending_rechecks(job.job_id):
         attempt = attempts.get_attempt(drift.attempt_id)
@@ -144,10 +144,10 @@ def _parsed_pages(job: Job, attempt: Attempt) -> int | None:
 
 
 def _fetch_cost(context: Context, attempt: Attempt) -> ParseResult | None:
-    """What the provider says of the cost; None if that can't be had.
+    """Fetch an attempt's cost; None if the request fails.
 
     Raises:
-        ProviderBusy: its pace, or our own, lets nobody ask now.
+        ProviderBusy: the provider's rate limit, or ours, prevents the request now.
     """
     provider = provider_for(context, attempt)
     if provider is None or attempt.provider_job_id is None:
@@ -162,6 +162,6 @@ def _fetch_cost(context: Context, attempt: Attempt) -> ParseResult | None:
 
 
 def provider_for(context: Context, attempt: Attempt) -> LlamaParseClient | None:
-    """The provider's client, if it is the one that an attempt went to."""
+    """The configured provider, if the attempt was sent to it."""
     provider = context.provider
     return provider if provider is not None and provider.base_url == attempt.base_url else None

@@ -1,4 +1,4 @@
-"""A result's files between being written and taking their place in the store."""
+"""Stages a result's files and moves them to their final paths."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class StagedResult:
 
     @property
     def archive_columns(self) -> dict[str, Any]:
-        """What the job's row says about the archive."""
+        """The job's columns that describe the archive."""
         archive = self.parsed.archive
         return {"archive_bytes": None if archive is None else archive.size, "warnings": list(self.parsed.warnings)}
 

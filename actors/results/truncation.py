@@ -1,4 +1,4 @@
-"""Deciding whether a result may lack pages because of the page limit that was sent."""
+"""Decides whether the page limit may have cut a result short."""
 
 from __future__ import annotations
 
@@ -36,6 +36,6 @@ def is_cut_too_short(job: Job, earlier: Attempt, parsed_pages: int) -> bool:
 
 
 def adopt_page_limit(earlier: Attempt, job: Job) -> None:
-    """Give a job the page limit under which the result that it takes over was made. Call it in its transaction."""
+    """Give a job the page limit of the earlier result that it takes over. Call it inside the job's transaction."""
     if job.pages_guessed and (limit := _page_limit(earlier)) is not None:
         queue.set_page_limit(job, limit)

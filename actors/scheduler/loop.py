@@ -1,4 +1,4 @@
-"""The one clock: sweeps what is due, and nudges whoever must look at it. Any number of them may run."""
+"""The scheduler: enqueues work that is due and runs periodic upkeep. Any number of schedulers may run at once."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ from models.recovery.checkpoint import next_scan
 
 BATCH: Final = 200
 IDLE_S: Final = 0.5
-"""The most seconds between sweeps that found nothing; less if something is due before."""
+"""Maximum pause between sweeps, in seconds."""
 LOOKAHEAD: Final = timedelta(milliseconds=150)
-"""Whose slot comes so soon is nudged already: a nudge takes a moment, and the slot is waited for in the worker."""
+"""Reserved jobs are enqueued this early: delivery takes a moment, and the worker waits for the permit."""
 MIN_PAUSE_S: Final = 0.01
 BATCH_POLL_THRESHOLD: Final = 4
-"""About so many jobs or more the provider is asked together (`actors.recovery.reconcile`)."""
+"""From this many due polls on, one list call replaces them (`reconcile`)."""
 CLEANUP_INTERVAL_S: Final = 60.0
-"""Seconds between two looks for what is kept no longer, or was cut off."""
+"""Seconds between checks for expired data and leftover files."""
 CLOCK_JUMP: Final = timedelta(seconds=5)
-"""By less than that a clock is corrected all the time."""
+"""Smaller backward steps are routine clock corrections."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 _ACTOR_BY_STATE: Final[Mapping[str, str]] = {
@@ -45,13 +45,11 @@ _ACTOR_BY_STATE: Final[Mapping[str, str]] = {
 
 
 def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(), waiting: bool = True) -> int:
-    """Claim what is due, who is about to be sent `ahead` of its time, and nudge it; answers how much that was.
+    """Claim and enqueue due work, and return how many items were claimed.
 
     Args:
-        waiting: whether those that wait to be admitted are looked at too, all with one message.
-
-    Raises:
-        StoreUnavailable: the database is away.
+        ahead: how early reserved jobs are claimed.
+        waiting: whether to enqueue the single message that covers all jobs waiting for admission.
     """
     now = context.clock()
     poll_in_batch = has_due_polls(now, BATCH_POLL_THRESHOLD)
@@ -77,25 +75,14 @@ def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(
 
 
 def reprice_budgets(context: Context) -> None:
-    """Give limits that were written in dollars the price of today; what waits is looked at if they buy more now.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Apply today's price to budgets set in dollars, and wake deferred jobs if a limit grew."""
     now, settings = context.clock(), context.settings
     if reprice(settings.prices_at(now).usd_per_credit, now=now, zone=settings.budget_timezone):
         wake_deferred(now)
 
 
 def schedule_reconciliation(context: Context) -> datetime | None:
-    """Have the provider's list compared with what is on record, if it is time for that.
-
-    Returns:
-        When to look again; None if any time will do.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Enqueue a reconciliation if one is due. Return when the next one is due, if that is known."""
     now = context.clock()
     upcoming = next_scan(now, timedelta(seconds=context.settings.doubt_seconds))
     if upcoming is not None and now < upcoming.at:
@@ -106,12 +93,12 @@ def schedule_reconciliation(context: Context) -> datetime | None:
 
 
 def run_scheduler(context: Context, stop: Event) -> None:
-    """Sweep until `stop` is set; a database that is away is waited for."""
+    """Sweep until `stop` is set, waiting out database outages."""
     failures, upkeep_at, cleanup_at, retention_at, last_time = 0, _EPOCH, _EPOCH, _EPOCH, _EPOCH
     while not stop.is_set():
         try:
             if context.clock() < last_time - CLOCK_JUMP:
-                # Whatever was to be done soon would be done that much later.
+                # Otherwise all pending work would be delayed by the size of the jump.
                 woken = wake_all(context.clock())
                 log.warning("system time moved backwards, rescheduling all pending work", woken=woken)
                 upkeep_at = cleanup_at = retention_at = _EPOCH
@@ -131,9 +118,9 @@ def run_scheduler(context: Context, stop: Event) -> None:
             if context.clock() >= cleanup_at:
                 cleanup_at = context.after(CLEANUP_INTERVAL_S)
                 remove_leftover_files(context)
-                # After a restore everybody waits for it.
+                # After a database restore, all jobs wait for the reconciliation.
                 cleanup_at = min(cleanup_at, schedule_reconciliation(context) or cleanup_at)
-                # Whoever made money free, or raised a limit, may have died before it woke those who wait for it.
+                # A process may have died between releasing budget and waking the jobs that wait for it.
                 wake_next(context.clock())
             pause_s = 0.0 if found else _idle_s(context)
         except StoreUnavailable as error:
@@ -146,9 +133,9 @@ def run_scheduler(context: Context, stop: Event) -> None:
 
 
 def _idle_s(context: Context) -> float:
-    """How long nothing is due, in seconds."""
+    """Return the seconds to sleep before the next sweep."""
     due_at = next_due()
     remaining_s = IDLE_S if due_at is None else (due_at - LOOKAHEAD - context.clock()).total_seconds()
     if remaining_s < -IDLE_S:
-        return IDLE_S  # somebody was nudged about it, and has not come yet
+        return IDLE_S  # already enqueued, but no worker has taken it yet
     return min(max(remaining_s, MIN_PAUSE_S), IDLE_S)

@@ -1,4 +1,4 @@
-"""What is kept no longer than `PARSEGATE_RETENTION_DAYS`: documents that have ended, uploaded files, old events."""
+"""Deletes finished documents, uploads and events older than `PARSEGATE_RETENTION_DAYS`."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from models.storage import erasures, files
 from models.tables import UploadFile
 
 BATCH: Final = 100
-"""How many documents are removed at once, and how many uploaded files."""
+"""Documents, and uploaded files, removed per pass."""
 SOON_S: Final = 60.0
-"""Who is to be removed later than this waits for something, and holds up nobody."""
+"""Erasures due later than this are waiting for something else and do not count against the batch."""
 
 
 def remove_leftover_files(context: Context) -> None:
-    """Remove from the store what was cut off a day ago or more; if that can't be now, it is the next time."""
+    """Remove partial files that are at least a day old. A failure is logged, and the next pass retries."""
     try:
         context.store.delete_stale_staged(context.clock())
     except StoreUnavailable as error:
@@ -26,16 +26,12 @@ def remove_leftover_files(context: Context) -> None:
 
 
 def apply_retention(context: Context) -> bool:
-    """Delete what is too old, a batch at a time; nothing if no age is set. Answers whether more is left.
-
-    Raises:
-        StoreUnavailable: the database can't be used now.
-    """
+    """Delete one batch of expired data, if retention is configured. Return True if more is left."""
     days, now = context.settings.retention_days, context.clock()
     if days is None:
         return False
     cutoff, why = now - timedelta(days=days), f"{days}-day retention period ended"
-    # Each is asked about at the provider, where results wait to be asked for too.
+    # Each erasure calls the provider, and competes with result downloads for its rate limit.
     capacity, opened = BATCH - erasures.count_due(context.after(SOON_S), BATCH), 0
     expired = erasures.find_expired(cutoff, capacity) if capacity else ()
     for document_id in expired:

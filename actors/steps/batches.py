@@ -1,4 +1,4 @@
-"""The end of a batch: one event, made when the last of its jobs has ended."""
+"""Publishes one event per batch when its last job has ended."""
 
 from __future__ import annotations
 
@@ -12,11 +12,6 @@ MAX_BATCHES: Final = 50
 
 
 def finish_batches(context: Context) -> None:
-    """Tell of batches that have ended.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
     now, has_exchange = context.clock(), context.emit is not None
     with transaction():
         for batch in batches.claim_finished_batches(MAX_BATCHES):

@@ -1,4 +1,4 @@
-"""What a document may cost, before anything is sent, and its place among those that wait for the budget."""
+"""Prices a document and queues it for admission against the budgets."""
 
 from __future__ import annotations
 
@@ -35,26 +35,22 @@ from models.money import budgets
 from models.tables import Job
 
 MAX_PAGES: Final = 1_000_000
-"""More than this is no count but a broken or hostile file."""
+"""A higher page count indicates a broken or hostile file."""
 BUSY_RETRY_S: Final = 2.0
-"""Seconds after which a document that nobody was free to count is looked at again."""
+"""The delay before counting a document again when every parser was busy."""
 WAITING_BATCH: Final = 200
-"""How many waiting documents one message looks at again."""
+"""How many waiting jobs one message rechecks."""
 SECONDS_PER_DOCUMENT: Final = 0.2
-"""At the provider's published pace, 50 in 10 s: how soon a waiting document is looked at again, for each before it."""
+"""Added to a waiting job's recheck delay for each job ahead. The provider's published limit is 50 in 10 s."""
 
 
 def check_budget(context: Context, job_id: UUID) -> None:
-    """Price a document, give it its place in the queue, and admit whoever may go now.
-
-    Raises:
-        StoreUnavailable: our own store or database can't be used now.
-    """
+    """Price a document, add it to the admission queue, and admit the jobs that can start now."""
     job = records.find_job(job_id)
     if job is None or job.state not in records.WAITING:
         return
     if job.document.raw_sha256 is None:
-        if job.state == JobState.DEFERRED:  # see `actors.steps.retry`
+        if job.state == JobState.DEFERRED:  # requeued without its document; see `actors.steps.retry`
             context.enqueue("fetch_source", job_id=job_id)
         return
     is_new = job.turn is None
@@ -66,18 +62,15 @@ def check_budget(context: Context, job_id: UUID) -> None:
 
 
 def check_waiting(context: Context) -> None:
-    """Admit whoever may go, and look again at those that wait and are due.
+    """Admit the jobs that can start, and recheck the waiting jobs that are due.
 
-    One message for all of them: they go in one order anyhow, and ten thousand messages about documents that wait would
-    stand before the one about another tenant's new document.
-
-    Raises:
-        StoreUnavailable: our own store or database can't be used now.
+    One message covers all of them: otherwise ten thousand messages about waiting jobs would delay another tenant's new
+    document.
     """
     release_waiting_message(context.clock())
     started_at, admission_pass = context.clock(), admit_waiting(context)
     for _ in range(WAITING_BATCH):
-        # One by one: what can't be looked at holds up nobody else, and is claimed for a while.
+        # Claim one at a time, so that a job that causes an error does not block the others.
         claimed = claim_waiting(started_at, context.clock() + LEASE, 1)
         if not claimed:
             return
@@ -88,9 +81,9 @@ def check_waiting(context: Context) -> None:
 
 
 def _handle_not_admitted(context: Context, job_id: UUID, admission_pass: AdmissionPass, started_at: datetime) -> None:
-    """What becomes of a job that has its place, after a round of admissions.
+    """Defer, reject or reschedule a queued job that an admission pass did not admit.
 
-    Who was woken since the round began may have been refused before what he waits for came free: he stays due.
+    A job that was woken during the pass stays due: budget may have been released after the pass refused it.
     """
     if job_id in admission_pass.admitted:
         return
@@ -111,7 +104,7 @@ def _handle_not_admitted(context: Context, job_id: UUID, admission_pass: Admissi
 
 
 def _price_and_queue(context: Context, job: Job) -> bool:
-    """Price a document and let it wait; False if it has ended instead."""
+    """Price a document and add it to the admission queue. Return False if it was not queued."""
     try:
         prices = context.settings.prices_at(context.clock())
         check_options(job.tier, job.options, prices.tiers)
@@ -125,7 +118,7 @@ def _price_and_queue(context: Context, job: Job) -> bool:
     except Permanent as error:
         with records.lock_job(job.job_id) as locked:
             if locked.state not in records.WAITING or locked.turn is not None:
-                return False  # a budget was raised meanwhile, and it has its place
+                return False  # another worker queued it after a budget was raised
             if error.reason == "over_a_whole_window":
                 reject_job(context, locked, error)
             else:
@@ -143,11 +136,7 @@ def _price_and_queue(context: Context, job: Job) -> bool:
 
 
 def _check_fits_a_window(context: Context, job: Job, plan: PagePlan) -> None:
-    """Refuse what can never be reserved, however long it waits.
-
-    Raises:
-        OrderRefused: its estimate exceeds the whole limit of one of its budgets, and there is no result to copy.
-    """
+    """Raise `OrderRefused` if the estimate exceeds a budget's whole limit and there is no result to reuse."""
     if context.route_of(job) is Engine.LOCAL or may_fall_back(context, job):
         return
     for balance in budgets.find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone):
@@ -164,12 +153,12 @@ def _wait_in_queue(context: Context, job: Job) -> None:
 
 
 def _count_pages(context: Context, job: Job) -> PageCount:
-    """The pages of a stored document, counted or estimated.
+    """Count or estimate the pages of a stored document.
 
     Raises:
-        OrderRefused: it can't be priced.
-        NotFound: its bytes are gone from the store.
-        Waiting: it can't be counted now.
+        OrderRefused: the document cannot be priced.
+        NotFound: the document is missing from the store.
+        Waiting: every parser is busy.
     """
     document = job.document
     try:

@@ -1,4 +1,4 @@
-"""What the provider is asked to do with a document, and whom it is to tell."""
+"""Builds the request that creates a provider job."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ WEBHOOK_EVENTS: Final = ("parse.success", "parse.error", "parse.partial_success"
 
 
 def build_parse_request(context: Context, job: Job, attempt: Attempt) -> ParseRequest:
-    """What the provider is asked to do: never more pages than were reserved, and our own ids to find it by."""
+    """Build the create request. It never asks for more pages than were reserved, and its metadata carries our ids."""
     assert job.pages is not None, "only what was counted is sent"
     options: dict[str, Any] = dict(job.options)
     ranges = options.pop("page_ranges", None) or {}

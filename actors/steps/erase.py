@@ -1,4 +1,4 @@
-"""Removing what is left of deleted documents: our own files, and what the provider has of them."""
+"""Erase a deleted document's files, both in our store and at the provider."""
 
 from __future__ import annotations
 
@@ -14,21 +14,16 @@ from models.storage.erasures import ProviderResource, Removal, ResourceKind
 from models.tables import Erasure
 
 GIVE_UP_AFTER: Final = timedelta(days=30)
-"""What could not be removed at the provider for so long is put on record as given up, for a person to see."""
+"""How long a removal at the provider is retried before it is recorded as given up."""
 MAX_RETRY_DELAY_S: Final = 3600.0
 MAX_UPLOAD_DURATION: Final = timedelta(minutes=20)
-"""After so long no upload that was under way goes on: above the client's own deadline, and a while for the list."""
+"""Longer than the client's upload deadline plus the lag of the provider's file list."""
 LIST_UNSUPPORTED: Final = frozenset({"http_404", "http_405", "http_422"})
 MAX_LIST_CALLS: Final = 20
-"""How often a list of uploads is asked for until it is empty."""
 
 
 def erase_document(services: Context, document_id: UUID) -> None:
-    """Remove what is left of a deleted document, and put each thing on record; what can't go yet is due later.
-
-    Raises:
-        StoreUnavailable: our own store or database can't be used now.
-    """
+    """Remove and record what remains of a deleted document, and reschedule whatever cannot be removed yet."""
     erasure = erasures.get_erasure(document_id)
     if erasure is None or erasure.due_at is None:
         return
@@ -44,7 +39,7 @@ def erase_document(services: Context, document_id: UUID) -> None:
 
 
 def needs_provider_call(services: Context, document_id: UUID) -> bool:
-    """True if a call to the provider would be made for a deleted document now."""
+    """Return True if erasing the document now would call the provider."""
     erasure = erasures.get_erasure(document_id)
     if erasure is None or erasure.due_at is None or services.provider is None:
         return False
@@ -54,7 +49,7 @@ def needs_provider_call(services: Context, document_id: UUID) -> bool:
 
 
 def _remove_at_provider(services: Context, erasure: Erasure) -> str | None:
-    """Remove what is there; answers why something can't be removed yet."""
+    """Remove the document's jobs and files at the provider. Return the reason if any must wait."""
     document_id = erasure.document_id
     if erasures.has_unsettled_attempts(document_id):
         return "Waiting for the provider to report the outcome and cost of the document's attempts."
@@ -94,10 +89,9 @@ def _remove(services: Context, resource: ProviderResource) -> Removal:
 
 
 def _remove_uploads(provider: LlamaParseClient, external_file_id: str) -> Removal:
-    """Remove the files that were uploaded under an id of ours, and no other one, whatever the list shows.
+    """Remove the files uploaded under our external id, and never any other file that the list returns.
 
-    Raises:
-        OddAnswer: what was deleted is listed still.
+    Raises OddAnswer if deleted files stay listed.
     """
     outcome = Removal.ABSENT
     for _ in range(MAX_LIST_CALLS):
@@ -112,7 +106,7 @@ def _remove_uploads(provider: LlamaParseClient, external_file_id: str) -> Remova
         for file_id in matching:
             _delete_file(provider, file_id)
         if len(matching) < len(found):
-            # It shows what was not asked for, so what it does not show may be there.
+            # The provider ignored the filter, so our files may exist without being listed.
             log.warning("could not distinguish uploads from other files", external_file_id=external_file_id)
             return Removal.GIVEN_UP
         if not matching:

@@ -1,4 +1,4 @@
-"""How a job ends: its last transition and the events that tell of it, in one transaction."""
+"""Stores a result and ends its job."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Telling others: the events exchange, and callback URLs signed by Standard Webhooks."""
+"""Delivers events to the events exchange and to signed callback URLs."""
 
 from __future__ import annotations
 
@@ -33,28 +33,25 @@ from models.tables import Delivery
 
 CALLBACK_DEADLINE_S: Final = 30.0
 USER_AGENT: Final = "llamaindex-webhook-service/1.0"
-"""What receivers of LlamaCloud's webhooks know."""
+"""The user agent that receivers of LlamaCloud's webhooks expect."""
 MAX_WAIT_S: Final = 6 * 3600.0
 MAX_EXCHANGE_WAIT_S: Final = 60.0
 LABELS: Final = ("job_id", "correlation_id", "tenant")
-"""Of an event on the exchange, also in its headers: for who looks into a queue."""
+"""Event fields copied into the AMQP headers, for operators who inspect a queue."""
 
 
 def notify(context: Context, delivery_id: UUID) -> None:
-    """Deliver one event to its receiver, or make it due again later.
-
-    Raises:
-        StoreUnavailable: our own database can't be used now.
-    """
+    """Deliver one event, or schedule a retry. Raises `StoreUnavailable` if the database is unavailable."""
     delivery = deliveries.find_open(delivery_id)
     if delivery is not None:
         _deliver(context, delivery)
 
 
 def notify_after_commit(context: Context, delivery_id: UUID) -> None:
-    """Deliver an event once the transaction that is open is committed. It may fail without harm: it is due again.
+    """Deliver an event after the current transaction commits. If that fails, the scheduler retries.
 
-    Our own exchange is told in this thread, for a message about it would take the same way. Others may be slow.
+    The events exchange is published to directly, since a message would go through the same broker. Callbacks may be
+    slow, so they are enqueued.
     """
     after_commit(lambda: _deliver_or_enqueue(context, delivery_id))
 
@@ -91,7 +88,7 @@ def _publish(context: Context, delivery: Delivery) -> None:
 
 
 def _post_within_bulkhead(context: Context, delivery: Delivery) -> bool:
-    """Post, unless so many others are posting that slow receivers could take every thread."""
+    """Post a callback. If the bulkhead is full, postpone it and return False."""
     bulkhead = context.bulkheads.callbacks
     tenant = str(delivery.tenant)
     if not bulkhead.try_acquire(delivery.delivery_id, tenant):
@@ -112,11 +109,7 @@ def _post_within_bulkhead(context: Context, delivery: Delivery) -> bool:
 
 
 def _check_enabled(delivery: Delivery, failing: Endpoint | None) -> None:
-    """Refuse to post to a receiver that is disabled, unless a person has asked for just this.
-
-    Raises:
-        EndpointDisabled: it is.
-    """
+    """Raise `EndpointDisabled` for a disabled endpoint, unless this is the first try of a manual retry."""
     if failing is None or failing.disabled_at is None:
         return
     if delivery.retried_at is None or delivery.tries:
@@ -157,7 +150,7 @@ def _post(context: Context, delivery: Delivery) -> None:
 
 
 def _with_v1_result(context: Context, delivery: Delivery) -> bytes:
-    """A webhook's body. The reader's `webhook_url` expects the result itself, which is added when it is posted."""
+    """Return a webhook's body. The reader's `webhook_url` expects the result itself, which is added at send time."""
     job = None if delivery.job_id is None else find_job(delivery.job_id)
     if job is None or not is_reader_job(job):
         return delivery.body.encode()
@@ -180,7 +173,7 @@ def _standard_webhook_headers(context: Context, delivery: Delivery, body: bytes)
 
 
 def _llamacloud_request(context: Context, delivery: Delivery, body: bytes) -> tuple[str, dict[str, str]]:
-    """As LlamaCloud posts it: with the caller's headers, and signed with the caller's secret, if there is one."""
+    """Return the URL and headers as LlamaCloud sends them: the caller's headers, signed with the caller's secret."""
     webhook = webhook_of(delivery.target)
     credentials = unseal(context.settings.secret_key_bytes, webhook.sealed)
     payload = json.loads(delivery.body)
@@ -202,7 +195,7 @@ def _record_failure(context: Context, delivery: Delivery, error: ParsegateError)
     due_at: datetime | None
     refused = isinstance(error, ListenerFull)
     if delivery.target == deliveries.EVENTS and not refused:
-        # Our own exchange: it is away for a while, never for good.
+        # An outage of our own broker is temporary, so never give up.
         due_at = context.retry_at(delivery.tries, max_s=MAX_EXCHANGE_WAIT_S)
     elif isinstance(error, OrderRefused) or deliveries.is_given_up(delivery, now, refused=refused):
         due_at = None
@@ -211,7 +204,7 @@ def _record_failure(context: Context, delivery: Delivery, error: ParsegateError)
     with transaction():
         deliveries.mark_failed(delivery.delivery_id, str(error), now=now, due_at=due_at)
         if isinstance(error, SourceUnavailable):
-            # It answered wrongly, or not at all. What is our own trouble is not held against it.
+            # Only the endpoint's own failures count towards disabling it.
             url = urls_of([delivery.target])[delivery.target]
             disabled = endpoints.record_failure(str(delivery.tenant), url, str(error), now)
             if disabled is not None:

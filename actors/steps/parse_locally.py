@@ -1,4 +1,4 @@
-"""Parsing here instead of at the provider: free, marked as `mock`, and only for what was never sent."""
+"""Parses a document that was never sent with the local parser. The result is free and marked as `mock`."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from models.money.ledger import release
 from models.tables import Attempt, Job
 
 PARSE_LEASE_S: Final = 600.0
-"""Seconds after which a local parse that has not ended counts as crashed."""
+"""A local parse that takes longer is assumed to have crashed."""
 BUSY_RETRY_S: Final = 2.0
-"""Seconds after which a document that found every local parser busy asks again."""
+"""The retry delay when every local parser is busy."""
 
 
 def parse_locally(context: Context, job: Job, attempt: Attempt, *, why: str) -> None:
-    """Take a reserved job whose attempt was never sent, give back what it held, and parse it with the local parser."""
+    """Release the reservation of a job that was never sent, and parse it locally."""
     now = context.clock()
     with records.lock_job(job.job_id):
         moved = attempts.begin_ingest(
@@ -39,7 +39,7 @@ def parse_locally(context: Context, job: Job, attempt: Attempt, *, why: str) -> 
 
 
 def finish_local_parse(context: Context, job_id: UUID) -> None:
-    """Parse a job that is `ingesting` from the local parser, and store the result. Repeating it changes nothing."""
+    """Parse an `ingesting` job locally and store the result. Idempotent."""
     job, attempt = records.get_job(job_id), attempts.active_attempt(job_id)
     if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.MOCK:
         return

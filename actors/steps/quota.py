@@ -1,4 +1,4 @@
-"""402: the provider's account has no credits left. It counts as a budget that is exhausted, until a set time."""
+"""Handles HTTP 402: a provider account without credits counts as an exhausted budget for a set time."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from models.tables import Attempt, Job
 
 
 def handle_exhausted_credits(context: Context, job: Job, attempt: Attempt, error: CreditsExhausted) -> None:
-    """Give back what a reserved job holds, and do with it what `PARSEGATE_ON_BUDGET_EXHAUSTED` says."""
+    """Release a reserved job's reservation and apply `PARSEGATE_ON_BUDGET_EXHAUSTED`."""
     account = context.exhausted() or _record_exhaustion(context, error)
     policy, now = context.settings.on_budget_exhausted, context.clock()
     if may_fall_back(context, job):

@@ -1,4 +1,4 @@
-"""After an attempt that came to nothing: the job's next one, with a reservation of its own."""
+"""Closes a failed attempt and opens the job's next one, with a new reservation."""
 
 from __future__ import annotations
 

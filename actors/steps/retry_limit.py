@@ -1,7 +1,7 @@
-"""Documents that the provider never takes, though it takes others: they fail in the end.
+"""Fails documents that the provider keeps rejecting while it accepts others.
 
-That happens: something between us and the provider dislikes a file's bytes, or the service fails at one request each
-time. While nobody gets through it is the provider that is ill, and everybody waits.
+For example, a proxy may block one file's content. If no document gets through, the provider is down and jobs wait
+without a limit.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from models.tables import Job
 
 NEVER_TAKEN: Final = "never_taken"
 MAX_CALLS: Final = 20
-"""How often it is tried while others are taken, with the waits between about an hour, if nothing was made each time."""
+"""Failed calls, over about an hour, before the job fails. Only calls made while other documents succeed count."""
 MAX_ATTEMPTS: Final = 6
-"""How many attempts may turn out never to have been made: each was in doubt before."""
+"""In-doubt attempts that turn out to have created nothing, before the job fails."""
 RECENT: Final = timedelta(minutes=10)
-"""An outage begins with half of `MOST_CALLS` within this time: those alone end nothing."""
+"""Short enough that the start of an outage uses up at most half of `MAX_CALLS`."""
 MAX_FORBIDDEN: Final = 5
-"""After so many documents in a row have failed with 403, the key is the likelier cause."""
+"""After this many documents in a row fail with 403, the API key is the likelier cause."""
 
 
 def blame_api_key(context: Context, error: ParsegateError) -> CredentialRefused | None:
@@ -40,22 +40,19 @@ def blame_api_key(context: Context, error: ParsegateError) -> CredentialRefused 
 
 
 def is_document_fault(context: Context, error: ParsegateError) -> bool:
-    """True for what is probably a document's own trouble, though it looks like the provider's: others are taken."""
+    """Whether a provider error is probably caused by this document, because other documents were recently accepted."""
     return isinstance(error, (OddAnswer, ProviderUnavailable)) and _accepted_others(context.clock())
 
 
 def apply_call_limit(context: Context, job: Job, error: ParsegateError) -> ParsegateError:
-    """The error of a call that made nothing, or a final one if that was the document's own trouble too often.
-
-    `Job.tries` counts how often.
-    """
+    """Return `error`, or a permanent error if the document has caused too many failed calls (`Job.tries`)."""
     if job.tries + 1 < MAX_CALLS or not is_document_fault(context, error):
         return error
     return _limit_error(f"{job.tries + 1} tries. Last error: {error}")
 
 
 def attempt_limit_error(context: Context, job: Job) -> DocumentRefused | None:
-    """Why a job gets no further attempt, if too many were never made. Call it where the last one was closed."""
+    """Return a permanent error if too many of the job's attempts created nothing. Call it when closing the last one."""
     count = sum(map(_accepted_others, attempts.never_made_at(job.job_id)))
     if count < MAX_ATTEMPTS or find_duplicate(context, job) is not None:
         return None

@@ -1,4 +1,4 @@
-"""Using a result again: the same bytes with the same options are not paid twice, and each order owns its copy."""
+"""Gives a job its own copy of an earlier result for the same content and options, so that nothing is paid twice."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ PAGES_ONLY_WARNING: Final = (
 
 
 def work_key_of(context: Context, job: Job) -> str | None:
-    """See `domain.job.duplicates`; None also while its document was not fetched."""
+    """The job's deduplication key; None if reuse is off or the document is not fetched yet."""
     document = job.document
     if document.raw_sha256 is None:
         return None
@@ -44,13 +44,13 @@ def work_key_of(context: Context, job: Job) -> str | None:
 
 
 def find_result(context: Context, job: Job) -> Job | None:
-    """The job whose result can be used again for `job`, if there is one."""
+    """Find a job whose result `job` can reuse."""
     seconds = context.settings.reuse_seconds
     return duplicates.find_result(job, context.clock() - timedelta(seconds=seconds)) if seconds else None
 
 
 def completed_work_keys(context: Context, waiting: Sequence[Job]) -> set[str]:
-    """The work keys of some jobs for which there may be a result that can be used again."""
+    """The work keys among `waiting` that may have a reusable result."""
     seconds, keys = context.settings.reuse_seconds, [job.work_key for job in waiting if job.work_key is not None]
     return (
         duplicates.completed_work_keys(keys, context.clock() - timedelta(seconds=seconds))
@@ -60,12 +60,10 @@ def completed_work_keys(context: Context, waiting: Sequence[Job]) -> set[str]:
 
 
 def find_duplicate(context: Context, job: Job) -> UUID | None:
-    """Another job that has done the work of `job` since it was admitted, or does it now; None if there is none.
+    """Find another job that has done or is doing the same work.
 
-    Call it in the transaction that claims the paid call: nobody else finds none at the same time.
-
-    There may be one although admission found none: a restored copy adopts what was paid for a job that it had not
-    admitted.
+    Call it in the transaction that claims the create call: it takes a lock, so that two duplicates cannot both find
+    none. Admission's check is not enough, because a restored database adopts provider jobs without admitting them.
     """
     if not context.settings.reuse_seconds or job.work_key is None:
         return None
@@ -74,12 +72,12 @@ def find_duplicate(context: Context, job: Job) -> UUID | None:
 
 
 def find_abandoned(context: Context, job: Job) -> Sequence[Attempt]:
-    """What other orders of the same work, which were cancelled or given up, may have paid for."""
+    """Attempts of cancelled or failed duplicates that may have been paid for."""
     return duplicates.abandoned_attempts(job, context.after(-context.settings.reuse_seconds))
 
 
 def reuse_result(context: Context, job: Job, attempt: Attempt) -> None:
-    """Take a reserved job that was admitted to a copy, and give it one; if there is none any more, it is parsed."""
+    """Copy the result for a job that was admitted for reuse. If that result is gone, queue the job for parsing."""
     now, why = context.clock(), f"reusing the result of job {job.reused_from}"
     with records.lock_job(job.job_id):
         moved = attempts.begin_ingest(attempt, JobState.RESERVED, who="reuse", why=why, now=now, due_at=now + LEASE)
@@ -90,7 +88,7 @@ def reuse_result(context: Context, job: Job, attempt: Attempt) -> None:
 
 
 def finish_reuse(context: Context, job_id: UUID) -> None:
-    """Give a job that is `ingesting` its copy. Repeating it changes nothing."""
+    """Copy the result for an `ingesting` job. Idempotent."""
     job, attempt = records.get_job(job_id), attempts.active_attempt(job_id)
     if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.CACHED:
         return
@@ -112,11 +110,7 @@ def finish_reuse(context: Context, job_id: UUID) -> None:
 
 
 def _source_job(job: Job) -> Job:
-    """The job whose result is to be copied.
-
-    Raises:
-        NotFound: its document was deleted.
-    """
+    """The job whose result is copied. Raises `NotFound` if its document was deleted."""
     source = None if job.reused_from is None else records.find_job(job.reused_from)
     if source is None or source.document.deleted_at is not None:
         raise NotFound("The original document was deleted.")
@@ -124,12 +118,7 @@ def _source_job(job: Job) -> Job:
 
 
 def _read_pages(context: Context, source: Job) -> ParsedDocument:
-    """A job's stored pages.
-
-    Raises:
-        NotFound: they are not there any more.
-        ValueError: they are not what was stored.
-    """
+    """Read a job's stored pages. Raises `NotFound` if they are missing and `ValueError` if they are damaged."""
     with reading():
         stored: Result = Result.get(Result.job == source.job_id)
     parsed, digest = decode_pages(context.store.read(stored.pages_path)), sha256()
@@ -170,6 +159,6 @@ def _requeue_for_parsing(context: Context, job: Job, attempt: Attempt, *, why: s
             due_at=now,
             message=why,
         )
-        # Its source is of no use to anybody: the next twin is not sent to it again.
+        # Keep later duplicates from trying the same unusable result.
         duplicates.disable_reuse(locked.reused_from)
         requeue(locked, reused_from=None)

@@ -1,7 +1,7 @@
-"""Sending a document: the free upload and the paid call, one provider call a message.
+"""Sends a document to the provider: the free upload, then the billable create call.
 
-Paying is a two-step. `submitting` is committed with the attempt's id before the call, and the id travels in the job's
-`user_metadata`; whatever goes wrong after that, the attempt can be looked for (`actors.recovery.in_doubt`).
+Paying takes two steps. The `submitting` state is committed before the create call, and the call carries the attempt id.
+If the outcome is unknown, the provider's job list can be searched for that id (`actors.recovery.in_doubt`).
 """
 
 from __future__ import annotations
@@ -54,28 +54,24 @@ from models.storage import erasures
 from models.tables import Attempt, Job
 
 UPLOAD_LEASE_S: Final = 960.0
-"""Above the client's own deadline for a call that carries a document."""
+"""Longer than the client's deadline for an upload."""
 CREATE_TIMEOUT_S: Final = 90.0
-"""How long the paid call may take from the last look at the clock, in seconds: with `FRESH` less than `PAID_CALL_S`."""
+"""The create call's time limit. Together with `MAX_CLAIM_AGE` it must stay below the time until an attempt is in doubt.
+"""
 MAX_CLAIM_AGE: Final = timedelta(seconds=30)
-"""A paid call is made this soon after it was claimed, or not at all: far less than `PARSEGATE_DOUBT_SECONDS`."""
+"""The create call is made this soon after its claim, or not at all. Far below `PARSEGATE_DOUBT_SECONDS`."""
 MAX_MISSING_FILE_REUPLOADS: Final = 3
-"""Beyond the first one, if the provider does not have the file any more."""
 MAX_REUPLOADS: Final = {"http_404": MAX_MISSING_FILE_REUPLOADS, "http_403": 1}
-"""By the create call's error. After a change of keys, a 403 may mean that the file is in the old key's project."""
+"""By the create call's error. After a key change, a 403 may mean that the file is in the old key's project."""
 DUPLICATE_RECHECK: Final = timedelta(seconds=5)
 RESTORED_MESSAGE: Final = "The database was restored from a backup. Checking the provider's jobs to avoid paying twice."
 RESTORED_WAIT_S: Final = 15.0
 MISCONFIGURED_WAIT_S: Final = 60.0
-"""Seconds between tries while the credential is refused, or a setting is wrong."""
+"""The retry delay while the API key is rejected or a setting is wrong."""
 
 
 def upload_file(context: Context, job_id: UUID) -> None:
-    """Upload a reserved document's bytes to the provider, which is free, or parse it here if the mode says so.
-
-    Raises:
-        StoreUnavailable: our own store or database can't be used now.
-    """
+    """Upload a reserved job's document to the provider, which is free, unless the job is handled locally."""
     found = _load_reserved(job_id)
     if found is None:
         return
@@ -95,10 +91,10 @@ def upload_file(context: Context, job_id: UUID) -> None:
 def _upload(context: Context, provider: LlamaParseClient, job: Job, attempt: Attempt) -> None:
     document = job.document
     with transaction():
-        # Longer than the upload can take: the clock must not start another one beside it.
+        # Outlast the upload, so that the scheduler does not start a second one.
         records.postpone(job, context.after(UPLOAD_LEASE_S), counts=False)
         if attempt.base_url != provider.base_url:
-            # Whatever becomes of this call: it is known where its file may be, and under which id.
+            # Record the destination first, so that the file can be found and deleted even if the response is lost.
             attempts.record_upload(attempt, base_url=provider.base_url, file_id=None)
     content_type = mimetypes.guess_type(document.filename)[0] or "application/octet-stream"
     with context.store.open(document.raw_path) as content:
@@ -106,7 +102,7 @@ def _upload(context: Context, provider: LlamaParseClient, job: Job, attempt: Att
             content, document.filename, content_type=content_type, external_file_id=str(attempt.attempt_id)
         )
     with transaction():
-        # First the job, then its attempt, as everywhere.
+        # Lock order: the job, then its attempt.
         records.postpone(job, context.clock() + LEASE, counts=False)
         is_open = attempts.record_upload(
             attempt,
@@ -116,16 +112,12 @@ def _upload(context: Context, provider: LlamaParseClient, job: Job, attempt: Att
             provider_date=file.server_date or context.clock(),
         )
         if not is_open:
-            # Its document may have been deleted while the upload was under way: then this is removed too.
+            # If the document was deleted during the upload, this file must be deleted too.
             erasures.reopen_erasure(job.document_id, context.clock())
 
 
 def start_parse(context: Context, job_id: UUID) -> None:
-    """Make the paid call for a reserved document whose file is at the provider.
-
-    Raises:
-        StoreUnavailable: our own database can't be used now.
-    """
+    """Make the billable create call for a reserved job whose file is uploaded."""
     found = _load_reserved(job_id)
     if found is None:
         return
@@ -142,7 +134,7 @@ def start_parse(context: Context, job_id: UUID) -> None:
         context.enqueue("upload_file", job_id=job_id)
         return
     if attempts.has_borrowed_before(attempt):
-        # The provider's cache would answer with the same useless job again.
+        # The provider's cache would return the same unusable job again.
         request = replace(request, disable_cache=True)
     if context.restored() is not None:
         records.postpone(job, context.after(RESTORED_WAIT_S), message=RESTORED_MESSAGE, counts=False)
@@ -161,10 +153,10 @@ def start_parse(context: Context, job_id: UUID) -> None:
 
 
 def _claim(context: Context, job: Job, attempt: Attempt, key_id: str, checked: Sequence[Attempt]) -> bool:
-    """Commit that the paid call is about to be made; False if somebody else makes it, or no budget allows it now.
+    """Commit the intent to make the create call. Return False if this worker must not make it.
 
     Args:
-        in_vain: attempts of abandoned twins that were looked at, and have no result.
+        checked: attempts of abandoned duplicates that are known to have no result.
     """
     now = context.clock()
     with records.lock_job(job.job_id) as locked:
@@ -175,7 +167,7 @@ def _claim(context: Context, job: Job, attempt: Attempt, key_id: str, checked: S
             _wait_for_duplicate(locked, attempt, duplicate_id, now)
             return False
         if _provider_job_ids(find_abandoned(context, locked)) - _provider_job_ids(checked):
-            # A twin was cancelled, or its job found, in this moment: what it has paid for is looked at first.
+            # A duplicate was just cancelled, or its provider job just found. Check its result before paying.
             records.postpone(locked, now, counts=False)
             return False
         if ledger.is_reserved(attempt.attempt_id):
@@ -183,7 +175,7 @@ def _claim(context: Context, job: Job, attempt: Attempt, key_id: str, checked: S
                 with savepoint():
                     return _begin_submitting(context, locked, attempt, key_id)
             except NoRoom as error:
-                # The hold was taken before midnight, and the new day has no room for it.
+                # The reservation belongs to an earlier budget window, and the current one has no room.
                 defer(context, locked, Shortage.from_refusal(locked, error.refusal))
         elif not records.step(
             job.job_id,
@@ -194,8 +186,8 @@ def _claim(context: Context, job: Job, attempt: Attempt, key_id: str, checked: S
             now=now,
             due_at=now,
         ):
-            # Nothing is ever sent without a hold: somebody else has parsed it here meanwhile, or an older version took
-            # none.
+            # Nothing is sent without a reservation. Another worker has parsed the job locally, or an older release made
+            # no reservation.
             return False
         if attempts.never_made(attempt, AttemptState.OPEN, why="not sent", now=now):
             queue.requeue(locked)
@@ -207,21 +199,21 @@ def _provider_job_ids(abandoned: Sequence[Attempt]) -> set[tuple[UUID, str | Non
 
 
 def _wait_for_duplicate(job: Job, attempt: Attempt, duplicate_id: UUID, now: datetime) -> None:
-    """What another job does, or has done, is not paid again: admission gives this one a copy."""
+    """Defer the job, so that admission gives it a copy of its duplicate's result."""
     why = f"duplicate of job {duplicate_id}"
     moved = records.step(
         job.job_id, JobState.RESERVED, JobState.DEFERRED, who="start_parse", why=why, now=now, due_at=now
     )
     if moved and attempts.never_made(attempt, AttemptState.OPEN, why="not sent", now=now):
-        # Looked at again soon, in any case: it may have ended in this moment.
+        # Recheck soon, because the duplicate may have just finished.
         duplicates.wait_for_duplicate(job, duplicate_id, now + DUPLICATE_RECHECK)
 
 
 def _begin_submitting(context: Context, job: Job, attempt: Attempt, key_id: str) -> bool:
-    """Take a reserved job and its attempt into the paid call, its hold in the window that it is sent in.
+    """Move the job and its attempt to `submitting`, and the reservation into the current budget window.
 
     Raises:
-        NoRoom: a new window has begun, and has no room; the transaction must be rolled back.
+        NoRoom: the current window has no room. The caller must roll back.
     """
     now = context.clock()
     moved = records.step(
@@ -242,14 +234,14 @@ def _begin_submitting(context: Context, job: Job, attempt: Attempt, key_id: str)
         now=now,
         submitted_at=now,
         key_id=key_id,
-        # As it is sent: another process may have uploaded it elsewhere a moment ago.
+        # Record what is actually sent: another worker may have just uploaded the file elsewhere.
         base_url=attempt.base_url,
         file_id=attempt.file_id,
     ):
         return False
     settings, amount = context.settings, price_now(context, job)
     if amount != attempt.estimate:
-        # The price has changed since it was admitted: what is held must be what the bill can be.
+        # The price changed after admission, and the reservation must cover the bill.
         attempts.set_attempt(attempt, estimate=amount, page_price=page_price(job, amount))
         queue.wake_next(now)
     refusal = ledger.move(
@@ -267,11 +259,11 @@ def _begin_submitting(context: Context, job: Job, attempt: Attempt, key_id: str)
 def _create_job(
     context: Context, provider: LlamaParseClient, job_id: UUID, attempt_id: UUID, request: ParseRequest
 ) -> None:
-    # Taken first: whatever this process is held up by after the look at the clock, nothing is sent later than this.
+    # Fix the deadline before checking the claim's age, so that a stall after the check cannot delay the request.
     until = boot_seconds() + CREATE_TIMEOUT_S
     attempt = attempts.get_attempt(attempt_id)
     if attempt.submitted_at is None or context.clock() - attempt.submitted_at > MAX_CLAIM_AGE:
-        # This process was frozen since: others may count the call as made, and look for it already.
+        # This process was suspended. Other workers may already be searching for the provider job.
         _undo_claim(context, job_id, attempt_id, ProviderUnavailable("The worker was too slow to send the request."))
         return
     try:
@@ -280,7 +272,7 @@ def _create_job(
         mark_in_doubt(context, job_id, attempt_id, why=str(error))
     except (CallRefused, OrderRefused) as error:
         if attempts.count_reopenings(attempt, FILE_GONE) < MAX_REUPLOADS.get(error.reason, 0):
-            # It is uploaded once more, which is free.
+            # Upload it again, which is free.
             gone = Transient(f"The provider no longer has the uploaded file: {error}", reason=FILE_GONE)
             _undo_claim(context, job_id, attempt_id, gone, file_id=None)
         elif (key_error := blame_api_key(context, error)) is not None:
@@ -294,10 +286,10 @@ def _create_job(
 
 
 def _record_created(context: Context, attempt: Attempt, request: ParseRequest, created: Created) -> None:
-    """Bind an attempt to the job that its create call returned."""
+    """Bind an attempt to the provider job that its create call returned."""
     origin = classify_created(context, attempt, created)
     if origin is Origin.UNRELATED:
-        # Somebody's answer got mixed up with ours: whether our job was made is not known.
+        # The response belongs to another request, so it is unknown whether this one created a job.
         why = f"the provider returned an unrelated job, {created.job.id}"
         mark_in_doubt(context, attempt.job_id, attempt.attempt_id, why=why)
         return
@@ -305,21 +297,21 @@ def _record_created(context: Context, attempt: Attempt, request: ParseRequest, c
         context, attempt.job_id, attempt.attempt_id, created.job, borrowed=origin is Origin.BORROWED
     )
     if not bound and origin is Origin.CREATED and attempts.get_attempt(attempt.attempt_id).state == AttemptState.OPEN:
-        # A database took over that lacks the last commits.
+        # The database failed over to a replica that lacks the claim.
         handle_orphan(context, created.job.model_copy(update={"user_metadata": request.user_metadata}))
 
 
 def _fail_refused(context: Context, job_id: UUID, attempt_id: UUID, error: Permanent) -> None:
-    """The provider refused the call: nothing was made, and the document fails."""
+    """Fail a job whose create call the provider rejected."""
     now = context.clock()
     with records.lock_job(job_id) as job:
         if attempts.never_made(attempts.get_attempt(attempt_id), AttemptState.SUBMITTING, why=str(error), now=now):
-            # Unless it was cancelled meanwhile.
+            # No effect if the job was cancelled meanwhile.
             fail_job(context, job, error, who="start_parse")
 
 
 def _undo_claim(context: Context, job_id: UUID, attempt_id: UUID, error: ParsegateError, **changes: Any) -> None:
-    """The provider made nothing, and said so or was never reached: the attempt is as it was before."""
+    """Reopen an attempt whose create call is known to have created nothing."""
     now = context.clock()
     attempt = attempts.get_attempt(attempt_id)
     with records.lock_job(job_id) as locked:
@@ -329,7 +321,7 @@ def _undo_claim(context: Context, job_id: UUID, attempt_id: UUID, error: Parsega
         if not attempts.step_attempt(
             attempt, AttemptState.SUBMITTING, AttemptState.OPEN, why=str(error), code=error.reason, now=now, **changes
         ):
-            # It was given up while this process was frozen: what the job is at now is another attempt's.
+            # The attempt was closed while this process was suspended. The job's state belongs to a later attempt.
             return
         records.step(
             job_id,
@@ -341,17 +333,17 @@ def _undo_claim(context: Context, job_id: UUID, attempt_id: UUID, error: Parsega
             due_at=now + LEASE,
         )
     job = records.get_job(job_id)
-    if job.state == JobState.RESERVED:  # or somebody has cancelled it in this moment
+    if job.state == JobState.RESERVED:  # it may have just been cancelled
         _handle_send_error(context, job, attempts.get_attempt(attempt_id), error)
 
 
 def _handle_send_error(context: Context, job: Job, attempt: Attempt, error: ParsegateError) -> None:
-    """Decide what becomes of a reserved job that could not be sent for `error`."""
+    """Fail, defer, retry or locally parse a reserved job that could not be sent."""
     error = blame_api_key(context, error) or apply_call_limit(context, job, error)
     if isinstance(error, Permanent):
         now = context.clock()
         with records.lock_job(job.job_id) as locked:
-            # Another order of the same work may yet give it a copy.
+            # A duplicate job may still provide a result.
             may_wait = error.reason == NEVER_TAKEN and attempts.is_active(attempt)
             duplicate_id = find_duplicate(context, locked) if may_wait else None
             if duplicate_id is not None:
@@ -382,12 +374,12 @@ def _handle_send_error(context: Context, job: Job, attempt: Attempt, error: Pars
     )
     log.log(logging.WARNING, "job not sent, will retry", job_id=str(job.job_id), error=str(error), due_at=str(due_at))
     if isinstance(error, ProviderUnavailable) and context.mode_of(job) is Mode.HYBRID:
-        # If this goes on, the breaker opens in seconds, and the local parser stands in.
+        # If the outage continues, the breaker opens within seconds and the local parser takes over.
         context.parsers.get_ready()
 
 
 def _handle_without_provider(context: Context, job: Job, attempt: Attempt) -> bool:
-    """True if a reserved job needs no call: it got a copy, was parsed here, or the account has no credits left."""
+    """Reuse a result, parse locally or handle exhausted credits. Return False if the job should be sent."""
     if attempt.provenance == Provenance.CACHED:
         reuse_result(context, job, attempt)
     elif context.route_of(job) is Engine.LOCAL or attempt.provenance == Provenance.MOCK:
@@ -401,7 +393,7 @@ def _handle_without_provider(context: Context, job: Job, attempt: Attempt) -> bo
 
 
 def _should_fall_back(context: Context, job: Job) -> bool:
-    """True if the local parser stands in now: this very failure may have opened the breaker."""
+    """Whether to use the local parser. The breakers are read again, because this failure may have opened one."""
     context.endpoints.invalidate()
     return context.route_of(job) is Engine.LOCAL
 
@@ -417,11 +409,7 @@ def _load_reserved(job_id: UUID) -> tuple[Job, Attempt] | None:
 
 
 def require_provider(context: Context) -> LlamaParseClient:
-    """The provider's client.
-
-    Raises:
-        BadSetting: there is no API key.
-    """
+    """Return the provider's client, or raise `BadSetting` if there is no API key."""
     if context.provider is None:
         raise BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it to use the provider.")
     return context.provider

@@ -1,4 +1,4 @@
-"""Reading a document from where the order says it is."""
+"""Reads a document from its source URL: a local file or an HTTP address."""
 
 from __future__ import annotations
 
@@ -19,20 +19,20 @@ from llamaparse.egress.redirects import MAX_REDIRECTS, follow_redirects
 from models.storage.store import CHUNK_BYTES
 
 DEADLINE_S: Final = 600.0
-"""Seconds that fetching one document may take in all."""
+"""The time limit for fetching one document."""
 MIN_BYTES_PER_S: Final = 10 * 1024
-"""What a source must send at least, after a while (`llamaparse.egress.transport.MinimumRate`)."""
+"""The minimum transfer rate of a source, enforced after a grace period."""
 
 
 @dataclass(frozen=True)
 class AllowedPaths:
-    """Where a ``file://`` source may lie, links resolved.
+    """The paths that a ``file://`` source may name, after resolving symlinks.
 
     Args:
-        roots: the folders that it may lie in.
-        stored: folders in them that hold everybody's documents.
-        shared: files and folders in those that this order may name nevertheless; resolved but for the last part.
-        secret: what no order may name.
+        roots: the allowed folders.
+        stored: excluded folders within them, which hold all users' documents.
+        shared: exceptions within `stored` for this submission, resolved except for the last component.
+        secret: paths that are never allowed.
     """
 
     roots: Sequence[Path]
@@ -41,15 +41,7 @@ class AllowedPaths:
     secret: Sequence[Path] = ()
 
     def check(self, path: Path, given_path: str) -> None:
-        """Refuse what lies elsewhere.
-
-        Args:
-            path: the file, links resolved.
-            named: its path as the order says it.
-
-        Raises:
-            OrderRefused: it does.
-        """
+        """Raise `OrderRefused` if the resolved `path` is not allowed. The message quotes `given_path`."""
         is_in_root = any(path.is_relative_to(os.path.realpath(root)) for root in self.roots) and not any(
             _is_within(path, folder) for folder in self.stored
         )
@@ -62,21 +54,18 @@ class AllowedPaths:
 
 
 def is_remote(source: str) -> bool:
-    """True if a source is asked for over the network."""
     return _scheme(source) in {"http", "https"}
 
 
 def read_source(source: str, *, allowed: AllowedPaths, http: httpx.Client) -> Iterator[bytes]:
-    """The bytes at `source`, in chunks.
+    """Stream the bytes at a ``file://``, ``http://`` or ``https://`` URL.
 
     Args:
-        source: a ``file://``, ``http://`` or ``https://`` URL.
-        places: where a file may lie.
-        http: a client that refuses private addresses. It is also used for each of up to five redirects.
+        http: a client that refuses private addresses. It is also used for each redirect.
 
     Raises:
-        OrderRefused: it can never be read: no such file, a folder, in no allowed place, a refused host, a 4xx.
-        SourceUnavailable: it can't be read now.
+        OrderRefused: the source can never be read: a missing file, a folder, a forbidden path or host, or a 4xx.
+        SourceUnavailable: the source cannot be read now.
     """
     if is_remote(source):
         return _read_http(source, http)
@@ -86,7 +75,7 @@ def read_source(source: str, *, allowed: AllowedPaths, http: httpx.Client) -> It
 
 
 def _scheme(source: str) -> str:
-    """As whoever fetches it reads it, who looks past spaces before it and line breaks in it; empty if it is no URL."""
+    """The scheme as the HTTP client sees it, ignoring leading spaces and line breaks; empty for an invalid URL."""
     try:
         return urlsplit(source).scheme.lower()
     except ValueError:
@@ -107,8 +96,8 @@ def _read_file(source: str, allowed: AllowedPaths) -> Iterator[bytes]:
             raise OrderRefused(
                 f"{given_path} is a folder. Submit each file in it separately.", reason="source_is_folder"
             )
-        # The file that is opened is judged once more: what has this name may have been swapped since. O_NONBLOCK, so
-        # that a FIFO doesn't wait for its writer.
+        # Check the opened file again, because the path may have been swapped since the first check. O_NONBLOCK keeps a
+        # FIFO from blocking until it has a writer.
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
         with os.fdopen(descriptor, "rb") as file:
             allowed.check(Path(os.readlink(f"/proc/self/fd/{descriptor}")), given_path)
@@ -127,7 +116,7 @@ def _read_file(source: str, allowed: AllowedPaths) -> Iterator[bytes]:
 
 
 def _is_within(path: Path, hidden: Path) -> bool:
-    """True also for another name of the same file, a hard link: opening the database would drop the locks on it."""
+    """Also true for a hard link to `hidden`: opening and closing the database file would drop its locks."""
     if path.is_relative_to(os.path.realpath(hidden)):
         return True
     return hidden.is_file() and path.exists() and path.samefile(hidden)

@@ -1,4 +1,4 @@
-"""The order itself: its row and its bytes, before the message is acknowledged."""
+"""Accepts a submit message: creates the job and stores the document before the message is acknowledged."""
 
 from __future__ import annotations
 
@@ -29,29 +29,29 @@ from models.tables import Document, Job
 
 SUBMITTER: Final = "submit message"
 FETCH_LEASE: Final = timedelta(seconds=DEADLINE_S + 60.0)
-"""Longer than a fetch can take: the clock must not start another one beside it."""
+"""Longer than a fetch can take, so that the scheduler does not start a second one."""
 SOURCES_BUSY: Final = "Waiting for other source downloads to finish."
 MAX_FETCH_TRIES: Final = 6
-"""How often a source that does not answer is tried, over about a minute, before the job fails."""
+"""Tries of an unreachable source, over about a minute, before the job fails."""
 
 
 def submit_document(context: Context, submission: Submission) -> None:
-    """Take an order: make its job, and fetch its bytes into our store.
+    """Create the job for a submission and fetch its document into the store.
 
-    When this returns the order is safe: its row is committed, and its bytes are in the store, or the job has failed
-    for a stated reason, or the source does not answer and the job is due to ask again.
+    On return the job row is committed, and the document is stored, or the job has failed with a reason, or a retry of
+    the fetch is scheduled.
 
     Raises:
-        OrderConflict: the same `document_id` was used with another order.
-        StoreUnavailable: the order is not safe; the message must not be acknowledged.
+        OrderConflict: the `document_id` was already used for a different submission.
+        StoreUnavailable: the submission is not durable, so the message must not be acknowledged.
     """
     now = context.clock()
     accepted = records.accept_submission(submission, who=SUBMITTER, now=now, due_at=now + FETCH_LEASE)
     job = accepted.job
     if job.reason == DEAD_SUBMISSION:
-        # It failed because this message had not got here.
+        # The job failed only because this message had been dead-lettered.
         job = create_retry(job, who=SUBMITTER, token=job.token, now=now, due_at=now + LEASE)
-    # The job's own: an order may name none, or come again with another one.
+    # Use the job's correlation id: a submission may have none, or be repeated with another.
     bind_contextvars(job_id=str(job.job_id), correlation_id=str(job.correlation_id), tenant=job.tenant)
     if not accepted.created:
         log.info("duplicate submission", job_id=str(job.job_id), document_id=str(submission.document_id))
@@ -59,11 +59,7 @@ def submit_document(context: Context, submission: Submission) -> None:
 
 
 def fetch_source(context: Context, job_id: UUID) -> None:
-    """Bring a received document's bytes into our store.
-
-    Raises:
-        StoreUnavailable: our own store or database can't be used now.
-    """
+    """Fetch a received job's document into the store."""
     job = records.find_job(job_id)
     if job is None or job.state not in records.WAITING:
         return
@@ -73,7 +69,7 @@ def fetch_source(context: Context, job_id: UUID) -> None:
 
 
 def _fetch_within_limit(context: Context, job: Job) -> bool:
-    """Fetch, unless so many others are fetching that slow sources could take every thread."""
+    """Fetch the document. Remote fetches are limited in number, so that slow sources cannot occupy every thread."""
     if not is_remote(job.document.source or ""):
         return _fetch(context, job)
     bulkhead = context.bulkheads.sources
@@ -110,16 +106,16 @@ def _fetch(context: Context, job: Job) -> bool:
 
 
 def _fail_unless_fetched(context: Context, job: Job, error: ParsegateError) -> None:
-    """It can't be had, and the job fails, unless another message has fetched it meanwhile."""
+    """Fail the job, unless another worker has fetched its document meanwhile."""
     with records.lock_job(job.job_id) as locked:
         if locked.document.raw_sha256 is None:
             fail_job(context, locked, error, who="fetch_source")
 
 
 def _store_fetched(context: Context, job: Job, staged: str, content: StoredFile) -> None:
-    """Put fetched bytes in their place, unless another message has done so, or they are not wanted any more."""
+    """Move the staged file to its final path, unless another worker did so or the document is no longer needed."""
     with transaction():
-        # Before the job, as whoever deletes it does.
+        # Lock the document before the job, in the same order as deletion.
         document = records.lock_document(job.document_id)
         is_needed = document.raw_sha256 is None and document.deleted_at is None and not _has_adopted(job)
         if is_needed:
@@ -130,19 +126,19 @@ def _store_fetched(context: Context, job: Job, staged: str, content: StoredFile)
 
 
 def _has_adopted(job: Job) -> bool:
-    """Whether a job without bytes has taken what was paid for before a restore: its source may have changed since.
+    """Whether the job adopted a provider job paid for before a restore. Its source may have changed since then.
 
-    Called in a transaction, which holds the job's lock from then on.
+    The caller's transaction holds the job's lock from here on.
     """
     with records.lock_job(job.job_id) as locked:
         return locked.state not in records.WAITING and bool(attempts.for_job(job.job_id))
 
 
 def _allowed_paths(context: Context, document: Document) -> AllowedPaths:
-    """The folders that are named, without what is no document to be ordered: secrets, the database, everybody's files.
+    """The paths a file source may name: the source roots, without secrets, the database and other users' files.
 
-    An upload service may keep its raw files in our store: each order may name its own. Others there may be named where
-    the store, or a folder in it, is one of those that are named.
+    An upload service may keep its raw files in Parsegate's store, so a submission may name its own file there. Other
+    stored files are allowed only if the store, or a folder in it, is itself a source root.
     """
     settings, store = context.settings, context.store.folder
     roots, default_store = (*settings.source_roots, settings.data_dir), settings.data_dir / "store"
@@ -151,24 +147,24 @@ def _allowed_paths(context: Context, document: Document) -> AllowedPaths:
         return AllowedPaths(roots, [default_store], secret=secret)
     own_file, store_root, files = store / document.raw_path, store.resolve(), (store / FILES).resolve()
     source_roots = {root.resolve() for root in settings.source_roots}
-    # The data folder is one of sources by itself: to name it opens nobody's files, though the store may lie there.
+    # The data folder is always a source root, so listing it does not expose a store inside it.
     exposed = (source_roots & {store_root}) - {settings.data_dir.resolve()} | {
         root for root in source_roots if root.is_relative_to(files)
     }
     shared = [own_file.parent.resolve() / own_file.name, *exposed]
-    # What lies beside these two in a store that was moved is no document of ours.
+    # In a relocated store, only these two folders hold Parsegate's files.
     stored = [store / STAGING, store / FILES, *([] if store_root == default_store.resolve() else [default_store])]
     return AllowedPaths(roots, stored, shared, secret)
 
 
 def _secret_paths(settings: Settings) -> Sequence[Path]:
     folder = settings.data_dir
-    # A secret whose writing was cut off has an ending of its own, and so has a copy that somebody made.
+    # Interrupted writes and backup copies of a secret have an extra suffix.
     copies = [path for name in (SECRET_KEY_FILE, TOKEN_FILE) for path in folder.glob(f"{name}.*")]
     private = [*(folder / name for name in PRIVATE_FILES), *copies]
     url = "" if settings.database_url is None else settings.database_url.get_secret_value()
     database_path = unquote(urlsplit(url).path)[1:] if url.startswith("sqlite:") else ""
-    # SQLite keeps its other files beside the one that a link leads to.
+    # SQLite keeps its auxiliary files next to the target of a symlink.
     databases = [os.path.realpath(path) for path in (folder / "parsegate.db", database_path) if path]
     database_files = [Path(f"{path}{suffix}") for path in databases for suffix in ("", "-wal", "-shm", "-journal")]
     return [*private, *database_files, *settings.secret_files, folder / ".env", Path(".env").absolute()]

@@ -1,4 +1,4 @@
-"""Fetching the provider's parser versions for the gateway, which may know neither its address nor its key."""
+"""Caches the provider's parser versions for the gateway, which may have neither the provider's URL nor its key."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ RETRY_S: Final = 60.0
 
 
 def refresh_versions(context: Context) -> None:
-    """Update the stored versions if they are due. If the provider can't be asked, the previous copy stays."""
+    """Refresh the stored versions if they are due. If the request fails, the previous copy stays."""
     stored = read_versions()
     if not stored.is_due(context.clock()):
         return

@@ -1,7 +1,7 @@
-"""Our own servers, RabbitMQ and PostgreSQL: where they are, and what it means when they refuse.
+"""Connection URLs and error classification for RabbitMQ and PostgreSQL.
 
-Both entrances connect to RabbitMQ, and neither may import the other. What they must agree on is words and numbers, so
-it stands here without pika, which each of them hands it to.
+The gateway and the actors both connect to RabbitMQ and may not import each other, so their shared settings live here,
+without importing pika.
 """
 
 from __future__ import annotations
@@ -14,32 +14,35 @@ from domain.errors import BadSetting, StoreRefused, StoreUnavailable
 
 DEFAULT_VHOST: Final = "parsegate"
 HEARTBEAT_S: Final = 6
-"""RabbitMQ gives what a silent worker holds to others after two to three of these, so within 18 s. What waits in its
-hands may be all there is to do. Below 5 s RabbitMQ's guide warns of connections that are ended for nothing."""
+"""RabbitMQ redelivers a silent worker's messages after two to three heartbeats, so within 18 s.
+
+That matters because the worker may have prefetched all pending work. RabbitMQ's guide warns of false disconnects below
+5 s.
+"""
 CONNECT_TIMEOUT_S: Final = 5
 BLOCKED_TIMEOUT_S: Final = 30
-"""How long a worker waits for a RabbitMQ that takes nothing in (a memory or disk alarm) before it counts as away."""
+"""How long a worker waits on a broker blocked by a memory or disk alarm before treating it as unavailable."""
 
 _AMQP_REJECTION: Final = re.compile(r"(?:ACCESS_REFUSED|NOT_ALLOWED|PRECONDITION_FAILED).*")
 _DATABASE_REJECTION: Final = re.compile(
     r"password authentication failed.*|(?:database|role) \"[^\"]*\" does not exist.*|no pg_hba\.conf entry.*"
     r"|permission denied for database.*|no password supplied.*"
 )
-"""PostgreSQL sends no code that its client shows while connecting. In another language than English this does not
-match: then a start waits for as long as for a server that is away."""
+"""The PostgreSQL client exposes no error code while connecting, so the message is matched.
+
+A non-English message does not match, and start-up then waits as it does for an unavailable server.
+"""
 
 
 def build_amqp_url(url: str, *, name: str, blocked_timeout_s: int | None = None) -> str:
-    """``amqp://user:password@host:port/vhost`` (or ``amqps``) with a limit for every wait, as pika reads it.
-
-    Without a path the vhost is `parsegate`; options that the query names already (``?heartbeat=10``) stay.
+    """Add timeouts and the default vhost to an AMQP URL for pika. Options already in the query are kept.
 
     Args:
-        name: what the connection is called on RabbitMQ's management page.
-        blocked_timeout_s: how long the connection may be blocked before it is given up; by default for ever.
+        name: the connection name shown in RabbitMQ's management UI.
+        blocked_timeout_s: how long the connection may stay blocked; unlimited by default.
 
     Raises:
-        BadSetting: malformed. The words never hold the URL, which has a password in it.
+        BadSetting: the URL is malformed. The message omits it, because it contains a password.
     """
     options: dict[str, object] = {
         "heartbeat": HEARTBEAT_S,
@@ -63,19 +66,18 @@ def build_amqp_url(url: str, *, name: str, blocked_timeout_s: int | None = None)
 
 
 def malformed_amqp_url() -> BadSetting:
-    """What is said of a broker's URL that can't be read."""
     return BadSetting("PARSEGATE_AMQP_URL must have the form amqp://user:password@host:port/vhost")
 
 
 def display_address(url: str) -> str:
-    """Where a server or a file is, for people: never a user, a password or an option."""
+    """Return a server's address or a SQLite path for display, without credentials or options."""
     scheme, _, rest = url.partition("://")
     address = re.split(r"[?#]", rest, maxsplit=1)[0]
     return address.removeprefix("/") if scheme == "sqlite" else address.rpartition("@")[2]
 
 
 def describe_root_cause(error: BaseException | None) -> str:
-    """The cause inside pika's nested errors, in one line. pika puts no credentials into errors."""
+    """Describe the innermost of pika's nested errors in one line. pika's errors contain no credentials."""
     while error is not None:
         inner = getattr(error, "exceptions", None) or [getattr(error, "exception", None)]
         if not isinstance(inner[-1], BaseException):
@@ -87,7 +89,7 @@ def describe_root_cause(error: BaseException | None) -> str:
 
 
 def classify_broker_error(error: BaseException) -> StoreUnavailable:
-    """What an error of pika's means: RabbitMQ refuses us, or it is away."""
+    """Map a pika error to `StoreRefused` if RabbitMQ rejected the request, else to `StoreUnavailable`."""
     message = describe_root_cause(error)
     if message.startswith("AMQPConnectorStackTimeout"):
         return StoreUnavailable("RabbitMQ is unavailable: it accepts connections but does not respond")
@@ -105,7 +107,7 @@ def classify_broker_error(error: BaseException) -> StoreUnavailable:
 
 
 def classify_database_error(message: str) -> StoreUnavailable:
-    """What the database's client said of a failure: it refuses us, or it is away."""
+    """Map a database client's message to `StoreRefused` if access was denied, else to `StoreUnavailable`."""
     message = " ".join(message.split())
     match = _DATABASE_REJECTION.search(message)
     if match is None:
@@ -114,6 +116,6 @@ def classify_database_error(message: str) -> StoreUnavailable:
 
 
 def redact_query(url: str) -> str:
-    """A URL without what may be a secret in it, for whoever only looks."""
+    """Hide a URL's query and fragment, which may contain secrets."""
     bare = url.partition("?")[0].partition("#")[0]
     return bare if bare == url else f"{bare}?..."

@@ -1,4 +1,4 @@
-"""Where settings are read from, and what is said of one that can't be used."""
+"""Read settings from ``.env`` and secret files, and describe invalid settings."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from domain.errors import BadSetting
 
 PREFIX: Final = "PARSEGATE_"
 IGNORED_PREFIXES: Final = ("PARSEGATE_DEBUG", "PARSEGATE_PORT", "PARSEGATE_TEST_")
-"""Names with our prefix that are read elsewhere: by the command line, docker-compose.yml and the tests."""
+"""Variables that are read elsewhere: by the command line, docker-compose.yml and the tests."""
 MAX_SHOWN_CHARS: Final = 60
 
 SECRET_KEY_FILE: Final = "secret-key"
@@ -24,14 +24,14 @@ TOKEN_FILE: Final = "admin-token"
 URL_FILE: Final = "url"
 LOCK_FILE: Final = "lock"
 PRIVATE_FILES: Final = (SECRET_KEY_FILE, TOKEN_FILE, URL_FILE, LOCK_FILE)
-"""Files of the data folder that no order may name as its source, though the folder is one of sources."""
+"""Files that a submission may not use as its source, although the data directory is a source root."""
 
 
 def read_dotenv(path: Path) -> dict[str, str]:
-    """The names and values of a ``.env`` file, without the empty ones; nothing if there is no such file.
+    """Return the non-empty values in a ``.env`` file. A missing file counts as empty.
 
     Raises:
-        BadSetting: it is no file, no text, or has a line that says nothing.
+        BadSetting: the path is not a readable text file, or a line has a syntax error.
     """
     if not path.exists():
         return {}
@@ -53,11 +53,7 @@ def read_dotenv(path: Path) -> dict[str, str]:
 
 
 def read_secret(name: str, path: str) -> str:
-    """The value of a setting that lies in a file of its own.
-
-    Raises:
-        BadSetting: there is no such file, or nothing in it.
-    """
+    """Read a setting's value from a file. Raise `BadSetting` if the file is unreadable or empty."""
     try:
         text = Path(path).read_text(encoding="utf-8").strip()
     except UnicodeDecodeError:
@@ -70,7 +66,7 @@ def read_secret(name: str, path: str) -> str:
 
 
 def describe_unknown_names(given: Iterable[str], known: Iterable[str]) -> list[str]:
-    """What looks like a setting of ours and is none, a sentence each."""
+    """Return a message for each name that has Parsegate's prefix but is not a setting."""
     names = {variant for name in known for variant in (name, f"{name}_FILE")}
     candidates = (name for name in given if name.startswith(PREFIX) and not name.startswith(IGNORED_PREFIXES))
     return [_describe_unknown(name, names) for name in sorted(set(candidates) - names)]
@@ -82,12 +78,7 @@ def _describe_unknown(name: str, known: Iterable[str]) -> str:
 
 
 def describe_invalid_setting(name: str, problem: Mapping[str, Any], value: str | None) -> str:
-    """One sentence about a malformed setting.
-
-    Args:
-        problem: an error of pydantic's.
-        shown: the value; None if it may be a secret.
-    """
+    """Turn a pydantic error into one sentence. Pass None as `value` if it may be a secret."""
     message = _error_message(problem)
     show_value = value is not None and message.startswith("must ")
     return f"{name}: {message} (got {_shorten(value or '')!r})" if show_value else f"{name}: {message}"
@@ -118,7 +109,7 @@ def _shorten(value: str) -> str:
 
 
 def redact_url(url: str) -> str:
-    """A URL for people: its password, and what follows a question mark, hidden. Other texts as they are."""
+    """Mask a URL's password and query string. Other text is returned unchanged."""
     if "://" not in url:
         return url
     try:

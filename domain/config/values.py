@@ -1,7 +1,4 @@
-"""How single settings are written: each function reads one kind, and says what it takes if it is another.
-
-They raise `ValueError`, whose words follow the setting's name.
-"""
+"""Parsers for setting values. Each raises `ValueError` with a message that is shown after the setting's name."""
 
 from __future__ import annotations
 
@@ -19,7 +16,7 @@ _SECRET_KEY: Final = re.compile(r"[0-9a-fA-F]{64}")
 
 
 def parse_dollars(text: object) -> Decimal | None:
-    """A budget in dollars; None is unlimited."""
+    """Parse a budget in dollars. None means unlimited."""
     if text == "unlimited":
         return None
     try:
@@ -32,7 +29,7 @@ def parse_dollars(text: object) -> Decimal | None:
 
 
 def parse_percentages(text: object) -> tuple[int, ...]:
-    """Percents from 1 to 100, in order; none for `none`."""
+    """Parse percentages from 1 to 100 into a sorted tuple, which is empty for `none`."""
     parts = [part.strip() for part in str(text).split(",")] if isinstance(text, str) and text != "none" else []
     if not all(part.isascii() and part.isdigit() and 1 <= int(part) <= 100 for part in parts):
         raise ValueError("must be percentages from 1 to 100, such as 50,80,100, or 'none'")
@@ -40,12 +37,11 @@ def parse_percentages(text: object) -> tuple[int, ...]:
 
 
 def split_commas(text: object) -> object:
-    """What is comma-separated; what is no text stays as it is."""
+    """Split a comma-separated string. Other types are returned unchanged."""
     return [part.strip() for part in text.split(",") if part.strip()] if isinstance(text, str) else text
 
 
 def parse_networks(text: object) -> object:
-    """Addresses and networks."""
     parts = split_commas(text)
     for part in parts if isinstance(parts, list) else []:
         try:
@@ -56,7 +52,6 @@ def parse_networks(text: object) -> object:
 
 
 def parse_time_zone(text: object) -> ZoneInfo:
-    """A time zone by its name."""
     try:
         return ZoneInfo(str(text))
     except (ZoneInfoNotFoundError, ValueError, OSError):
@@ -64,21 +59,19 @@ def parse_time_zone(text: object) -> ZoneInfo:
 
 
 def parse_http_url(text: object) -> object:
-    """An address of HTTP, without a slash at its end."""
+    """Validate an HTTP URL and strip trailing slashes."""
     if not _has_host(str(text), "http", "https"):
         raise ValueError("must be an http:// or https:// URL")
     return str(text).rstrip("/")
 
 
 def parse_amqp_url(text: object) -> object:
-    """An address of AMQP."""
     if not _has_host(str(text), "amqp", "amqps"):
         raise ValueError("must have the form amqp://user:password@host:port/vhost")
     return text
 
 
 def parse_database_url(text: object) -> object:
-    """An address of SQLite or PostgreSQL."""
     scheme = str(text).partition("://")[0]
     if scheme == "sqlite":
         if not urlsplit(str(text)).path.lstrip("/"):
@@ -95,7 +88,7 @@ def _has_host(url: str, *schemes: str) -> bool:
 
 
 def _has_valid_port(url: str) -> bool:
-    """True if the URL can be taken apart, and its port is one."""
+    """Return whether the URL parses and its port, if any, is valid."""
     try:
         return urlsplit(url).port != 0
     except ValueError:
@@ -103,7 +96,6 @@ def _has_valid_port(url: str) -> bool:
 
 
 def parse_directories(text: object) -> object:
-    """Folders that are there, by their whole paths."""
     parts = split_commas(text)
     for part in parts if isinstance(parts, list) else []:
         if not Path(part).is_absolute():
@@ -114,7 +106,6 @@ def parse_directories(text: object) -> object:
 
 
 def parse_hex_keys(text: object) -> tuple[SecretStr, ...]:
-    """Secret keys."""
     keys = [part.strip() for part in str(text).split(",")]
     if not all(_SECRET_KEY.fullmatch(key) for key in keys):
         raise ValueError("must be 64 hex digits (32 bytes); to rotate keys, separate them with commas, newest first")
@@ -122,7 +113,6 @@ def parse_hex_keys(text: object) -> tuple[SecretStr, ...]:
 
 
 def parse_secrets(text: object) -> tuple[SecretStr, ...]:
-    """Secrets of any form."""
     secrets = [part.strip() for part in str(text).split(",")]
     if not all(secrets):
         raise ValueError("must not have an empty entry; to rotate secrets, separate them with commas, newest first")

@@ -1,4 +1,4 @@
-"""What a parsed document is, whoever parsed it, and how many pages a document counts."""
+"""Parsed documents and page counts, independent of the parser that produced them."""
 
 from __future__ import annotations
 

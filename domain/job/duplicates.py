@@ -1,4 +1,4 @@
-"""What makes two orders the same work, so that it is paid once."""
+"""The keys that identify duplicate submissions, so that the same work is paid for once."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from domain.job.submission import extension
 from domain.settings import Settings
 
 _DEFAULT_OPTIONS: Final = (("version", None), ("version", "latest"), ("disable_cache", None), ("disable_cache", False))
-"""Options that the provider is sent, or takes, alike without them: the official SDK names the version each time."""
+"""Values that mean the same as omitting the option. The official SDK always sends a version."""
 
 
 def work_key(
     content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], *, base_url: str, tenant: str | None
 ) -> str | None:
-    """Equal for the same bytes with the same options, as 64 hex digits; None for an order that wants it done anew.
+    """A hash of the content and options, as 64 hex digits; None if the submission disables the cache.
 
-    The provider tells a file's type by its name's extension, so that belongs to the work.
+    It includes the file extension, from which the provider detects the file type.
 
     Args:
-        place: the provider's base URL: what a simulator made is not used for the real one's.
-        tenant: whose work it is; None if tenants share their results.
+        base_url: the provider's address, so that a simulator's results are never reused for the real provider.
+        tenant: None if tenants share results.
     """
     if options.get("disable_cache"):
         return None
@@ -32,7 +32,7 @@ def work_key(
 
 
 def submission_tag(content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str) -> str:
-    """What an order is, as 32 hex digits that go to the provider with it: another order may have the same id."""
+    """32 hex digits, sent to the provider, that tell apart different submissions with the same document id."""
     return _digest(content_sha256, extension(filename), tier, options, tenant)[:32]
 
 
@@ -43,7 +43,7 @@ def _digest(*values: Any) -> str:
 def work_key_for(
     settings: Settings, content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str
 ) -> str | None:
-    """`work_key` as an installation is set; None also if results are not used again there."""
+    """`work_key` under the given settings; None if they turn reuse off."""
     if not settings.reuse_seconds:
         return None
     scope = None if settings.reuse_across_tenants else tenant

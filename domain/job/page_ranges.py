@@ -15,7 +15,7 @@ from domain.errors import OrderRefused
 PROVIDER_MAX_PAGES: Final = 10_000
 """The most pages that the provider parses in one job; headroom beyond it is useless."""
 MAX_TARGET_CHARS: Final = 4096
-"""Characters of `target_pages`: a batch has them a thousand times."""
+"""The length limit of `target_pages`. A batch repeats it up to a thousand times."""
 
 _PAGES: Final = "[1-9][0-9]{0,6}( *- *[1-9][0-9]{0,6})?"
 TARGET_PATTERN: Final = f"^ *{_PAGES} *(, *{_PAGES} *)*$"
@@ -59,16 +59,16 @@ def count_target_pages(target: str, pages: int) -> int:
 
 @lru_cache(maxsize=16)
 def _spans_and_totals(target: str) -> tuple[Sequence[tuple[int, int]], Sequence[int]]:
-    """The ranges of `target`, and how many pages the first of them have, the first two, and so on, from none on.
+    """The ranges of `target` and the running totals of their pages, starting with 0.
 
-    Kept, since all documents of a batch or a quote may name the same.
+    Cached, because all documents of a batch or quote may use the same ranges.
     """
     spans = parse_target_pages(target)
     return spans, [0, *accumulate(last - first + 1 for first, last in spans)]
 
 
 def take_target_pages(target: str, count: int) -> str:
-    """The first `count` pages that `target` names: what was not reserved is not asked for."""
+    """Limit `target` to its first `count` pages, so that no more pages are requested than were reserved."""
     kept = []
     for first, last in parse_target_pages(target):
         if count <= 0:

@@ -1,4 +1,4 @@
-"""A result as the store keeps it: JSON, page by page."""
+"""The stored form of a result: JSON, page by page."""
 
 from __future__ import annotations
 
@@ -11,12 +11,11 @@ from domain.job.states import Provenance
 
 
 def encode_pages(parsed: ParsedDocument, provenance: Provenance, truncated: bool) -> bytes:
-    """The stored form."""
     return b"".join(page_chunks(parsed, provenance, truncated))
 
 
 def page_chunks(parsed: ParsedDocument, provenance: Provenance, truncated: bool) -> Iterator[bytes]:
-    """The stored form, a page at a time."""
+    """`encode_pages`, one page at a time."""
     yield f'{{"provenance":"{provenance.value}","truncated":{json.dumps(truncated)},"pages":['.encode()
     for index, page in enumerate(parsed.pages):
         fields = {
@@ -31,20 +30,12 @@ def page_chunks(parsed: ParsedDocument, provenance: Provenance, truncated: bool)
 
 
 def decode_pages(stored: bytes) -> ParsedDocument:
-    """The pages in a stored form.
-
-    Raises:
-        ValueError: it is none.
-    """
+    """Decode a stored result. Raises `ValueError` if it is invalid."""
     return pages_of(json.loads(stored))
 
 
 def pages_of(stored: dict[str, Any]) -> ParsedDocument:
-    """The same of a stored form whose JSON was read.
-
-    Raises:
-        ValueError: it is none.
-    """
+    """`decode_pages` for JSON that is already parsed."""
     try:
         return ParsedDocument(
             tuple(

@@ -1,15 +1,7 @@
-"""The life of a job, and the only steps it may take.
+"""Job and attempt states, and the transitions allowed between them.
 
-    received ──► reserved ──► submitting ──► parsing ──► ingesting ──► completed
-       │  ▲         │  ▲          │  ▲          │            │
-       ▼  │         │  │          ▼  │          │            └──► failed
-    deferred        │  └────── in_doubt ──► parsing
-                    └──► ingesting (the local parser)
-
-Any state that is not final may also end as `failed` or `cancelled`; `received`, `deferred` and `reserved` also as
-`rejected`.
-`submitting` is committed before the paid call and `in_doubt` means that the call may have had its effect: neither may
-go back to `reserved` unless it is proved that nothing was made. A retry for which the budget has no room is `deferred`.
+`submitting` is committed before the billable call, and `in_doubt` means that the call may have taken effect. A job
+leaves either for `reserved` only on proof that the provider created nothing.
 """
 
 from __future__ import annotations
@@ -34,7 +26,6 @@ class JobState(StrEnum):
 
 
 FINAL = frozenset({JobState.COMPLETED, JobState.FAILED, JobState.REJECTED, JobState.CANCELLED})
-"""States that nothing leaves by itself."""
 
 _S = JobState
 _ENDS = frozenset({_S.FAILED, _S.CANCELLED})
@@ -52,7 +43,6 @@ JOB_TRANSITIONS: dict[JobState, frozenset[JobState]] = {
     _S.REJECTED: frozenset(),
     _S.CANCELLED: frozenset(),
 }
-"""From each state, the states it may become."""
 
 STATUS_003 = {
     _S.RECEIVED: "uploaded",
@@ -67,7 +57,7 @@ STATUS_003 = {
     _S.REJECTED: "failed_parse",
     _S.CANCELLED: "failed_parse",
 }
-"""The name in the older "003" pipeline."""
+"""The status names of the legacy "003" pipeline."""
 
 
 class AttemptState(StrEnum):
@@ -102,5 +92,4 @@ class Provenance(StrEnum):
 
 
 def can_transition(before: JobState, after: JobState) -> bool:
-    """True if a job in `before` may become `after`."""
     return after in JOB_TRANSITIONS[before]

@@ -16,7 +16,7 @@ from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
 from domain.settings import Mode
 
 NO_USER: Final = UUID(int=0)
-"""The `user_id` of orders that name none."""
+"""The `user_id` of submissions that have none."""
 DEFAULT_TENANT: Final = "default"
 MAX_NAME: Final = 255
 
@@ -24,7 +24,7 @@ ShortText = Annotated[str, StringConstraints(min_length=1, max_length=MAX_NAME)]
 UrlText = Annotated[str, StringConstraints(min_length=1, max_length=4096)]
 
 MAX_CALLBACK_BYTES: Final = 2000
-"""Bytes of a receiver's URL: it is part of the key of its deliveries, for which PostgreSQL has 2,704."""
+"""The URL is part of an index key on deliveries, which PostgreSQL limits to 2,704 bytes."""
 
 
 def _check_callback_url(url: str) -> str:
@@ -36,7 +36,7 @@ def _check_callback_url(url: str) -> str:
 
 
 MAX_OPTIONS_BYTES: Final = 64 * 1024
-"""Bytes of an order's options as JSON: a batch has them a thousand times."""
+"""Measured as JSON. A batch repeats the options up to a thousand times."""
 
 
 def _check_options_size(options: dict[str, Any]) -> dict[str, Any]:
@@ -85,7 +85,7 @@ class Submission(BaseModel):
         default_factory=dict, json_schema_extra=OPTIONS_SCHEMA
     )
     tenant: ShortText = DEFAULT_TENANT
-    # One wrong tag is enough: a message has room for half a million, and each would be told.
+    # Stop at the first invalid tag: a message can hold half a million, and each would get its own error.
     tags: tuple[ShortText, ...] = Field(default=(), max_length=20, fail_fast=True)
     priority: int = Field(default=0, ge=-100, le=100, strict=True)
     mode: Mode | None = None
@@ -93,12 +93,12 @@ class Submission(BaseModel):
     callback_url: CallbackText | None = None
 
     def fingerprint(self, content_sha256: str | None = None) -> str:
-        """SHA-256 over what was ordered, in hex: equal for a repeated order, different for another one.
+        """The SHA-256 of the request in hex, which tells a repeated submission from a conflicting one.
 
         Args:
-            content_sha256: the bytes' own hash, for an upload, which has no `source`.
+            content_sha256: the file's hash, for an upload, which has no `source`.
         """
-        # A later field that was not used leaves the fingerprint as it was.
+        # Fields added in later releases are omitted when unset, so that stored fingerprints stay valid.
         unset = {"mode"} if self.mode is None else set()
         fields = self.model_dump(mode="json", exclude={"document_id", "correlation_id"} | unset)
         fields["content_sha256"] = content_sha256
@@ -121,7 +121,7 @@ def safe_filename(name: str) -> str:
 
 
 def describe_size_limit(max_bytes: int) -> str:
-    """How large a document may be, for people."""
+    """The file size limit, worded for an error message."""
     size = f"{max_bytes // 1_000_000:,} MB" if max_bytes % 1_000_000 == 0 else f"{max_bytes:,} bytes"
     return f"the limit of {size} (PARSEGATE_MAX_FILE_MB)"
 
@@ -133,20 +133,20 @@ def extension(filename: str) -> str:
 
 
 def raw_path(user_id: UUID, document_id: UUID, filename: str) -> str:
-    """Where a document's bytes lie in the store (the 003 path)."""
+    """The store path of a document, as in the 003 pipeline."""
     return f"files/user/{user_id}/raw/{document_id}.{extension(filename)}"
 
 
 def parsed_path(user_id: UUID, document_id: UUID) -> str:
-    """Where a document's Markdown lies in the store (the 003 path)."""
+    """The store path of a document's Markdown, as in the 003 pipeline."""
     return f"files/user/{user_id}/parsed/{document_id}.md"
 
 
 def pages_path(user_id: UUID, document_id: UUID) -> str:
-    """Where a document's pages lie in the store, as JSON."""
+    """The store path of a document's pages, as JSON."""
     return f"files/user/{user_id}/parsed/{document_id}.json"
 
 
 def archive_path(user_id: UUID, document_id: UUID) -> str:
-    """The store path of the archive with the provider's full result (`models.storage.result_archive`)."""
+    """The store path of the archive with the provider's full result."""
     return f"files/user/{user_id}/parsed/{document_id}.zip"

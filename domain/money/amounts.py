@@ -1,6 +1,6 @@
-"""Money: whole millicredits inside, dollars only where people read them.
+"""Money amounts: integer millicredits internally, dollars only for display.
 
-1 credit = 1,000 millicredits; 1,000 credits cost 1.25 US dollars (the provider's price page).
+1 credit is 1,000 millicredits. At the provider's list price, 1,000 credits cost 1.25 US dollars.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ ZERO = Millicredits(0)
 
 
 def from_credits(credits_amount: int | str | Decimal) -> Millicredits:
-    """Whole millicredits for an amount in credits. A fraction of a millicredit is rounded up: we never hold too little.
+    """Convert credits to millicredits, rounding up so that a reservation is never too small.
 
     Raises:
-        ValueError: the amount is not a finite number or is negative.
+        ValueError: the amount is negative or not finite.
     """
     amount = Decimal(credits_amount)
     if not amount.is_finite() or amount < 0:
@@ -29,33 +29,33 @@ def from_credits(credits_amount: int | str | Decimal) -> Millicredits:
 
 
 def from_usd(usd: Decimal, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits:
-    """Whole millicredits that `usd` dollars buy, rounded down: a limit is never more than was granted."""
+    """Convert dollars to millicredits, rounding down so that a limit never exceeds the amount granted."""
     return Millicredits(int((usd / usd_per_credit * MILLI).to_integral_value(rounding="ROUND_FLOOR")))
 
 
 def to_credits(amount: int) -> Decimal:
-    """The exact amount in credits."""
+    """Convert millicredits to credits, exactly."""
     return Decimal(amount) / MILLI
 
 
 def to_usd(amount: int, usd_per_credit: Decimal = USD_PER_CREDIT) -> Decimal:
-    """The exact amount in US dollars."""
+    """Convert millicredits to US dollars, exactly."""
     return to_credits(amount) * usd_per_credit
 
 
 def format_credits(amount: int) -> str:
-    """For people: ``3``, ``0.5``, ``1,234``."""
+    """Format millicredits as credits: ``3``, ``0.5``, ``1,234``."""
     text = f"{to_credits(amount):,.3f}"
     return text.rstrip("0").rstrip(".")
 
 
 def format_credits_with_unit(amount: int) -> str:
-    """For people, within a sentence: ``1 credit``, ``0.5 credits``."""
+    """Format millicredits with the unit: ``1 credit``, ``0.5 credits``."""
     return f"{format_credits(amount)} {'credit' if amount == MILLI else 'credits'}"
 
 
 def format_usd(amount: Decimal) -> str:
-    """Dollars with two decimals (``$1,234.50``), or three significant digits below a cent (``$0.00375``)."""
+    """Format dollars with two decimals (``$1,234.50``), or three significant digits below a cent (``$0.00375``)."""
     size = abs(amount)
     step = Decimal(1).scaleb(size.adjusted() - 2) if 0 < size < CENT else CENT
     rounded = size.quantize(step, rounding=ROUND_HALF_UP)

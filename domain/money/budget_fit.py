@@ -1,6 +1,6 @@
-"""Whether what something costs fits the budgets, and when it would if not.
+"""Predict whether amounts fit the budgets now and, if not, when they will.
 
-This looks ahead; it holds nothing. Only the ledger's UPDATE decides, and others may take what is free now.
+This reserves nothing. Only the ledger's UPDATE decides, and other jobs may use the remaining budget first.
 """
 
 from __future__ import annotations
@@ -17,19 +17,18 @@ from domain.money.amounts import USD_PER_CREDIT, ZERO, Millicredits, format_cred
 from domain.money.budgets import BudgetKey, window_at
 
 HORIZON: Final = timedelta(days=3653)
-"""How far is looked ahead."""
 MAX_STEPS: Final = 100_000
-"""How many windows are looked into for all amounts together, which takes a second or so."""
+"""The maximum number of windows examined for all amounts together, about one second of work."""
 
 
 @dataclass(frozen=True)
 class BudgetCapacity:
-    """What a budget allows.
+    """A budget's limit and usage, in millicredits.
 
     Args:
-        amount: the limit of each window.
-        extra: granted on top until `extra_until`.
-        taken: held and spent in the current window.
+        amount: the limit per window.
+        used: reserved plus spent in the current window.
+        extra: a temporary increase that ends at `extra_until`.
     """
 
     key: BudgetKey
@@ -39,19 +38,18 @@ class BudgetCapacity:
     extra_until: datetime | None = None
 
     def limit_at(self, moment: datetime) -> Millicredits:
-        """The limit in force at a moment."""
         has_extra = self.extra_until is not None and moment < self.extra_until
         return Millicredits(self.amount + (self.extra if has_extra else 0))
 
 
 @dataclass(frozen=True)
 class Fit:
-    """What becomes of one amount.
+    """The prediction for one amount.
 
     Args:
-        fits: it could start now.
-        starts_at: when it could start, if nothing else is ordered before; None is never.
-        reason: one sentence that says why not now; empty if it fits.
+        fits: whether it could start now.
+        starts_at: the earliest start if nothing else is submitted first; None means never.
+        reason: why it cannot start now; empty if it fits.
     """
 
     fits: bool
@@ -61,11 +59,7 @@ class Fit:
 
 @dataclass
 class BudgetProjection:
-    """The budgets as they will be, one amount after the other.
-
-    Args:
-        rooms: every budget with a limit that applies.
-    """
+    """Projects the usage of limited budgets as amounts are added one after another."""
 
     budgets: Sequence[BudgetCapacity]
     now: datetime
@@ -73,14 +67,14 @@ class BudgetProjection:
     usd_per_credit: Decimal = USD_PER_CREDIT
     _used: dict[tuple[BudgetKey, str], int] = field(init=False)
     _lower_bounds: list[tuple[int, datetime]] = field(init=False, default_factory=list)
-    """Amounts, each with the moment before which nothing of its size has room any more; both rise."""
+    """(amount, time) pairs, ascending in both: nothing of that size or larger fits before that time."""
     _steps: int = field(init=False, default=0)
 
     def __post_init__(self) -> None:
         self._used = {(budget.key, self._window_name(budget, self.now)): budget.used for budget in self.budgets}
 
     def allocate(self, amount: Millicredits) -> Fit:
-        """When an amount could start after those that were placed before; it takes its part of those windows."""
+        """Find the earliest start after the amounts already allocated, and count the amount in those windows."""
         moment, reason = self.now, ""
         while moment <= self.now + HORIZON:
             self._steps += 1
@@ -101,7 +95,7 @@ class BudgetProjection:
         return Fit(False, None, "it does not fit in any budget period of the next ten years")
 
     def _lower_bound(self, amount: int) -> datetime:
-        """What is no larger had no room before: windows only fill up."""
+        """Windows only fill up, so an amount cannot start earlier than a smaller or equal one did."""
         index = bisect_right(self._lower_bounds, amount, key=_bound_amount)
         return self._lower_bounds[index - 1][1] if index else self.now
 
@@ -137,7 +131,7 @@ class BudgetProjection:
         return f"it costs {self._format_amount(amount)}, more than the whole of {budget.key.description}{limit}"
 
     def _format_amount(self, amount: int) -> str:
-        """Both units: a budget may be set in either, and two amounts may round to the same cent."""
+        """Show both units: a budget may be set in either, and two amounts may round to the same cent."""
         return f"{format_credits_with_unit(amount)} ({format_usd(to_usd(amount, self.usd_per_credit))})"
 
 
@@ -153,6 +147,6 @@ def fit_all(
     zone: ZoneInfo,
     usd_per_credit: Decimal = USD_PER_CREDIT,
 ) -> list[Fit]:
-    """What becomes of each amount, in this order, each taking its part before the next one is looked at."""
+    """Predict each amount's start in order, counting the earlier amounts against the budgets."""
     projection = BudgetProjection(budgets, now, zone, usd_per_credit)
     return [projection.allocate(amount) for amount in amounts]

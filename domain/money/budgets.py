@@ -1,7 +1,7 @@
-"""Budgets: whose they are, how long their windows last, and which of them an attempt must fit into.
+"""Budget keys, limits and time windows.
 
-Budgets stack. An attempt is held in every one that applies to it, or in none. A day or month begins at local midnight
-of `PARSEGATE_BUDGET_TIMEZONE`; with daylight saving a day has 23, 24 or 25 hours, and windows always tile time.
+An attempt reserves in every budget that applies to it, or in none. A day or month begins at midnight in
+`PARSEGATE_BUDGET_TIMEZONE`. With daylight saving a day has 23 to 25 hours; windows never overlap or leave gaps.
 """
 
 from __future__ import annotations
@@ -42,10 +42,10 @@ class Period(StrEnum):
 
 @dataclass(frozen=True, order=True)
 class BudgetKey:
-    """One budget. As text: ``global/day``, ``tenant:acme/month``, ``user:<uuid>/day``, ``token:uploads/day``.
+    """Identifies a budget: ``global/day``, ``tenant:acme/month``, ``user:<uuid>/day``, ``token:uploads/day``.
 
     Args:
-        subject: the tenant's or the token's name, or the user's UUID; empty for the global budget.
+        subject: the tenant name, token name or user UUID; empty for the global budget.
     """
 
     scope: Scope
@@ -58,7 +58,7 @@ class BudgetKey:
 
     @property
     def description(self) -> str:
-        """For people: ``the daily budget of tenant acme``."""
+        """A phrase for messages, such as ``the daily budget of tenant acme``."""
         adjective = "daily" if self.period is Period.DAY else "monthly"
         if self.scope is Scope.GLOBAL:
             return f"the {adjective} budget"
@@ -66,7 +66,7 @@ class BudgetKey:
 
     @property
     def is_private(self) -> bool:
-        """True for a token's: what others may read names it, but not its numbers."""
+        """Whether messages that other callers can read must omit this budget's amounts."""
         return self.scope is Scope.TOKEN
 
 
@@ -74,12 +74,13 @@ GLOBAL_DAY: Final = BudgetKey(Scope.GLOBAL, Period.DAY)
 
 
 def parse_budget_key(text: str) -> BudgetKey:
-    """The budget that a text names; without a period, its daily one.
+    """Parse a budget key. The period defaults to a day.
 
-    A name with a slash in it needs its period: ``tenant:a/week`` is rather a period that there is not.
+    A subject that contains a slash needs an explicit period, because ``tenant:a/week`` is more likely a wrong period
+    than a name.
 
     Raises:
-        OrderRefused: malformed.
+        OrderRefused: the key is malformed.
     """
     has_period = text.endswith(("/day", "/month"))
     owner, _, period = text.rpartition("/") if has_period else (text, "", Period.DAY.value)
@@ -100,10 +101,10 @@ def parse_budget_key(text: str) -> BudgetKey:
 
 
 def applicable_budgets(tenant: str, user_id: UUID, token: str | None) -> Sequence[BudgetKey]:
-    """Every budget that may limit an attempt, whether it is set or not, in the order in which they are locked.
+    """Return the keys of all budgets that could limit an attempt, set or not, in lock order.
 
     Args:
-        token: the name of the token that it was ordered with; None if it came as a message.
+        token: the name of the submitting token; None for a submission by message.
     """
     owners = [(Scope.GLOBAL, ""), (Scope.TENANT, tenant), (Scope.USER, str(user_id))]
     if token is not None:
@@ -114,7 +115,7 @@ def applicable_budgets(tenant: str, user_id: UUID, token: str | None) -> Sequenc
 
 @dataclass(frozen=True)
 class Window:
-    """One day or month of a budget: its local name (``2026-11-24``, ``2026-11``) and when it is, aware UTC."""
+    """One day or month of a budget, with its local name (``2026-11-24``, ``2026-11``) and its bounds in UTC."""
 
     name: str
     starts_at: datetime
@@ -122,9 +123,9 @@ class Window:
 
 
 def window_at(period: Period, moment: datetime, zone: ZoneInfo) -> Window:
-    """The window of a period that `moment` lies in: ``starts_at <= moment < ends_at``."""
+    """Return the window for which ``starts_at <= moment < ends_at``."""
     first = _first_day(period, moment.astimezone(zone).date())
-    # Where clocks go back over midnight the local date goes back too; windows don't.
+    # When clocks go back across midnight, the local date goes back too, but windows must not.
     while moment < _window(period, first, zone).starts_at:
         first = _first_day(period, first - timedelta(days=1))
     while moment >= (window := _window(period, first, zone)).ends_at:
@@ -139,10 +140,10 @@ def _window(period: Period, first: date, zone: ZoneInfo) -> Window:
 
 
 def parse_limit(text: str, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits | None:
-    """A limit as a person writes it: ``12.50`` or ``12.50usd`` dollars, ``8000credits``, or ``unlimited`` (None).
+    """Parse a limit: dollars (``12.50``, ``12.50usd``), credits (``8000credits``) or ``unlimited`` (None).
 
     Raises:
-        OrderRefused: not a number, negative, not finite, or over a million dollars.
+        OrderRefused: the amount is not a number, is negative, or exceeds a million dollars.
     """
     normalized = text.strip().lower()
     if normalized == "unlimited":
@@ -165,12 +166,12 @@ def parse_limit(text: str, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicre
 
 
 def reached_thresholds(thresholds: Sequence[int], used: int, limit: int) -> list[int]:
-    """Those thresholds, in percent, that what is spent or held has reached of a limit above 0."""
+    """Return the percentage thresholds that `used` (spent plus reserved) has reached. `limit` must be positive."""
     return [percent for percent in thresholds if used * 100 >= limit * percent]
 
 
 def hour_starts(day: Window) -> list[datetime]:
-    """When each hour of a day begins. A day has 23 to 25 of them; the last one may be shorter."""
+    """Return the start of each of a day's 23 to 25 hours. The last hour may be short."""
     count = ceil((day.ends_at - day.starts_at) / timedelta(hours=1))
     return [day.starts_at + timedelta(hours=number) for number in range(count)]
 
@@ -186,5 +187,5 @@ def _next_first_day(period: Period, first: date) -> date:
 
 
 def _midnight(day: date, zone: ZoneInfo) -> datetime:
-    # A midnight that clocks skip is the moment of the skip; of one that comes twice, the first counts (PEP 495).
+    # A skipped midnight maps to the moment of the skip, and a repeated one to its first occurrence (PEP 495).
     return datetime(day.year, day.month, day.day, tzinfo=zone).astimezone(UTC)

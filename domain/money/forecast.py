@@ -1,21 +1,17 @@
-"""What will have been spent by the end of a window, from the day's and the week's pace, and how sure that is.
+"""Forecast a window's total spending, with an uncertainty range. Units are days and millicredits.
 
-The method, in days and millicredits:
+Past days are the last complete days, at most seven, starting from the first with any spending.
 
-- Past days are the last complete ones, seven at most, from the first on which anything was spent: an installation's
-  days before its first document are no data.
-- Today's pace is ``(today + mean(past) / 4) / (elapsed + 1/4)``: the week's mean counts as much as a quarter of a day
-  of today's own. In the morning the week speaks, in the evening the day. Without past days it is today's spending by
-  the elapsed part of the day, an hour at least.
-- The rest of today goes on at today's pace; each later day of the window (a month's) at the mean of the past days and
-  of today as it is expected to end.
-- A day's deviation is that of the past days; with fewer than two of them, as large as a day itself; and never less
-  than a tenth of a day. Over the ``L`` days to come and ``n`` days observed (with today's elapsed part) the deviation
-  is ``day * sqrt(L + L * L / n)``: chance in the days to come, and doubt about the pace.
-- `low` and `high` are 1.28 deviations away, so that about 80 of 100 windows end between them; what is spent or held
-  already is never taken back.
+Today's rate is ``(today + mean(past) / 4) / (elapsed + 1/4)``, so the past dominates in the morning and today's
+spending in the evening. Without past days, it is today's spending divided by the elapsed time (at least an hour). The
+rest of today runs at that rate, and later days at the mean of the past days and today's expected total.
 
-A budget's limit plays no part in it: the forecast says what will be wanted, and `reaches_limit_at` when it is refused.
+The daily deviation is that of the past days (a whole day's spending if there are fewer than two), and at least a tenth
+of a day's spending. For ``L`` remaining and ``n`` observed days, the total deviation is ``daily * sqrt(L + L * L /
+n)``, which covers both daily variation and error in the rate. `low` and `high` are 1.28 deviations away (an 80%
+interval), but never below the amount already spent or reserved.
+
+The forecast is of demand and ignores the limit. `reaches_limit_at` says when demand reaches it.
 """
 
 from __future__ import annotations
@@ -33,22 +29,21 @@ from domain.money.budgets import Window
 
 WEEK_DAYS: Final = 7
 PRIOR_DAYS: Final = 0.25
-"""How much of a day the week's pace counts for in today's."""
+"""The weight of the past days' mean in today's rate, in days."""
 MIN_ELAPSED_DAYS: Final = 1 / 24
 MIN_DEVIATION: Final = 0.1
 Z_80_PERCENT: Final = 1.2816
-"""Deviations within which a normally distributed value is in 80 of 100 cases."""
 _DAY: Final = timedelta(days=1)
 
 
 @dataclass(frozen=True)
 class Forecast:
-    """What a window is expected to have cost at its end, in millicredits.
+    """A window's expected total, in millicredits.
 
     Args:
-        low, high: the end is between them in about 80 of 100 cases.
-        past_days: complete days that it rests on, 0 to 7.
-        reaches_limit_at: when the expected spending meets the limit; None if it does not within the window.
+        low, high: the 80% interval.
+        past_days: the number of complete days observed, 0 to 7.
+        reaches_limit_at: when spending is expected to reach the limit; None if not within the window.
     """
 
     expected: Millicredits
@@ -60,7 +55,7 @@ class Forecast:
 
 @dataclass(frozen=True)
 class _SpendRate:
-    """Millicredits a day: for the rest of today, for a later day, and how much a day deviates."""
+    """Millicredits per day: for the rest of today, for later days, and the daily standard deviation."""
 
     today: float
     later: float
@@ -77,15 +72,15 @@ def forecast(
     now: datetime,
     limit: int | None = None,
 ) -> Forecast:
-    """The forecast for a window; the module says how.
+    """Forecast a window's total by the method in the module docstring.
 
     Args:
-        committed: spent and held in the window so far.
-        today: spent and held since the day began.
-        past: spent on each of the days before today, oldest first.
-        day: the day that `now` lies in.
-        window: the day itself, or the month around it.
-        limit: of the window; None is unlimited.
+        committed: spent plus reserved in the window so far.
+        today: spent plus reserved since the day began.
+        past: spent on each earlier day, oldest first.
+        day: the day that contains `now`.
+        window: that day or its month.
+        limit: the window's limit; None means unlimited.
     """
     history = list(dropwhile(lambda spent: not spent, past))[-WEEK_DAYS:]
     elapsed = min(max((now - day.starts_at) / (day.ends_at - day.starts_at), 0.0), 1.0)
@@ -115,7 +110,6 @@ def _estimate_rate(today: int, past: Sequence[int], elapsed: float) -> _SpendRat
 
 
 def _limit_reached_at(remaining: int, rate: _SpendRate, day: Window, window: Window, now: datetime) -> datetime | None:
-    """When spending at this pace has used up what is free."""
     if remaining <= 0:
         return now
     left_today = rate.today * ((day.ends_at - now) / (day.ends_at - day.starts_at))

@@ -16,14 +16,14 @@ from domain.money.pricing import Terms, pricing_terms
 
 @dataclass(frozen=True)
 class PagePlan:
-    """The page limits that a job can run with, and their prices. For a counted document all three are equal.
+    """The page limits that a job can run with, and their prices. For an exact count, all three limits are equal.
 
     Args:
         estimated: the pages that the request probably selects. If their price exceeds a budget, the job is rejected.
-        least: the lowest limit. One page above the estimate, so that a complete result ends below it.
+        minimum: the lowest limit. One page above the estimate, so that a complete result ends below it.
         wanted: the limit with full headroom, or the caller's own.
         price: millicredits for `priced_pages` pages.
-        floor: millicredits that no page limit saves: the price of a whole spreadsheet.
+        floor: the lowest reservation at any page limit: the price of a whole spreadsheet.
     """
 
     estimated: int
@@ -36,25 +36,25 @@ class PagePlan:
 
     @property
     def estimate(self) -> Millicredits:
-        """What the job is expected to cost, without headroom."""
+        """The expected cost, without headroom."""
         return self.amount(self.estimated)
 
     def amount(self, pages: int) -> Millicredits:
-        """The reservation for a limit of `pages` pages."""
+        """Return the reservation for a limit of `pages` pages."""
         return Millicredits(max(self.floor, -(-pages * self.price // self.priced_pages)))
 
     def limit_within(self, remaining: int) -> int | None:
-        """The highest useful limit that `free` millicredits cover; None if they don't cover the lowest."""
+        """Return the highest useful limit that `remaining` millicredits cover, or None if it is below the minimum."""
         if self.amount(self.minimum) > remaining:
             return None
         return min(self.wanted, remaining * self.priced_pages // self.price) if self.price else self.wanted
 
 
 def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
-    """The plan for a document under a request's page ranges and prices.
+    """Plan a document's page limits from its page count and the request's ranges and prices.
 
     Raises:
-        OrderRefused: the pages were counted exactly, and the request selects none of them.
+        OrderRefused: the count is exact and the request selects no pages.
     """
     estimated = billable_pages(count.pages, terms.ranges)
     if not count.guessed:
@@ -75,10 +75,10 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
 def replan_pages(
     pages: int, page_count: Mapping[str, Any] | None, tier: str, options: Mapping[str, Any], prices: Prices
 ) -> PagePlan:
-    """The plan of a stored job. Without a `page_count`, `pages` is exact, or the fixed limit of an earlier version.
+    """Rebuild a stored job's plan. Without `page_count`, `pages` is exact or an earlier version's fixed limit.
 
     Raises:
-        OrderRefused: it can't be priced any more.
+        OrderRefused: the job can no longer be priced.
     """
     terms = pricing_terms(tier, options, prices)
     if page_count is None:

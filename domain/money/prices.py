@@ -1,8 +1,7 @@
-"""What a page costs in credits, and a credit in dollars, since when.
+"""Dated price lists: credits per page and dollars per credit.
 
-The provider's lists stand here with the day from which they hold; the settings `PARSEGATE_PRICES` and
-`PARSEGATE_USD_PER_CREDIT` go on top, and may carry days of their own. What was priced, billed or reported for a day
-stays at that day's prices when a later list comes.
+`PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` override the provider's lists and may have start dates of their own. A
+later list never changes the prices of an earlier day.
 """
 
 from __future__ import annotations
@@ -32,16 +31,15 @@ _DATED: Final = re.compile(r"(?:([0-9]{4}-[0-9]{2}-[0-9]{2})\s*:)?(.*)", re.DOTA
 
 @dataclass(frozen=True)
 class Prices:
-    """The prices of a day.
+    """A price list, in millicredits except for `usd_per_credit`.
 
     Args:
-        since: the first day on which they hold.
-        tiers: millicredits a page, by tier.
-        high_confidence: millicredits a page that ``confidence_score_effort: high`` adds.
-        usd_per_credit: dollars.
-        forms: millicredits that ``forms: enrich`` adds to a page that holds a form.
-        sheet, thousand_cells: millicredits for each sheet of a spreadsheet, and for each 1,000 non-empty cells of a
-            sheet. None means the price of a page: the provider's rate is not known.
+        since: the first day on which it applies.
+        tiers: the price per page, by tier.
+        high_confidence: the surcharge per page for ``confidence_score_effort: high``.
+        forms: the surcharge for ``forms: enrich``, per page that contains a form.
+        sheet, thousand_cells: the price per spreadsheet sheet, and per 1,000 non-empty cells of a sheet.
+            None means the page price, because the provider's rate is not known.
     """
 
     since: date
@@ -55,11 +53,11 @@ class Prices:
 
 @dataclass(frozen=True)
 class Override:
-    """Prices that a setting puts over the provider's, from a day on.
+    """Configured prices that replace the provider's from a given day.
 
     Args:
-        credits: millicredits a page, by tier or `OTHER_PRICES`; what is not named stays the provider's.
-        usd_per_credit: dollars; None if this override is about credits.
+        credits: millicredits by tier or `OTHER_PRICES` name. Omitted prices stay unchanged.
+        usd_per_credit: None if this override sets only credits.
     """
 
     since: date = date.min
@@ -74,7 +72,7 @@ class Override:
 
 
 PROVIDER_LISTS: Final[Sequence[Prices]] = (
-    # The oldest list that is known here stands for all that went before it.
+    # The oldest known list also covers all earlier dates.
     Prices(
         since=date.min,
         tiers={
@@ -86,18 +84,18 @@ PROVIDER_LISTS: Final[Sequence[Prices]] = (
         high_confidence=from_credits(5),
     ),
 )
-"""The provider's price page, oldest first: a new list is added below, never written over an old one."""
+"""The provider's price lists, oldest first. Append new lists; never edit an old one."""
 
 LATEST_PRICES: Final = PROVIDER_LISTS[-1]
 TIER_NAMES: Final = tuple(LATEST_PRICES.tiers)
 
 
 def prices_at(day: date, overrides: Iterable[Override] = (), lists: Sequence[Prices] = PROVIDER_LISTS) -> Prices:
-    """The prices that hold on a day: the provider's list of that day, with the overrides of that day on top.
+    """Return the provider's prices for a day, with that day's overrides applied.
 
     Args:
-        overrides: in any order; of two that name the same price the later one counts.
-        lists: oldest first; the first one begins at `date.min`.
+        overrides: in any order. If two set the same price, the later one wins.
+        lists: oldest first, starting at `date.min`.
     """
     effective = [prices for prices in lists if prices.since <= day][-1]
     for override in sorted(overrides, key=lambda override: override.since):
@@ -107,27 +105,19 @@ def prices_at(day: date, overrides: Iterable[Override] = (), lists: Sequence[Pri
 
 
 def price_change_days(overrides: Iterable[Override] = (), lists: Sequence[Prices] = PROVIDER_LISTS) -> list[date]:
-    """The days on which another dollar price may begin, oldest first, without the beginning of all time."""
+    """Return the days on which the dollar price of a credit may change, oldest first, excluding `date.min`."""
     days = {prices.since for prices in lists}
     days |= {override.since for override in overrides if override.usd_per_credit is not None}
     return sorted(days - {date.min})
 
 
 def parse_prices(text: object) -> tuple[Override, ...]:
-    """``fast=1,agentic=12`` in credits a page; ``; 2026-12-01: fast=2`` adds what holds from a day on.
-
-    Raises:
-        ValueError: in one sentence.
-    """
+    """Parse credits per page, such as ``fast=1,agentic=12; 2026-12-01: fast=2``. Raise `ValueError` if invalid."""
     return _parse_dated(text, lambda since, part: Override(since, credits=_parse_credits(part)))
 
 
 def parse_usd_per_credit(text: object) -> tuple[Override, ...]:
-    """``0.00125`` dollars; ``; 2026-12-01: 0.0015`` adds what holds from a day on.
-
-    Raises:
-        ValueError: in one sentence.
-    """
+    """Parse dollars per credit, such as ``0.00125; 2026-12-01: 0.0015``. Raise `ValueError` if invalid."""
     return _parse_dated(text, lambda since, part: Override(since, usd_per_credit=_parse_usd(part)))
 
 

@@ -1,7 +1,7 @@
-"""What a document can cost at most, before anything is sent.
+"""Compute a document's maximum cost before it is sent.
 
-Prices: the provider's price page (credits per page, by tier). The most expensive tier that the options can reach is
-priced, with every surcharge on every page. `domain.job.options` rejects what can't be priced.
+Every page is priced at the most expensive tier that the options can reach, with every surcharge. Option validation
+rejects anything that cannot be priced.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ __all__ = [
 ]
 
 TIERS: Final[Mapping[str, int]] = {tier: int(to_credits(amount)) for tier, amount in LATEST_PRICES.tiers.items()}
-"""The provider's newest list: credits a page. What is in force is `domain.money.prices.prices_at`."""
+"""Credits per page in the provider's newest list. Use `prices_at` for the effective prices."""
 
 DEFAULT_TIER: Final = "cost_effective"
 OPTIMIZER_TIER: Final = "cost_effective"
@@ -42,12 +42,12 @@ OPTIMIZER_TIER: Final = "cost_effective"
 
 @dataclass(frozen=True)
 class Quote:
-    """A price ceiling.
+    """A document's maximum cost.
 
     Args:
-        tier: the tier asked for.
-        pages: how many pages may be parsed and billed at most.
-        page_price: millicredits a page, for the dearest tier that the options can reach.
+        tier: the requested tier.
+        pages: the maximum number of billable pages.
+        page_price: millicredits per page at the most expensive reachable tier.
     """
 
     tier: str
@@ -62,12 +62,12 @@ class Quote:
 
 @dataclass(frozen=True)
 class Terms:
-    """What is the same for all documents that are ordered alike, and worked out once: there may be ten thousand.
+    """The prices for one tier and set of options, computed once for a batch of up to 10,000 documents.
 
     Args:
         page_price: as in `Quote`.
-        ranges: the order's `page_ranges`.
-        sheet_price, cells_price: millicredits for each sheet of a spreadsheet, and for each 1,000 non-empty cells.
+        ranges: the submission's `page_ranges`.
+        sheet_price, cells_price: millicredits per spreadsheet sheet, and per 1,000 non-empty cells.
     """
 
     tier: str
@@ -77,27 +77,22 @@ class Terms:
     cells_price: Millicredits
 
     def quote(self, pages: int) -> Quote:
-        """The most that a document of `pages` pages can cost."""
+        """Return the maximum cost of a document with `pages` pages."""
         return Quote(self.tier, billable_pages(pages, self.ranges), self.page_price)
 
 
 def price(pages: int, tier: str, options: Mapping[str, Any], prices: Prices = LATEST_PRICES) -> Quote:
-    """Validate the options, and return the most that a document of `pages` pages can cost.
-
-    Raises:
-        OrderRefused: see `check_options`.
-    """
+    """Validate the options and return a document's maximum cost. Raise `OrderRefused` if they are invalid."""
     check_options(tier, options, prices.tiers)
     return pricing_terms(tier, options, prices).quote(pages)
 
 
 def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Terms:
-    """What documents cost with options that were validated before, possibly by an earlier version.
+    """Return the pricing terms for options that were already validated, possibly by an earlier version.
 
     Args:
-        tier: one of `prices.tiers`.
-        options: the request's options, as the provider's create call takes them.
-        prices: those of the day on which it is sent.
+        options: in the format of the provider's create call.
+        prices: the prices of the day on which the document is sent.
 
     Raises:
         OrderRefused: a tier has no price.
@@ -121,16 +116,16 @@ def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Term
 
 
 def price_counted(pages: int, tier: str, options: Mapping[str, Any], prices: Prices) -> Quote:
-    """As `price`, for a document that was counted before: `pages` is what the order's page ranges left.
+    """Like `price`, for validated options and a page count to which the page ranges were already applied.
 
     Raises:
-        OrderRefused: it can't be priced any more.
+        OrderRefused: a tier no longer has a price.
     """
     return Quote(tier, pages, pricing_terms(tier, options, prices).page_price)
 
 
 def has_mixed_prices(options: Mapping[str, Any]) -> bool:
-    """True if the options let the provider bill single pages at different prices."""
+    """Return whether the options let the provider bill individual pages at different prices."""
     processing = options.get("processing_options") or {}
     return bool(_auto_rules(processing)) or _is_optimized(processing) or processing.get("forms") == "enrich"
 

@@ -1,4 +1,4 @@
-"""What an attempt is settled at, by what the provider said of it, and what about that is odd."""
+"""Decide an attempt's settlement amount from the provider's bill, and detect billing discrepancies."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ class DriftKind(StrEnum):
 
 @dataclass(frozen=True)
 class Bill:
-    """What the provider said of an attempt's cost.
+    """The provider's report of an attempt's cost.
 
     Args:
-        told: millicredits, or None if it has not told yet.
-        cached: it came from the provider's own cache, which is not billed.
-        parsed_pages: how many pages it parsed; None where that is not known, or where no result came.
-        price_varies: single pages may be billed at another tier (auto mode), so there is no one price.
-        failed_before_parsing: the job failed for a reason that precedes parsing, such as a password.
+        reported: millicredits, or None if not reported yet.
+        cached: the result came from the provider's cache, which is free.
+        parsed_pages: None if unknown or if there is no result.
+        price_varies: individual pages may be billed at different tiers (auto mode).
+        failed_before_parsing: the job failed before any page was parsed, for example on a password.
     """
 
     reported: Millicredits | None
@@ -42,13 +42,11 @@ class Bill:
 
 @dataclass(frozen=True)
 class Settlement:
-    """What to settle an attempt at.
+    """How to settle an attempt.
 
     Args:
-        amount: millicredits.
-        assumed: the provider's word is missing or unbelievable; `amount` is what was reserved, or 0 if no page
-            was parsed.
-        drift: what is odd about it, or None.
+        assumed: the bill is missing or implausible, so `amount` is the reservation, or 0 if no page was parsed.
+        drift: the billing discrepancy, if any.
     """
 
     amount: Millicredits
@@ -64,16 +62,15 @@ def decide_settlement(
     overdue: bool,
     tier_prices: Collection[int],
 ) -> Settlement | None:
-    """Decide what an attempt is settled at; None while the provider's word is still to be waited for.
+    """Return an attempt's settlement, or None to keep waiting for the provider's bill.
 
-    A zero for work that was done and did not come from a cache is not believed: it is settled at what was reserved,
-    until it is explained. More than was reserved is settled as billed, since it is owed, and reported.
+    A zero bill for uncached, parsed pages is implausible and is settled at the reserved amount until explained. A bill
+    above the reservation is owed, so it is settled in full and reported as a drift.
 
     Args:
-        reserved: what the attempt holds, in millicredits.
-        page_price: millicredits a page when it was priced; None if it is not known.
-        overdue: the provider was given long enough to tell.
-        tier_prices: what a page of each tier may have cost when it was priced, in millicredits.
+        page_price: millicredits per page when the attempt was priced; None if unknown.
+        overdue: the wait for the provider's bill has expired.
+        tier_prices: each tier's possible millicredits per page at that time.
     """
     if bill.reported is None:
         amount = ZERO if bill.failed_before_parsing else reserved

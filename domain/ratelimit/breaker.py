@@ -1,9 +1,9 @@
-"""The circuit breaker of one endpoint of the provider: when nothing is sent to it, and when one call may try again.
+"""The circuit breaker of one provider endpoint. Pure functions.
 
-Closed, calls go. It opens when too many of the last calls failed or took too long, and at once when the credential is
-refused. Open, none goes until a moment that moves further away each time. Then one call, the probe, tries; while it is
-under way the breaker is half open. A good answer closes it. Only what may pass by itself counts as failed: a refused
-order says nothing about the endpoint's health, and a 429 has rules of its own (`domain.ratelimit.policy`).
+It opens when too many recent calls failed or were slow, and immediately when the API key is rejected. After a pause
+that grows with each opening, one probe call is allowed (half open), and a good response closes the breaker. Only
+transient errors count as failures: a rejected request says nothing about the endpoint's health, and 429s are handled by
+the rate limiter.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from typing import Final
 
 WINDOW: Final = timedelta(seconds=30)
 MAX_SAMPLE: Final = 50
-"""The latest calls in `WINDOW` that are judged, at most."""
+"""The number of latest calls within `WINDOW` that are considered."""
 MIN_BAD_CALLS: Final = 3
 BAD_SHARE: Final = 0.5
 FIRST_OPEN: Final = timedelta(seconds=2)
 MAX_OPEN: Final = timedelta(seconds=10)
-"""Recovery is seen this soon after the provider is back."""
+"""Bounds the time that it takes to notice a recovery."""
 REFUSED_OPEN: Final = timedelta(seconds=60)
 PROBE_TIMEOUT: Final = timedelta(seconds=15)
-"""A probe that takes longer, or whose process has gone, keeps the next one out no more."""
+"""After this long a probe is presumed lost and no longer blocks the next one."""
 PROBE_PAUSE: Final = timedelta(seconds=2)
-"""How soon whoever finds a probe under way asks again."""
+"""How long other callers wait while a probe is in progress."""
 
 
 class BreakerState(StrEnum):
@@ -39,12 +39,7 @@ class BreakerState(StrEnum):
 
 @dataclass(frozen=True)
 class CallSample:
-    """A call as a breaker sees it.
-
-    Args:
-        failed: it failed in a way that may pass by itself.
-        slow: it took, or has been taking, longer than a call should.
-    """
+    """A recent call: whether it failed with a transient error, and whether it was slow or still is."""
 
     failed: bool
     slow: bool
@@ -52,15 +47,14 @@ class CallSample:
 
 @dataclass(frozen=True)
 class Breaker:
-    """What is known of an endpoint.
+    """The state of one endpoint's breaker.
 
     Args:
         opened_at: None while it is closed.
-        probe_at: when one call may try again.
-        openings: how often it has opened in a row.
-        why: it is open, for people.
-        recovered_at: calls that started before say nothing any more.
-        refused_key: the id of the API key whose refusal opened it; then a person must act.
+        probe_at: when the next probe may be sent.
+        openings: how many times in a row it has opened.
+        recovered_at: calls that started earlier are ignored.
+        refused_key: the id of the API key whose rejection opened it. An operator must then fix the key.
     """
 
     opened_at: datetime | None = None
@@ -76,21 +70,13 @@ class Breaker:
         return self.opened_at is not None
 
     def state(self, *, is_probed: bool) -> BreakerState:
-        """Its state.
-
-        Args:
-            is_probed: a probe is under way.
-        """
+        """The state, given whether a probe is in progress."""
         if not self.is_open:
             return BreakerState.CLOSED
         return BreakerState.HALF_OPEN if is_probed else BreakerState.OPEN
 
     def opened(self, why: str, now: datetime, *, refused_key: str | None = None) -> Breaker:
-        """Open, or open again after a probe that failed: then for longer.
-
-        Args:
-            refused_key: the id of the key that was refused, if that is why; then it is open for `REFUSED_OPEN`.
-        """
+        """Open the breaker, for longer after each failed probe, or for `REFUSED_OPEN` if `refused_key` was rejected."""
         wait = min(MAX_OPEN, FIRST_OPEN * 2 ** min(self.openings, 10)) if refused_key is None else REFUSED_OPEN
         return replace(
             self,
@@ -102,12 +88,11 @@ class Breaker:
         )
 
     def closed(self, now: datetime) -> Breaker:
-        """Closed: the endpoint answers, or a person says so."""
         return Breaker(recovered_at=now)
 
 
 def trip_reason(calls: Sequence[CallSample]) -> str | None:
-    """Why the breaker opens after these calls, the latest ones of `WINDOW`; None if it does not."""
+    """Return why these recent calls should open the breaker, or None if they should not."""
     failed, slow = sum(call.failed for call in calls), sum(call.slow and not call.failed for call in calls)
     if failed + slow < max(MIN_BAD_CALLS, BAD_SHARE * len(calls)):
         return None

@@ -1,9 +1,9 @@
-"""The provider's pace: when a next call may go, and what a 429 teaches. Pure: times come in, times go out.
+"""Rate-limit policy: when the next call may start, and what to learn from a 429. Pure functions.
 
-A call is at the provider at some unknown moment between its start here and the end of its answer. So a window of
-`count` calls in `seconds` has room only while the calls under way, and those that ended less than `seconds` ago, are
-fewer than `count`: whatever the network's delays, no window at the provider ever holds more. Only a process that
-is silent for longer than `SLOT_LEASE`, and not dead, can add to that.
+A call reaches the provider at an unknown moment between its start and the end of its response. A window of `count`
+calls in `seconds` therefore has room only while the calls in progress, plus those that ended less than `seconds` ago,
+number fewer than `count`. The provider then never sees more, whatever the network delay. The one exception is a live
+process that stays silent for longer than `PERMIT_LEASE`.
 """
 
 from __future__ import annotations
@@ -17,22 +17,24 @@ from typing import Final, Protocol
 from domain.settings import Rate, Settings
 
 MAX_SPACING: Final = timedelta(milliseconds=5)
-"""Promised times differ by this at least, where the pace allows it: nobody wakes all at once."""
+"""The gap between scheduled permits, so that waiting jobs do not all wake at once. High rates use a smaller one."""
 INITIAL_SAFE_COUNT: Final = 10
-"""Calls in a window that are tried at once where nothing is known of the provider's limit."""
+"""Calls per window that are assumed safe while the provider's limit is unknown."""
 MIN_PROBE_CONCURRENCY: Final = 3
 STALLED_AFTER: Final = timedelta(seconds=20)
 SAFE_CALLS_PER_PROBE: Final = 16
-"""Beyond what is known to be safe, one call may be under way for each 16 known ones, and three always: so many answers
-of 429 a wrong limit can cost at once, and a right one that is high is soon found."""
+"""Above the rate known to be safe, one call may be in progress per 16 safe ones, and at least three.
+
+This bounds the 429s that a wrong limit causes, and still finds a high limit quickly.
+"""
 STABLE_WINDOWS: Final = 12
-"""How many windows a learned limit stands before a higher one is tried."""
+"""How many windows a learned limit is kept before a higher one is tried."""
 MAX_LEARNING_WINDOW_S: Final = 10
-"""Of the windows that are learned for, in seconds: the provider's own."""
+"""The length of the provider's own window."""
 DEFAULT_PAUSE_S: Final = 1.0
-"""How long nothing goes after a 429 that did not say how long, in seconds."""
+"""The pause after a 429 without `Retry-After`."""
 MAX_PAUSE_S: Final = 3600.0
-"""The longest that a `Retry-After` is obeyed, in seconds."""
+"""The longest `Retry-After` that is obeyed."""
 
 
 class Route(StrEnum):
@@ -44,10 +46,10 @@ class Route(StrEnum):
 
 
 class Outcome(StrEnum):
-    """How a call ended, as far as pace and breakers care.
+    """How a call ended, for the limiter and the circuit breakers.
 
-    `busy` is a 429; `failed` may pass by itself; `refused` is the credential's fault; `unknown` says nothing of the
-    provider; anything else is `ok`.
+    `busy` is a 429, `failed` a transient error, and `refused` a rejected API key. `unknown` says nothing about the
+    provider. Any other response is `ok`.
     """
 
     OK = "ok"
@@ -61,29 +63,28 @@ _FIELDS: Final = {Route.UPLOAD: "upload_limit", Route.CREATE: "parse_limit", Rou
 PUBLISHED: Final[dict[Route, Rate]] = {
     route: Settings.model_fields[field].default[0] for route, field in _FIELDS.items()
 }
-"""What the provider publishes for each route, and our settings say by default; for reads it publishes nothing, and this
-is a guess."""
+"""The provider's published limits, which are also the default settings. The read limit is unpublished and a guess."""
 
 ABANDONED_AFTER: Final = {
     Route.UPLOAD: timedelta(seconds=930),
     Route.CREATE: timedelta(seconds=90),
     Route.READ: timedelta(seconds=330),
 }
-"""When a call whose end was never told has ended for certain: the client's deadline, and some."""
+"""After this long a call has certainly ended: the client's deadline plus a margin."""
 PERMIT_LEASE: Final = timedelta(seconds=15)
-"""How long a call counts as under way after its process was last heard of."""
+"""How long a call counts as in progress after its process last renewed the lease."""
 RENEW_INTERVAL_S: Final = 3.0
-"""A fifth of the lease: several renewals may fail before it runs out."""
+"""A fifth of the lease, so that several renewals may fail before it expires."""
 
 
 @dataclass(frozen=True)
 class Limits:
-    """The limits as they are set, several windows at once where there are several.
+    """The rate limits. Each may have several windows.
 
     Args:
-        hourly: over all routes together.
-        in_flight: the most attempts that may be at the provider at once; None is no limit.
-        told: routes whose limit a person has set.
+        hourly: applies to all routes together.
+        in_flight: the maximum number of attempts at the provider at once, or None for no limit.
+        explicit: the routes whose limit was set by an operator instead of by default.
     """
 
     routes: dict[Route, tuple[Rate, ...]]
@@ -93,20 +94,19 @@ class Limits:
 
 
 def configured_limits(settings: Settings) -> Limits:
-    """The limits that the settings say."""
     routes = {route: getattr(settings, field) for route, field in _FIELDS.items()}
     explicit = {route for route, field in _FIELDS.items() if field in settings.model_fields_set}
     return Limits(routes, settings.hourly_limit or (), settings.max_in_flight, frozenset(explicit))
 
 
 class Calls(Protocol):
-    """The calls that a window counts, as far as they are needed.
+    """The calls that count against a window.
 
     Attributes:
-        under_way: how many have started and not ended.
-        stalled: how many of those have for longer than `STALLED_AFTER`.
-        ahead: how many slots were promised before this one and are still to be used.
-        usual: how long a call takes, for the times that are promised; a gate never opens on the strength of it.
+        in_progress: calls that have started and not ended.
+        stalled: those that have been in progress for longer than `STALLED_AFTER`.
+        ahead: unused permits that were scheduled before this one.
+        typical_duration: used only to estimate future times, never to grant a permit.
     """
 
     @property
@@ -122,36 +122,34 @@ class Calls(Protocol):
     def typical_duration(self) -> timedelta: ...
 
     def ended_at(self, rank: int) -> datetime | None:
-        """The end of the call that was the `rank`-th latest to end, from 1; None if there were fewer."""
+        """When the `rank`-th latest call ended, counting from 1, or None if there were fewer calls."""
 
     def scheduled_at(self, rank: int) -> datetime:
-        """The time of the `rank`-th latest of those ahead, from 1."""
+        """When the `rank`-th latest of the permits ahead is due, counting from 1."""
 
 
 @dataclass(frozen=True)
 class Opening:
-    """When a call may go, and what it waits for (empty if for nothing)."""
+    """When a call may start, and the reason for any wait."""
 
     at: datetime
     why: str = ""
 
     def later(self, at: datetime | None, why: str) -> Opening:
-        """The later of the two."""
         return Opening(at, why) if at is not None and at > self.at else self
 
 
 @dataclass(frozen=True)
 class Gate:
-    """Everything that a next call of a route must heed.
+    """Everything that constrains the next call on a route.
 
     Args:
-        calls: those of the route.
-        windows: with the words that explain each.
-        known: so many calls in a window are known to be safe; beyond, few go at once. None: no such rule.
-        hold_until: nothing goes before: the provider said so.
-        broken: nothing goes before: the endpoint's circuit breaker is open.
-        everything: the calls of all routes, for `hourly`.
-        room_in_flight: how many more attempts may be at the provider; None is no limit.
+        windows: each rate with its description.
+        safe_rate: above this rate only a few calls may run at once. None if the configured limit is trusted.
+        paused_until: the end of a pause that the provider requested.
+        breaker_opening: the next probe, if the circuit breaker is open.
+        all_calls: the calls of all routes, for `hourly`.
+        in_flight_remaining: how many more attempts may be at the provider, or None for no limit.
     """
 
     calls: Calls
@@ -165,9 +163,9 @@ class Gate:
 
 
 def opens_at(gate: Gate, now: datetime) -> Opening:
-    """When the next call may go; it may go now if and only if that is not later than `now`.
+    """Return when the next call may start. It may start now if and only if that time is not after `now`.
 
-    A later time is a promise as far as it can be known: calls under way end when they end.
+    A later time is an estimate, because the calls in progress have not ended yet.
     """
     opening = Opening(now).later(gate.paused_until, "the provider requested a pause")
     if gate.breaker_opening is not None:
@@ -193,7 +191,7 @@ def opens_at(gate: Gate, now: datetime) -> Opening:
 
 
 def _window_opens_at(rate: Rate, calls: Calls, now: datetime) -> datetime | None:
-    """When the call that was `count` places before the next one has left the window; None if there was none."""
+    """When the call `rate.count` places before the next one leaves the window, or None if there is no such call."""
     if rate.count <= calls.ahead:
         ended_at: datetime | None = max(now, calls.scheduled_at(rate.count)) + calls.typical_duration
     elif rate.count <= calls.ahead + calls.in_progress:
@@ -204,7 +202,7 @@ def _window_opens_at(rate: Rate, calls: Calls, now: datetime) -> datetime | None
 
 
 def probe_concurrency(safe_rate: Rate) -> int:
-    """How many calls may be under way beyond what is known to be safe."""
+    """How many calls may be in progress above the rate that is known to be safe."""
     return max(MIN_PROBE_CONCURRENCY, safe_rate.count // SAFE_CALLS_PER_PROBE)
 
 
@@ -212,16 +210,15 @@ def _probe_opens_at(gate: Gate, safe_rate: Rate, now: datetime) -> datetime | No
     free_at, concurrency, calls = _window_opens_at(safe_rate, gate.calls, now), probe_concurrency(safe_rate), gate.calls
     if free_at is None or free_at <= now:
         return None
-    # Whoever is here may pass those before it, whose messages are still on their way: else the slowest set the pace.
-    # The windows keep places for them.
-    # Nor do those wait for an answer that may never come: the windows count it for as long as it could.
+    # A caller may overtake permits whose messages have not arrived yet, or the slowest would set the rate. The windows
+    # still reserve room for them. Stalled calls may never end, so they count only against the windows.
     if calls.in_progress - calls.stalled < concurrency:
         return None
     return min(free_at, now + calls.typical_duration * max(1, (calls.ahead + calls.in_progress) // concurrency))
 
 
 def spacing(gate: Gate) -> timedelta:
-    """How far apart promised times are at least: far below what the windows allow."""
+    """The minimum gap between scheduled permits, well below what the windows require."""
     allowed = [timedelta(seconds=rate.seconds) / rate.count / 4 for rate, _ in gate.windows]
     return min([MAX_SPACING, *allowed])
 
@@ -232,18 +229,15 @@ def describe_rate(rate: Rate) -> str:
 
 
 def learning_window_s(windows: Sequence[Rate]) -> int:
-    """The window that a route's limit is learned for, in seconds."""
+    """The window length for which a route's limit is learned."""
     return min(MAX_LEARNING_WINDOW_S, *(rate.seconds for rate in windows)) if windows else MAX_LEARNING_WINDOW_S
 
 
 def is_trusted(route: Route, windows: Sequence[Rate], published: Rate, proven: int, *, explicit: bool) -> bool:
-    """True if the limit in force needs no trying: it is no higher than what the provider publishes.
+    """True if the limit needs no probing, because it does not exceed the published one.
 
-    For the paid call somebody must also have told it, or it must have been reached once: an account may be allowed less
-    than what is published (the free plan is), and a burst of all of it would find out by as many answers of 429.
-
-    Args:
-        told: the limit was set by a person, it is not the default.
+    The create limit must also have been set explicitly, or reached once. Some accounts, such as those on the free plan,
+    get less than the published limit, and a full burst would draw as many 429s.
     """
     if route is Route.CREATE and not explicit and proven < min(rate.count for rate in windows):
         return False
@@ -255,13 +249,12 @@ def is_trusted(route: Route, windows: Sequence[Rate], published: Rate, proven: i
 
 @dataclass(frozen=True)
 class Learned:
-    """What answers have taught about a route.
+    """What the provider's responses have shown about a route's real limit.
 
     Args:
-        ceiling: so many calls a window went through before the last 429; None while there was none.
-        cut_at: when that was.
-        proven: the most calls that went through in a window since, those that were under way then included.
-        window_s: the window, in seconds.
+        ceiling: the calls per window that succeeded before the last 429, or None if there was no 429.
+        cut_at: the time of that 429.
+        proven: the most calls that have succeeded in one window since, including those in progress at the time.
     """
 
     ceiling: int | None
@@ -271,15 +264,14 @@ class Learned:
 
     @classmethod
     def initial(cls, window_s: int) -> Learned:
-        """At the start."""
         return cls(None, None, INITIAL_SAFE_COUNT, window_s)
 
     def reduced_rate(self, now: datetime) -> Rate | None:
-        """The pace that is kept: half after a 429, grown back within a window, then growing; None: as it is set.
+        """The rate to keep after a 429, or None if there was none.
 
-        Where it has grown back to is the most that is known to have gone through in a window; a 429 that comes from too
-        wild a growth says it exactly. Growth doubles with each window, since going too far costs no more answers of 429
-        than going a little too far (`calls_at_once`), and a ceiling that was learned too low is left soon.
+        It starts at half the proven rate, recovers within one window, stays there for `STABLE_WINDOWS`, and then grows
+        exponentially. A large overshoot costs no more 429s than a small one (see `probe_concurrency`), and fast growth
+        soon corrects a ceiling that was learned too low.
         """
         if self.ceiling is None or self.cut_at is None:
             return None
@@ -291,25 +283,25 @@ class Learned:
         return Rate(level + max(1, level // 10) * (2**steps - 1), self.window_s)
 
     def safe_rate(self, *, trusted: bool) -> Rate | None:
-        """What is known to be safe in a window; None if the limit that is set is trusted and was never refused."""
+        """The rate known to be safe, or None if the configured limit is trusted and has never drawn a 429."""
         if self.ceiling is None and trusted:
             return None
         return Rate(max(1, self.proven), self.window_s)
 
     def after_refusal(self, succeeded: int, started_at: datetime, now: datetime) -> Learned:
-        """After a 429 of a call that started at `started_at`; calls that were under way together count as one."""
+        """Learn from a 429 for a call that began at `started_at`. Calls that were in progress together count once."""
         if self.cut_at is not None and started_at <= self.cut_at:
             return self
         ceiling = max(1, succeeded)
         return Learned(ceiling, now, ceiling, self.window_s)
 
     def after_success(self, succeeded: int) -> Learned:
-        """After a call that brought the last window to `went_through` good answers."""
+        """Learn that `succeeded` calls succeeded within one window."""
         return replace(self, proven=max(self.proven, succeeded))
 
 
 def pause_s(retry_after_s: float | None) -> float:
-    """How long nothing goes after a 429, in seconds."""
+    """How long to pause a route after a 429, in seconds."""
     if retry_after_s is None:
         return DEFAULT_PAUSE_S
     return min(max(retry_after_s, 0.0), MAX_PAUSE_S)

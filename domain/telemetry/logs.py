@@ -1,4 +1,4 @@
-"""Logs: JSON lines, or readable ones on a terminal; on standard error, with what is bound to the context."""
+"""Logging to standard error: JSON lines, or readable lines on a terminal."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ _LIBRARY_LEVELS: Final = {
     "httpx": logging.WARNING,
     "httpcore": logging.WARNING,
     "uvicorn": logging.WARNING,
-    # Its failures are raised too, and said once by who catches them.
+    # pika also raises its errors, and the code that catches them logs them once.
     "pika": logging.CRITICAL,
 }
 _PROCESS_CORRELATION_ID: Final = str(uuid4())
-"""The correlation id of what a process does by itself, for no order and no request."""
+"""The correlation id of log lines that belong to no job or request."""
 _LEVELS: Final = {"warn": "warning", "exception": "error"}
-"""Methods that are called otherwise than their level."""
+"""Logger methods whose name differs from their level."""
 
 
 class CorrelationIds(tuple[str, ...]):
-    """The correlation ids of as many lines, which are alike in everything else and are written at once."""
+    """Several correlation ids. The record is written once per id, in a single write."""
 
 
 def _add_context(logger: object, method: str, record: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-    """One step instead of structlog's three: every request writes a line."""
+    """Add context variables, level and timestamp. One processor is faster than structlog's three."""
     record = structlog.contextvars.merge_contextvars(logger, method, record)
     record.setdefault("correlation_id", _PROCESS_CORRELATION_ID)
     record["level"] = _LEVELS.get(method, method)
@@ -53,23 +53,23 @@ def _to_json(record: dict[str, Any], **_: object) -> str:
 
 
 class _LineWriter:
-    """Writes lines. One that can't be written, since its disk is full, stops nobody's work."""
+    """A logger that ignores write errors, so that a full disk does not stop any work."""
 
     def __init__(self, file: TextIO) -> None:
         self._write, self._lock = file.write, threading.Lock()
 
     def msg(self, line: str) -> None:
         with suppress(OSError, ValueError), self._lock:
-            # At once, and as a whole: standard error is flushed after each line.
+            # One write keeps the line whole, because standard error is flushed after each line.
             self._write(line + "\n")
 
     debug = info = warning = error = critical = msg
 
 
 def configure_logs(level: int = logging.INFO) -> None:
-    """Send every log line to standard error in one form, our own by the shortest way: each request writes one."""
+    """Send all logs to standard error in one format. Parsegate's own bypass `logging`, for speed."""
     is_terminal, writer = sys.stderr.isatty(), _LineWriter(sys.stderr)
-    # Rich's tracebacks, which are the default beside rich, show what variables hold: tokens and documents among it.
+    # The default Rich tracebacks show local variables, which include tokens and documents.
     console = structlog.dev.ConsoleRenderer(exception_formatter=structlog.dev.plain_traceback)
     renderers: list[Any] = (
         [console]
@@ -94,7 +94,7 @@ def configure_logs(level: int = logging.INFO) -> None:
 
 
 def _log_thread_exception(args: threading.ExceptHookArgs) -> None:
-    """A thread must not end unseen: Python's own words on standard error are no log line."""
+    """Log a thread's uncaught exception, which Python would otherwise print as plain text."""
     if isinstance(args.exc_value, Exception):
         name = args.thread.name if args.thread is not None else "a thread"
         logging.getLogger(__name__).error("%s ended unexpectedly", name, exc_info=args.exc_value)

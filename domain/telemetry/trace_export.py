@@ -1,4 +1,4 @@
-"""Where spans go: to an OpenTelemetry collector over HTTP, as the `OTEL_` variables say. Needs the extra ``otel``."""
+"""Export spans over OTLP/HTTP, configured by the `OTEL_` variables. Requires the ``otel`` extra."""
 
 from __future__ import annotations
 
@@ -18,28 +18,23 @@ from opentelemetry.sdk.trace.sampling import ALWAYS_ON
 from domain.telemetry.traces import trace_correlation_id
 
 EXPORT_TIMEOUT_S: Final = 2.0
-"""For a collector that is away: a process that ends waits for it once more."""
+"""Kept short, because an exiting process waits this long for an unavailable collector."""
 TIMEOUT_VARIABLES: Final = {"OTEL_EXPORTER_OTLP_TIMEOUT", "OTEL_EXPORTER_OTLP_TRACES_TIMEOUT"}
 
 
 class _CorrelationIdGenerator(RandomIdGenerator):
-    """Gives a new trace the correlation id that is in hand."""
+    """Uses the current correlation id as the trace id."""
 
     def generate_trace_id(self) -> int:
-        """128 bits."""
         correlation_id = trace_correlation_id.get()
-        # Zero is no trace id, and collectors refuse all that comes with it.
+        # Zero is an invalid trace id, and collectors reject the whole batch that contains it.
         return (0 if correlation_id is None else UUID(correlation_id).int) or super().generate_trace_id()
 
 
 def export_spans(component: str) -> Callable[[], None]:
-    """Send every span of this process from now on. `OTEL_SERVICE_NAME` comes before `part`.
-
-    Returns:
-        Sends what is left, for who ends without Python's own `atexit`.
-    """
+    """Start exporting this process's spans. Return a flush function for processes that exit without `atexit`."""
     name = os.environ.get("OTEL_SERVICE_NAME") or f"parsegate-{component}"
-    # A part of all traces is chosen by their ids as if those were random in each bit, which a UUID's are not.
+    # Ratio sampling assumes that every bit of a trace id is random, which is not true of a UUID.
     provider = TracerProvider(
         ALWAYS_ON, Resource.create({"service.name": name}), id_generator=_CorrelationIdGenerator()
     )

@@ -1,7 +1,7 @@
-"""Spans for OpenTelemetry. A trace is all that is done for one order: its id is the order's correlation id.
+"""OpenTelemetry tracing. A trace covers one submission, and its id is the submission's correlation id.
 
-So nothing has to travel with a message, and what an event or the clock brings about hours later is found with the rest.
-Without a collector's address in the environment nothing is recorded.
+Messages therefore carry no trace context, and work that a webhook or the scheduler starts hours later joins the same
+trace. Nothing is recorded unless the environment names a collector.
 """
 
 from __future__ import annotations
@@ -19,24 +19,23 @@ from opentelemetry.trace import ProxyTracerProvider, Span, SpanKind
 from domain.errors import BadSetting
 
 ENDPOINT_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
-"""OpenTelemetry's own names for where a collector is."""
 
 tracer: Final = trace.get_tracer("parsegate")
 trace_correlation_id: Final[ContextVar[str | None]] = ContextVar("in_hand", default=None)
-"""The correlation id that a new trace gets."""
+"""The correlation id to use as the id of a new trace."""
 
 
 def configure_traces(component: str) -> Callable[[], None]:
-    """Send spans to the collector that the environment names, if it names one.
+    """Export spans to the collector named in the environment, if there is one.
 
     Args:
-        part: of Parsegate, such as ``gateway``; `OTEL_SERVICE_NAME` may say otherwise.
+        component: such as ``gateway``. `OTEL_SERVICE_NAME` overrides it.
 
     Returns:
-        Sends what is left. It is called at the end of a process by itself, but not of one that was forked.
+        A function that flushes pending spans. It runs automatically at exit, except in a forked process.
 
     Raises:
-        BadSetting: the extra ``otel`` is not installed.
+        BadSetting: the ``otel`` extra is not installed.
     """
     if not any(os.environ.get(name) for name in ENDPOINT_VARIABLES):
         return lambda: None
@@ -49,7 +48,7 @@ def configure_traces(component: str) -> Callable[[], None]:
 
 
 def is_traced() -> bool:
-    """True if spans go anywhere."""
+    """Return whether spans are being exported."""
     return not isinstance(trace.get_tracer_provider(), ProxyTracerProvider)
 
 
@@ -61,12 +60,7 @@ def begin_span(
     *,
     elapsed_s: float = 0.0,
 ) -> Span:
-    """A span in the trace of an order, within no other one.
-
-    Args:
-        correlation_id: the order's; None: a trace of its own.
-        ago_s: for how many seconds it has been going on.
-    """
+    """Start a root span, backdated by `elapsed_s`, in the trace of `correlation_id`. None starts a new trace."""
     token = trace_correlation_id.set(correlation_id)
     try:
         start_ns = time.time_ns() - int(elapsed_s * 1e9)

@@ -1,7 +1,6 @@
-"""Dead letters: messages that were refused, or failed, each with its reason.
+"""Dead letters: rejected or failed messages and their reasons.
 
-What Parsegate buries itself has the reason in a header of its own. RabbitMQ moves what was handed out too often, or
-what somebody rejected, and says so in the header ``x-death``.
+Parsegate puts the reason in its own header. RabbitMQ uses ``x-death`` when it dead-letters a message itself.
 """
 
 from __future__ import annotations
@@ -27,14 +26,12 @@ from domain.wire.strict_json import parse_json
 
 REASON_HEADER: Final = "x-parsegate-reason"
 DEAD_SUBMISSION: Final = "dead_letter"
-"""The reason of a failed job that stands for an order among the dead letters, which was never taken in."""
+"""The reason code of a failed job that represents a submission dead-lettered before it was accepted."""
 MALFORMED_SUBMISSION: Final = MessageRefused.reason
-"""The same for one that is no order as it stands, and would be refused again."""
+"""The same for an invalid submission, which would be rejected again on replay."""
 MAX_SHOWN_CHARS: Final = 64 * 1024
-"""Characters of a body."""
 MAX_HEADERS: Final = 20
 MAX_HEADER_CHARS: Final = 255
-"""Characters of a header."""
 
 _DEATH_REASONS: Final = {
     "delivery_limit": "the message reached its delivery limit because workers crashed or requeued it",
@@ -42,21 +39,19 @@ _DEATH_REASONS: Final = {
     "expired": "the message expired in its queue",
     "maxlen": "the queue was full",
 }
-"""What RabbitMQ's own words for its reasons mean."""
 _OWNER_FIELDS: Final = ("document_id", "user_id", "tenant", "correlation_id", "callback_url")
 _URL: Final = re.compile(r"[a-z][a-z0-9+.-]{0,30}://[^\"'<>\r\n]+", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
 class DeadLetter:
-    """A message among the dead letters.
+    """A dead-lettered message.
 
     Args:
-        queue: the one that it was for.
-        body: as it came.
-        reason: a word, and what it means.
-        at: when it died, if that is known.
-        headers: the sender's own, as far as they are texts.
+        queue: its original queue.
+        reason: a code followed by an explanation.
+        at: when it was dead-lettered, if known.
+        headers: the sender's string headers.
     """
 
     queue: str
@@ -67,40 +62,40 @@ class DeadLetter:
 
     @property
     def letter_id(self) -> str:
-        """It begins with the queue. A message that lies there twice with the same reason has the same id twice."""
+        """The queue name and a hash. Identical messages with the same reason share an id."""
         digest = sha256(self.reason.encode("utf-8", "replace") + b"\0" + self.body).hexdigest()
         return f"{self.queue}-{digest[:24]}"
 
     @property
     def placeholder_id(self) -> UUID:
-        """The document of a malformed order's failed job. The one that it names stays free for the mended order."""
+        """The document id for a malformed submission's failed job. The original id stays free for a corrected one."""
         return uuid5(NAMESPACE_OID, f"{self.queue} {sha256(self.body).hexdigest()}")
 
     def message(self) -> Message | None:
-        """What it says; None if it would not be let in."""
+        """Return the message, or None if it is invalid."""
         try:
             return validate_message(self.body, self.queue)
         except MessageRefused:
             return None
 
     def redacted_body(self) -> str:
-        """The body for people: URLs without passwords and queries, which may be signatures; cut if it is long."""
+        """Return the body for display, truncated and without URL passwords or queries, which may be signatures."""
         try:
             text = json.dumps(_redact_json(parse_json(self.body)), indent=2, ensure_ascii=False)
         except ValueError:
-            # Some write "/" as "\/" in JSON.
+            # Some JSON encoders escape slashes.
             text = redact_urls(self.body.decode("utf-8", "replace").replace("\\/", "/"))
         return text[:MAX_SHOWN_CHARS]
 
 
 @dataclass(frozen=True)
 class MalformedSubmission:
-    """What can be read of a message to `submit` that is not let in.
+    """The recoverable parts of an invalid `submit` message.
 
     Args:
-        stand_in: an order without a source, for the failed job that tells of it.
-        named: the `document_id` that the message names, if any.
-        words: what is wrong with it.
+        placeholder: a submission without a source, for the failed job that reports the error.
+        document_id: the id given in the message, if any.
+        message: the error description.
     """
 
     placeholder: Submission
@@ -109,7 +104,7 @@ class MalformedSubmission:
 
 
 def read_malformed(letter: DeadLetter, error: MessageRefused) -> MalformedSubmission:
-    """Whose a malformed order is, and who is to be told, by those of its fields that are valid."""
+    """Recover the owner and callback URL of a malformed submission from its valid fields."""
     overrides: dict[str, Any] = {"document_id": letter.placeholder_id, "filename": "malformed submission"}
     fields, valid = _string_fields(letter.body), dict[str, Any]()
     for name in fields.keys() & _OWNER_FIELDS:
@@ -118,7 +113,7 @@ def read_malformed(letter: DeadLetter, error: MessageRefused) -> MalformedSubmis
     document_id = valid.get("document_id")
     valid["correlation_id"] = valid.get("correlation_id") or document_id
     subject = "A submission" if document_id is None else f"The submission for document {document_id}"
-    # A URL in it may be cut before its "@", and then nothing tells its password from a port.
+    # A URL truncated before its "@" makes the password look like a port, so hide whole URLs.
     detail = re.sub(r"://[^']*", "://...", str(error)[:MAX_HEADER_CHARS])
     return MalformedSubmission(
         Submission.model_validate(valid | overrides),
@@ -128,7 +123,7 @@ def read_malformed(letter: DeadLetter, error: MessageRefused) -> MalformedSubmis
 
 
 def _string_fields(body: bytes) -> dict[str, str]:
-    """An order's fields that are plain texts. Read leniently: what `parse_json` refuses has a sender too."""
+    """Return a submission's string fields. Parsing is lenient, so that the sender of invalid JSON is notified too."""
     try:
         fields = json.loads(body.decode("utf-8-sig", "replace"), strict=False)
     except (ValueError, RecursionError):
@@ -142,14 +137,10 @@ def _string_fields(body: bytes) -> dict[str, str]:
 def read_dead_letter(
     queue: str, body: bytes, headers: Mapping[str, Any] | None, timestamp: int | None = None
 ) -> DeadLetter:
-    """A dead letter from what AMQP says of it.
-
-    Args:
-        timestamp: when it was put there, in seconds since 1970.
-    """
+    """Build a dead letter from an AMQP delivery. `timestamp` is the Unix time of its publication, in seconds."""
     headers = headers or {}
     deaths = headers.get("x-death")
-    # The newest comes first. Who buries a message takes these headers off, so that what they say is its last death.
+    # The newest entry is first. Parsegate strips this header when it dead-letters a message, so it is never stale.
     death = deaths[0] if isinstance(deaths, list) and deaths and isinstance(deaths[0], dict) else None
     if death is not None:
         code = str(death.get("reason", "unknown"))
@@ -162,17 +153,13 @@ def read_dead_letter(
 
 
 def string_headers(headers: Mapping[Any, Any]) -> dict[str, str]:
-    """The headers that are short texts, twenty at most. Senders write any, and not all can be written again."""
+    """Return up to `MAX_HEADERS` short string headers. Senders can set values that cannot be published again."""
     pairs = ((name, value) for name, value in headers.items() if isinstance(name, str) and isinstance(value, str))
     return dict(islice((pair for pair in pairs if len(pair[1]) <= MAX_HEADER_CHARS), MAX_HEADERS))
 
 
 def dead_letter_queue(letter_id: str) -> str:
-    """The queue that a dead letter was for.
-
-    Raises:
-        NotFound: it is no id of a dead letter.
-    """
+    """Return the original queue of a dead letter. Raise `NotFound` if the id is malformed."""
     queue = letter_id.rpartition("-")[0]
     if queue not in QUEUES:
         raise NotFound(f"Dead letter {letter_id[:80]!r} not found.")
@@ -180,7 +167,7 @@ def dead_letter_queue(letter_id: str) -> str:
 
 
 def redact_urls(text: str) -> str:
-    """A text whose URLs have no passwords and no queries."""
+    """Mask the password and query of every URL in a text."""
     return _URL.sub(lambda match: redact_url(match[0]), text)
 
 
@@ -188,7 +175,7 @@ def _from_timestamp(timestamp: int) -> datetime | None:
     try:
         return datetime.fromtimestamp(timestamp, UTC)
     except (ValueError, OverflowError, OSError):
-        return None  # a time of somebody else's that no calendar has
+        return None  # out of range
 
 
 def _redact_json(value: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Events that go out, as CloudEvents 1.0 in JSON (cloudevents.io)."""
+"""Outgoing events, in the CloudEvents 1.0 JSON format (cloudevents.io)."""
 
 from __future__ import annotations
 
@@ -159,18 +159,18 @@ EVENT_DATA_TYPES: Final[Mapping[EventType, type]] = {
     EventType.BATCH_COMPLETED: BatchData,
     EventType.ENDPOINT_DISABLED: ReceiverData,
 }
-"""What each event says. Each has a `correlation_id` too."""
+"""The payload type of each event. Every payload also has a `correlation_id`."""
 
 
 def cloud_event(
     event_type: EventType, subject: UUID | str, data: Mapping[str, Any], *, instance: str, now: datetime
 ) -> dict[str, Any]:
-    """One event. About a job or a batch its id stays the same however often it is made.
+    """Build an event. The id of a job or batch event is deterministic, so building it again gives the same id.
 
-    What no order has caused is correlated by the event's own id.
+    An event that no submission caused uses its own id as the correlation id.
 
     Args:
-        subject: a job's or batch's id, or the budget or endpoint that it is about.
+        subject: a job or batch id, or the name of a budget or endpoint.
         data: JSON values.
         instance: this installation's id.
     """
@@ -188,5 +188,4 @@ def cloud_event(
 
 
 def encode_event(event: Mapping[str, Any]) -> str:
-    """The event's body."""
     return json.dumps(event, separators=(",", ":"), ensure_ascii=False)

@@ -1,7 +1,7 @@
 """Message formats for each queue, and their validation.
 
 The format is Dramatiq's plain JSON, so any language can publish a message. Dramatiq runs whichever actor a body names
-and trusts its options, so `admit` accepts only the messages that belong on a queue.
+and trusts its options, so `validate_message` accepts only the messages that belong on a queue.
 """
 
 from __future__ import annotations
@@ -20,18 +20,21 @@ from domain.wire.strict_json import parse_json, write_json
 from domain.wire.webhook_003 import MAX_003_FIELD_CHARS, Status003
 
 MAX_BODY_BYTES: Final = 1024 * 1024
-"""Bytes. Messages carry ids, not documents."""
+"""Messages carry ids, not documents."""
 
 STAGED_003: Final = "staging/{job_id}.003-{event_id}"
-"""Where the result of an "003" event waits in the store for its message: under its job's id, as a deletion expects."""
+"""The store path of a staged "003" result. It starts with the job id so that erasure finds it."""
 SUBMIT_EXCHANGE: Final = "parsegate.submit"
 EVENTS_EXCHANGE: Final = "parsegate.events"
 DELIVERY_LIMIT: Final = 50
-"""How often RabbitMQ hands a message out before it is a dead letter. Every crash of a worker counts against all the
-messages it had prefetched, and every ten minutes of waiting for the database count too: 50 leaves room for both."""
+"""Deliveries before RabbitMQ dead-letters a message.
+
+A worker crash counts against every prefetched message, and so does every ten minutes of waiting for the database; 50
+allows for both.
+"""
 
 UNLIMITED_DELIVERIES: Final = 2**31 - 1
-"""As many deliveries as a limit can say; RabbitMQ 3 knows no word for none."""
+"""The highest possible limit, because RabbitMQ 3 has no value for unlimited."""
 
 
 class MessageRefused(OrderRefused):
@@ -55,9 +58,9 @@ class QueueMessage(BaseModel):
 
 
 MAX_EVENT_FIELD_CHARS: Final = 200
-"""Characters of a text in the provider's event that are passed on: the gateway cuts it, and a message has no more."""
+"""The gateway truncates a webhook's string fields to this length."""
 BodyHash = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{64}$")]
-"""The SHA-256 of an event's body, in hex: the evidence of one that can't be meant."""
+"""The hex SHA-256 of a webhook's body, recorded if the event turns out to be late or invalid."""
 
 
 class EventMessage(JobMessage):
@@ -109,7 +112,7 @@ class DocumentMessage(BaseModel):
 
 @dataclass(frozen=True)
 class ActorSpec:
-    """Which queue an actor listens on and what its messages carry."""
+    """An actor's queue and payload type."""
 
     queue: str
     payload: type[BaseModel]
@@ -137,14 +140,13 @@ QUEUES: Final = ("submit", "budget-check", "parse", "result-ingest", "notify")
 
 @dataclass(frozen=True)
 class Message:
-    """One Dramatiq message.
+    """A Dramatiq message.
 
     Args:
-        actor_name: one of `ACTORS`.
+        actor_name: a key of `ACTORS`.
         kwargs: JSON values.
-        message_id: unique.
-        message_timestamp: milliseconds since 1970, UTC.
-        labels: what people are told of the order that it is about, such as its tenant; nothing reads them.
+        message_timestamp: Unix time in milliseconds.
+        labels: informational headers, such as the tenant. No code depends on them.
     """
 
     actor_name: str
@@ -161,18 +163,18 @@ class Message:
     def for_actor(
         cls, actor_name: str, now: datetime, labels: Mapping[str, str] = _NO_LABELS, /, **ids: UUID
     ) -> Message:
-        """A message that lets an actor look at something now; the clock would, later."""
+        """Build a message that runs an actor now instead of waiting for the scheduler."""
         kwargs = {name: str(value) for name, value in ids.items()}
         return cls(actor_name, kwargs, str(uuid4()), int(now.timestamp() * 1000), labels)
 
     @property
     def headers(self) -> dict[str, str]:
-        """For who looks at a queue: the job, and the labels."""
+        """The job id and labels, for operators who inspect a queue."""
         job_id = self.kwargs.get("job_id")
         return dict(self.labels) if job_id is None else {"job_id": str(job_id), **self.labels}
 
     def encode(self) -> bytes:
-        """The body, which Dramatiq's JSON encoder reads."""
+        """Serialize the message in Dramatiq's JSON format."""
         body = {
             "queue_name": self.queue_name,
             "actor_name": self.actor_name,
@@ -186,16 +188,14 @@ class Message:
 
 
 def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
-    """The message in a body that came from `queue`, with options built anew.
+    """Validate a body delivered by `queue` and return its message. The sender's options are discarded.
 
     Args:
-        body: as it came.
-        queue: the delivering queue; a delay queue (``.DQ``) counts as its own queue, and its delay is not kept:
-            waiting happens in the database.
-        exchange: where it was published to: who may write to `SUBMIT_EXCHANGE` alone may order, and nothing else.
+        queue: a delay queue (``.DQ``) counts as its base queue. The delay is dropped: jobs wait in the database.
+        exchange: the exchange it was published to. `SUBMIT_EXCHANGE` accepts only submissions.
 
     Raises:
-        MessageRefused: with one sentence saying what is wrong.
+        MessageRefused: the message is invalid.
     """
     fields = _decode(body)
     queue = queue.removesuffix(".DQ")
@@ -221,11 +221,7 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
 
 
 def check_payload(spec: ActorSpec, kwargs: object) -> dict[str, Any]:
-    """`kwargs` as JSON values, ids in canonical form.
-
-    Raises:
-        MessageRefused: a field is missing, unknown or malformed.
-    """
+    """Validate `kwargs` and return them as JSON values with canonical ids. Raise `MessageRefused` if invalid."""
     if not isinstance(kwargs, dict):
         raise MessageRefused("kwargs must be an object")
     try:
@@ -243,14 +239,14 @@ def check_payload(spec: ActorSpec, kwargs: object) -> dict[str, Any]:
 
 
 def describe_validation_error(error: ValidationError) -> str:
-    """One sentence about the first thing wrong, without the value, which may be a secret."""
+    """Describe the first error in one sentence. The value is omitted because it may be a secret."""
     first = error.errors(include_url=False, include_context=False, include_input=False)[0]
     location = ".".join(str(part) for part in first["loc"]) or "the body"
     return f"{location}: {first['msg'][0].lower()}{first['msg'][1:]}"
 
 
 def queue_arguments(queue: str) -> dict[str, Any]:
-    """How a queue and its delay queue are declared: quorum, and what is refused or fails too often goes to ``.XQ``."""
+    """Return the arguments of a quorum queue that dead-letters rejected and repeatedly failing messages to ``.XQ``."""
     return {
         "x-queue-type": "quorum",
         "x-delivery-limit": DELIVERY_LIMIT,
@@ -262,18 +258,18 @@ def queue_arguments(queue: str) -> dict[str, Any]:
 
 
 def dead_letter_arguments() -> dict[str, Any]:
-    """How the dead letters of a queue (``.XQ``) are declared.
+    """Return the arguments of a dead-letter queue (``.XQ``).
 
-    To look at one is to take it and give it back, which counts as a delivery. From RabbitMQ 4.0 on, a quorum queue that
-    names no limit deletes what was handed out 20 times.
+    Inspecting a dead letter requeues it, which counts as a delivery. Since RabbitMQ 4.0, a quorum queue without an
+    explicit limit drops a message after 20 deliveries.
     """
     return {"x-queue-type": "quorum", "x-delivery-limit": UNLIMITED_DELIVERIES}
 
 
 def declarations() -> Iterator[tuple[str, dict[str, Any]]]:
-    """Every exchange, queue and binding, as (channel method, arguments), dead letters first.
+    """Yield (channel method, arguments) for every queue, exchange and binding, dead-letter queues first.
 
-    Dead letters are never deleted silently, so ``.XQ`` has no time to live.
+    ``.XQ`` has no TTL, because dead letters are never deleted silently.
     """
     for queue in QUEUES:
         yield "queue_declare", {"queue": f"{queue}.XQ", "durable": True, "arguments": dead_letter_arguments()}

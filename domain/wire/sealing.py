@@ -1,7 +1,4 @@
-"""What only we may read while others keep it, or a copy of the database: sealed with a key derived from our own.
-
-NaCl's secret box: XSalsa20 and Poly1305.
-"""
+"""Encrypt values kept in the database or by third parties, with NaCl's SecretBox (XSalsa20 and Poly1305)."""
 
 from __future__ import annotations
 
@@ -17,18 +14,14 @@ from domain.errors import BadSetting
 from domain.wire.signatures import derive_key
 
 DEFAULT_PURPOSE: Final = "parsegate-seal"
-"""The purpose of a seal unless another is named: secrets of others, at rest."""
+"""The purpose for third-party secrets at rest."""
 
 
 def seal(secret_keys: Sequence[bytes], value: Any, purpose: str = DEFAULT_PURPOSE) -> str:
-    """A JSON value as text that only an installation with this key can read.
-
-    Args:
-        secret_keys: newest first; the newest seals.
-        purpose: what was sealed for one is not opened for another.
+    """Encrypt a JSON value with the first (newest) key. It can be decrypted only with the same `purpose`.
 
     Raises:
-        BadSetting: there is none.
+        BadSetting: there is no key.
     """
     if not secret_keys:
         raise BadSetting("PARSEGATE_SECRET_KEY is not set, and it is required to encrypt stored secrets")
@@ -37,11 +30,7 @@ def seal(secret_keys: Sequence[bytes], value: Any, purpose: str = DEFAULT_PURPOS
 
 
 def unseal(secret_keys: Sequence[bytes], sealed: str, purpose: str = DEFAULT_PURPOSE) -> Any:
-    """The value again.
-
-    Raises:
-        BadSetting: no key in force opens it.
-    """
+    """Decrypt a sealed value. Raise `BadSetting` if none of the keys decrypts it."""
     for key in secret_keys:
         try:
             return json.loads(_box(key, purpose).decrypt(b64decode(sealed)))

@@ -1,4 +1,4 @@
-"""Signatures in and out, and the secrets behind them. Everything is checked over the raw bytes, in constant time."""
+"""Sign and verify webhooks, and derive their secrets. Signatures cover the raw bytes; comparison is constant-time."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from nacl.signing import SigningKey
 from domain.errors import ParsegateError
 
 EVENT_ROUTE: Final = "/webhooks/llamaparse/{job_id}"
-"""Where the provider sends a job's events."""
+"""The route to which the provider sends a job's webhooks."""
 LC_SIGNATURE_PATTERN: Final = "sha256=[0-9a-f]{64}"
 HEX_SIGNATURE_PATTERN: Final = "[0-9a-f]{64}"
 _LC_SIGNATURE: Final = re.compile(LC_SIGNATURE_PATTERN.encode())
@@ -26,7 +26,7 @@ class BadSignature(ParsegateError):
     """The webhook's signature is missing or invalid. The message does not reveal which check failed.
 
     Args:
-        fault: what is wrong, for our own record: ``signature_missing``, ``_doubled``, ``_malformed`` or ``_wrong``.
+        fault: an internal code: ``signature_missing``, ``_doubled``, ``_malformed`` or ``_wrong``.
     """
 
     reason = "bad_signature"
@@ -37,77 +37,61 @@ class BadSignature(ParsegateError):
 
 
 def job_secret(secret_key: bytes, job_id: str) -> str:
-    """A job's own webhook secret: ``BLAKE2b-256(key, "parsegate-webhook:" + job_id)``, 64 lower-case hex digits.
+    """Derive a job's webhook secret: ``BLAKE2b-256(key, "parsegate-webhook:" + job_id)`` in lower-case hex.
 
-    Derived, so that no look-up is needed, and a leaked one opens one job.
+    Verification needs no database lookup, and a leaked secret affects only one job.
 
     Args:
         secret_key: 32 bytes.
-        job_id: the job's UUID in its canonical lower-case form.
+        job_id: the job's UUID in canonical lower-case form.
     """
     return derive_key(secret_key, f"parsegate-webhook:{job_id}").hex()
 
 
 def derive_key(secret_key: bytes, purpose: str) -> bytes:
-    """A key for one purpose alone: ``BLAKE2b-256(key, purpose)``, 32 bytes."""
-    # Python's own: the same as libsodium's, without the way through its bindings, which costs eight times as much.
+    """Derive a 32-byte key for one purpose: ``BLAKE2b-256(key, purpose)``."""
+    # hashlib gives the same result as libsodium, whose bindings are eight times slower.
     return blake2b(purpose.encode(), key=secret_key, digest_size=32).digest()
 
 
 def lc_signature(secret: str, body: bytes) -> str:
-    """The value of ``LC-Signature`` for a raw body: HMAC-SHA256 keyed with the secret's characters."""
+    """Return the ``LC-Signature`` value for a raw body: HMAC-SHA256 keyed with the secret's characters."""
     return "sha256=" + hmac.digest(secret.encode(), body, "sha256").hex()
 
 
 def verify_lc(secret_keys: Sequence[bytes], job_id: str, headers: Sequence[bytes], body: bytes) -> None:
-    """Check the provider's signature on an event.
+    """Verify the provider's signature on a webhook, or raise `BadSignature`.
 
     Args:
-        secret_keys: every key in force, newest first.
-        job_id: the job in the route, canonical.
-        headers: every ``LC-Signature`` header that came; there must be exactly one.
-        body: the raw bytes.
-
-    Raises:
-        BadSignature: whatever the fault.
+        secret_keys: all active keys, newest first.
+        job_id: the canonical job id from the route.
+        headers: all ``LC-Signature`` values received. There must be exactly one.
     """
     _verify(headers, _LC_SIGNATURE, [lc_signature(job_secret(key, job_id), body) for key in secret_keys])
 
 
 def signature_003(secret: str, body: bytes) -> str:
-    """The value of ``X-Webhook-Signature`` for a raw body: HMAC-SHA256 keyed with the secret, in hex."""
+    """Return the ``X-Webhook-Signature`` value for a raw body: HMAC-SHA256 in hex."""
     return hmac.new(secret.encode(), body, sha256).hexdigest()
 
 
 def verify_003(secrets: Sequence[str], headers: Sequence[bytes], body: bytes) -> None:
-    """Check the signature of an event of the "003" pipeline.
+    """Verify the signature on a "003" webhook, or raise `BadSignature`.
 
     Args:
-        secrets: every secret in force, newest first; without one nothing is right.
-        headers: every ``X-Webhook-Signature`` header that came; there must be exactly one.
-        body: the raw bytes.
-
-    Raises:
-        BadSignature: whatever the fault.
+        secrets: all active secrets, newest first. If empty, every signature is rejected.
+        headers: all ``X-Webhook-Signature`` values received. There must be exactly one.
     """
     _verify(headers, _HEX_SIGNATURE, [signature_003(secret, body) for secret in secrets])
 
 
 def check_lc_format(headers: Sequence[bytes]) -> None:
-    """Refuse what can't verify whatever the body is, before a byte of it is read.
-
-    Raises:
-        BadSignature: there is not exactly one ``LC-Signature``, or it has not the form.
-    """
+    """Raise `BadSignature` unless there is exactly one well-formed ``LC-Signature``. Call before reading the body."""
     _check_format(headers, _LC_SIGNATURE)
 
 
 def check_003_format(headers: Sequence[bytes]) -> None:
-    """As `check_lc_form`, for ``X-Webhook-Signature``.
-
-    Raises:
-        BadSignature: see there.
-    """
+    """Like `check_lc_format`, for ``X-Webhook-Signature``."""
     _check_format(headers, _HEX_SIGNATURE)
 
 
@@ -120,11 +104,7 @@ def _check_format(headers: Sequence[bytes], pattern: re.Pattern[bytes]) -> None:
 
 
 def _verify(headers: Sequence[bytes], pattern: re.Pattern[bytes], expected: Sequence[str]) -> None:
-    """Compare the one header with each signature that would be right, in the same time whichever it is, if any.
-
-    Raises:
-        BadSignature: there is not exactly one, it has not the form, or it is none of those.
-    """
+    """Compare the header with every expected signature, so that timing does not reveal which one matched."""
     _check_format(headers, pattern)
     is_valid = False
     for signature in expected:
@@ -136,13 +116,13 @@ def _verify(headers: Sequence[bytes], pattern: re.Pattern[bytes], expected: Sequ
 def standard_webhook_headers(
     secret_keys: Sequence[bytes], tenant: str, message_id: str, now: datetime, body: bytes
 ) -> dict[str, str]:
-    """The headers of an outgoing event (standardwebhooks.com): HMAC (`v1`) and Ed25519 (`v1a`), by every key in force.
+    """Return the Standard Webhooks headers for an outgoing event: HMAC (`v1`) and Ed25519 (`v1a`) for each key.
 
     Args:
-        secret_keys: newest first.
-        tenant: whose event it is: its HMAC secret opens no other tenant's receiver.
-        message_id: stable over repeated deliveries.
-        now: the moment of sending; receivers refuse what is older than five minutes.
+        secret_keys: all active keys, newest first.
+        tenant: the event's tenant. Each has its own HMAC secret.
+        message_id: the same for every delivery of the event.
+        now: the send time. Receivers reject events older than five minutes.
     """
     timestamp = str(int(now.timestamp()))
     signed = f"{message_id}.{timestamp}.".encode() + body
@@ -159,12 +139,12 @@ def standard_webhook_headers(
 
 
 def callback_secret(secret_key: bytes, tenant: str) -> str:
-    """What a tenant's receiver checks `v1` signatures with, as Standard Webhooks writes it: ``whsec_<base64>``."""
+    """Return the secret that verifies a tenant's `v1` signatures, as ``whsec_<base64>``."""
     return "whsec_" + b64encode(_callback_key(secret_key, tenant)).decode()
 
 
 def event_public_key(secret_key: bytes) -> str:
-    """What anybody checks `v1a` signatures with, as Standard Webhooks writes it: ``whpk_<base64>``."""
+    """Return the public key that verifies `v1a` signatures, as ``whpk_<base64>``."""
     return "whpk_" + b64encode(bytes(event_signing_key(secret_key).verify_key)).decode()
 
 
@@ -173,5 +153,5 @@ def _callback_key(secret_key: bytes, tenant: str) -> bytes:
 
 
 def event_signing_key(secret_key: bytes) -> SigningKey:
-    """The Ed25519 key that signs what Parsegate sends, derived from the secret key."""
+    """Derive the Ed25519 key that signs outgoing events."""
     return SigningKey(derive_key(secret_key, "parsegate-ed25519:events"))

@@ -1,4 +1,4 @@
-"""JSON only as every reader understands it: what another one, or the database, would choke on is not let in."""
+"""Strict JSON: rejects values that other parsers or the database would fail on or read differently."""
 
 from __future__ import annotations
 
@@ -10,24 +10,23 @@ from typing import Any, Final, NoReturn
 from pydantic_core import to_json
 
 MAX_DEPTH: Final = 64
-"""How deep JSON may be nested."""
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 INT64_RANGE: Final = range(-(2**63), 2**63)
-"""Whole numbers that 64 bits hold; larger ones are rounded by most readers."""
+"""Most parsers round larger integers."""
 
 
 class NotFinite(ValueError):
-    """JSON with a number in it that is NaN, not finite, or too large."""
+    """The JSON contains NaN, infinity or a number that is too large."""
 
 
 def parse_json(body: bytes | str) -> Any:
-    """A JSON value that can be stored and passed on.
+    """Parse JSON that is safe to store and forward.
 
-    No NaN, no infinity, no whole number beyond 64 bits, no NUL, no half of a surrogate pair, at most 64 levels, no name
-    twice in an object (readers differ in which they take), and no other encoding than UTF-8, without a byte order mark.
+    Rejects NaN, infinity, integers beyond 64 bits, NUL, unpaired surrogates, more than 64 levels of nesting, duplicate
+    keys (parsers disagree on which wins), a byte order mark, and encodings other than UTF-8.
 
     Raises:
-        ValueError: it is not JSON, or is such; in one sentence.
+        ValueError: the body is not JSON or breaks one of these rules.
     """
     try:
         # `json.loads` would guess the encoding of bytes.
@@ -39,18 +38,14 @@ def parse_json(body: bytes | str) -> Any:
         raise ValueError("it is not valid UTF-8") from None
     except json.JSONDecodeError as error:
         raise ValueError(f"it is not valid JSON: {error.msg} at character {error.pos}") from None
-    # Only an escape can bring in what UTF-8 has not, and each level has a bracket: most need no second look.
+    # Skip the slow check when possible: in valid UTF-8, NUL and surrogates need an escape, and each level a bracket.
     if "\\u" in text or (text is body and _SURROGATE.search(text)) or text.count("{") + text.count("[") >= MAX_DEPTH:
         _check_tree(value)
     return value
 
 
 def check_text(text: str) -> None:
-    """Refuse what a database can't store or no encoding can carry.
-
-    Raises:
-        ValueError: in one sentence.
-    """
+    """Raise `ValueError` if the text cannot be stored in a database or encoded as UTF-8."""
     if "\0" in text:
         raise ValueError("it contains a NUL character")
     if _SURROGATE.search(text):
@@ -90,7 +85,7 @@ def _parse_float(text: str) -> float:
 
 
 def _parse_int(text: str) -> int:
-    # No 64 bits have more than 19 digits; Python reads no number of more than some thousands.
+    # Check the length first: 64 bits have at most 19 digits, and `int` raises on thousands of digits.
     if len(text) > 20 or int(text) not in INT64_RANGE:
         raise NotFinite("it contains a number that is too large")
     return int(text)
@@ -106,13 +101,9 @@ _DECODER: Final = json.JSONDecoder(
 
 
 def write_json(value: Any) -> bytes:
-    """JSON without spaces; what JSON has no form for is written as Python shows it.
-
-    Raises:
-        ValueError: it holds itself, or is nested without end.
-    """
+    """Serialize to compact JSON, using `repr` for unsupported types. Raise `ValueError` on a circular reference."""
     try:
         return to_json(value, fallback=repr)
     except ValueError:
-        # Half of a surrogate pair, and bytes that are no text: an escape can say them.
+        # Unlike pydantic, `json` can escape unpaired surrogates and non-UTF-8 bytes.
         return json.dumps(value, separators=(",", ":"), default=repr).encode()

@@ -1,6 +1,6 @@
-"""Events of the older "003" pipeline: their forms, and what they carry.
+"""Parse webhooks of the legacy "003" pipeline.
 
-They are signed with one secret for all jobs, so only what is inside the signed body binds an event to a job.
+One secret signs the events of all jobs, so only the signed body ties an event to a job.
 """
 
 from __future__ import annotations
@@ -48,13 +48,11 @@ class Malformed003(OrderRefused):
 
 @dataclass(frozen=True)
 class Event003:
-    """An event.
+    """A parsed "003" webhook.
 
     Args:
-        job_id: the job that the signed body names; None if it names none.
-        parse_job_id: the parser's own id of its job.
-        result: what came out, if the event carries it.
-        error: why it failed, if it says so.
+        job_id: the job named in the signed body, if any.
+        parse_job_id: the parser's own job id.
     """
 
     status: Status003
@@ -66,10 +64,10 @@ class Event003:
 
 
 def parse_003(body: bytes) -> Event003:
-    """The event in a body: a JSON object, or a JSON string that holds one.
+    """Parse a body that is a JSON object, or a JSON string that contains one.
 
     Raises:
-        Malformed003: it is none, or an artifact is not what its `sha256` and `bytes` say.
+        Malformed003: the body is invalid, or an artifact does not match its `sha256` and `bytes`.
     """
     try:
         payload = parse_json(body)
@@ -94,7 +92,7 @@ def parse_003(body: bytes) -> Event003:
 
 
 def _non_empty(result: ParsedDocument | None) -> ParsedDocument | None:
-    """A result without any text is none: the provider is asked for what was paid."""
+    """Treat a result without text as missing, so that the paid result is fetched from the provider."""
     is_empty = result is None or not any(page.markdown or page.text for page in result.pages)
     return None if is_empty else result
 
@@ -113,7 +111,7 @@ def _parse_uuid(payload: Mapping[str, Any], name: str) -> UUID | None:
 
 
 def _parse_result(payload: Mapping[str, Any]) -> ParsedDocument | None:
-    """The result in any of the forms that there were: artifacts, an object, a list of pages, or at the top."""
+    """Parse any of the known result formats: artifacts, an object, a list of pages, or top-level fields."""
     if payload.get("artifacts") is not None:
         return _parse_artifacts(payload["artifacts"])
     result = payload["result"] if payload.get("result") is not None else payload

@@ -1,1 +1,1 @@
-"""The dashboard: pages for people, beside the interface for programs."""
+"""The web dashboard."""

@@ -1,4 +1,4 @@
-"""What the pages share: the frame around them, what they are looked at with, and where they lead."""
+"""The base class and helpers shared by dashboard pages."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from models.admin.tokens import Bearer, Scope
 from models.money import drifts
 
 NO_OPERATIONS: Final[Mapping[str, Operation]] = {}
-"""Pages are for people: ``/openapi.json`` does not describe them."""
+"""Dashboard pages are not described in ``/openapi.json``."""
 PageLoader = Callable[[Viewer, Formatter], Mapping[str, Any]]
 
 
 class Page:
-    """A page with the frame around it."""
+    """A page rendered inside the common layout."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
     operations = NO_OPERATIONS
@@ -41,12 +41,7 @@ class Page:
         *,
         form_error: str | None = None,
     ) -> None:
-        """Answer with a page.
-
-        Args:
-            look: finds what is on it; it may block.
-            fault: a sentence about a form that can't be accepted.
-        """
+        """Respond with a page. `load` returns its template context and may block. A `form_error` makes it a 422."""
         bearer = bearer_of(req)
 
         def load_all() -> tuple[Mapping[str, Any], int, str]:
@@ -71,11 +66,11 @@ NOTICES: Final[Mapping[str, str]] = {
     "replayed": "Message replayed.",
     "dropped": "Message dropped.",
 }
-"""What a page says after something was done, by the word in its address."""
+"""Confirmation messages, keyed by the `done` query parameter."""
 
 
 def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, object]:
-    """What stands around every page."""
+    """Return the template context of the common layout."""
     bearer: Bearer = bearer_of(req)
     return {
         "path": req.path,
@@ -87,12 +82,11 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
 
 
 def redirect(resp: falcon.asgi.Response, location: str) -> None:
-    """Answer with another page, which the browser then asks for."""
     resp.status = falcon.HTTP_303
     resp.set_header("Location", location)
 
 
 def single_param(req: falcon.asgi.Request, name: str) -> str | None:
-    """A parameter of the query that comes once and says something; None otherwise."""
+    """Return a query parameter, or None if it is missing, empty or repeated."""
     value = req.params.get(name)
     return value or None if isinstance(value, str) else None

@@ -1,4 +1,4 @@
-"""Pages out of templates: everything in them is escaped, nothing in them is undefined, and no script is inline."""
+"""Template rendering, with autoescaping, errors for undefined variables, and a strict content security policy."""
 
 from __future__ import annotations
 
@@ -26,19 +26,14 @@ HEADERS: Final[Mapping[str, str]] = {
             "base-uri 'none'",
         )
     ),
-    # Without it a browser sends our own forms as if they came from nowhere (Fetch, "append a request Origin header").
+    # With `no-referrer`, browsers send our own forms with a null Origin (Fetch, "append a request Origin header").
     "Referrer-Policy": "same-origin",
 }
 
 
 @dataclass(frozen=True)
 class NavigationEntry:
-    """A place in the navigation.
-
-    Args:
-        badge: the name of a figure that stands beside it, if there is something to count.
-        for_admin: others are not led there.
-    """
+    """A navigation link. `badge` names a count to show beside it."""
 
     title: str
     path: str
@@ -54,7 +49,6 @@ NAVIGATION: Final = (
     NavigationEntry("Dead letters", "/dashboard/dead-letters", admin_only=True),
     NavigationEntry("Webhooks", "/dashboard/webhooks", admin_only=True),
 )
-"""What the navigation leads to, in the order of the navigation."""
 
 _TEMPLATES: Final = Environment(
     loader=FileSystemLoader(Path(__file__).parent / "templates"),
@@ -68,22 +62,15 @@ _TEMPLATES.globals.update(asset=asset_url, navigation=NAVIGATION)
 
 
 def render(name: str, **context: Any) -> str:
-    """A template, filled in.
-
-    Raises:
-        UndefinedError: it wants something that was not said.
-    """
     return _TEMPLATES.get_template(name).render(context)
 
 
 def send_html(resp: falcon.asgi.Response, text: str, status: int = 200) -> None:
-    """Answer with a page, or a part of one."""
     resp.status = status
     resp.content_type, resp.text, resp.data, resp.stream = falcon.MEDIA_HTML, text, None, None
     resp.set_headers(dict(HEADERS))
 
 
 def send_error_page(resp: falcon.asgi.Response, status: int, sentence: str, correlation_id: str) -> None:
-    """Answer with a page that says what is wrong."""
     title = HTTPStatus(status).phrase
     send_html(resp, render("error.html", title=title, sentence=sentence, correlation_id=correlation_id), status)

@@ -1,4 +1,4 @@
-"""The pages about documents: the list with its search, one job's story, and what may be done there."""
+"""The job list, the job detail page, and their actions."""
 
 from __future__ import annotations
 
@@ -46,18 +46,12 @@ from models.storage.completeness import completeness_by_job, completeness_of
 from models.tables import Job
 
 PAGE_SIZE: Final = 50
-"""Jobs on a page of the list."""
 JOBS_PATH: Final = "/dashboard/jobs"
 
 
 @dataclass(frozen=True)
 class JobView:
-    """A job in the list.
-
-    Args:
-        says: why it waits, or how it failed; None if there is nothing to say.
-        warnings: what its result lacks.
-    """
+    """A job formatted for display. `message` says why it is waiting or why it failed."""
 
     job_id: UUID
     filename: str
@@ -73,7 +67,6 @@ class JobView:
 
     @classmethod
     def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness) -> JobView:
-        """A job as it is shown."""
         page_count = job.parsed_pages if job.parsed_pages is not None else job.pages
         is_estimate = job.parsed_pages is None and job.pages_guessed
         return cls(
@@ -104,16 +97,11 @@ class JobsPage(Page):
         self._uploads = UploadReceiver(dependencies.store, dependencies.pool, limit, fields)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Jobs, newest first, as they were searched for."""
+        """List the jobs that match the search, newest first."""
         await self._list(req, resp)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Order the file of the form, and show its job.
-
-        Raises:
-            Problem: 400, 403 the form belongs to another session, 415.
-            StoreUnavailable: it can't be taken now.
-        """
+        """Submit the uploaded file and redirect to its job."""
         try:
             async with self._uploads.receive(req) as upload:
                 keys = upload.fields.pop(FORM_KEY, [])
@@ -156,7 +144,7 @@ class JobsPage(Page):
                 else None,
                 "is_later": after is not None,
                 "said": filters,
-                "new_id": uuid4(),  # a form that is sent twice orders once
+                "new_id": uuid4(),  # a form that is sent twice creates one job
                 "states": list(JobState),
                 "tiers": list(TIERS),
                 "whose": viewer.description,
@@ -164,7 +152,7 @@ class JobsPage(Page):
                 "may_order": viewer.bearer.has_scope(Scope.SUBMIT),
             }
 
-        # A text is looked for in every name: a few who do that must not keep the others waiting.
+        # Text search scans every filename. Limit concurrent searches so that they do not block other requests.
         async with self._searches if filters["q"] else nullcontext():
             await self._render_page(req, resp, "jobs.html", load, form_error=form_error)
 
@@ -173,12 +161,7 @@ class JobPage(Page):
     """``GET /dashboard/jobs/{job_id}``."""
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        """A job's whole story.
-
-        Raises:
-            NotFound: there is none that the session sees.
-            Problem: 410, it was deleted.
-        """
+        """Show a job's details and timeline."""
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             job = visible_job(job_id, viewer.bearer)
@@ -208,11 +191,6 @@ class CancelJobAction(Page):
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        """Cancel a job, as ``POST /v1/documents/{job_id}/cancel`` does.
-
-        Raises:
-            NotFound, Problem, OrderConflict: as there.
-        """
         await read_form(req, current_session(req))
         await run_in(self._dependencies.pool, JobCancel(self._dependencies).cancel, job_id, bearer_of(req))
         redirect(resp, f"{JOBS_PATH}/{job_id}?done=cancelled")
@@ -224,17 +202,12 @@ class RetryJobAction(Page):
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        """Order the document of a job again, as ``POST /v1/documents/{job_id}/retry`` does.
-
-        Raises:
-            NotFound, Problem, OrderConflict: as there.
-        """
         await read_form(req, current_session(req))
         job = await JobRetry(self._dependencies).retry(job_id, bearer_of(req))
         redirect(resp, f"{JOBS_PATH}/{job.job_id}?done=retried")
 
 
 class JobResult(Result):
-    """``GET /dashboard/jobs/{job_id}/result``: the same as on ``/v1``, for who has logged in."""
+    """``GET /dashboard/jobs/{job_id}/result``: the ``/v1`` result, authenticated by the session."""
 
     operations = NO_OPERATIONS

@@ -1,7 +1,4 @@
-"""What the page about money says: today's budgets, spending by hour and by tenant, and bills that nobody explained.
-
-Plain values, ready to be read: the template only puts them in their places.
-"""
+"""Display data for the money page: today's budgets, spending by hour and tenant, and open discrepancies."""
 
 from __future__ import annotations
 
@@ -42,7 +39,7 @@ DRIFT_LABELS: Final[Mapping[DriftKind, str]] = {
 
 @dataclass(frozen=True)
 class Amount:
-    """Money, for people."""
+    """An amount formatted in both units."""
 
     usd: str
     credits: str
@@ -50,19 +47,15 @@ class Amount:
 
 @dataclass(frozen=True)
 class BudgetView:
-    """A budget in its current window.
+    """A budget's current window, formatted for display.
 
     Args:
-        name: whose it is and how long its window lasts.
-        limit: None is unlimited.
-        free: None is unlimited.
-        extra: what is granted on top, and until when; None is nothing.
-        spent_percent, held_percent: widths of a bar that ends at 100; None where nothing limits it.
+        limit, remaining, percent: None if the budget is unlimited.
+        extra: the temporary increase and its end, if any.
+        spent_percent, reserved_percent: segment widths of a bar that ends at 100; None if unlimited.
         thresholds: the marks on that bar, in percent.
-        percent: how much of the limit is spent or held, in words; None where nothing limits it.
-        level: ``calm``, ``near`` from the last threshold below 100 on, ``full``.
-        alert: a sentence about the highest threshold that was reached, or None.
-        forecast: what is to be expected, in a sentence or two.
+        level: ``calm``, ``near`` (from the last threshold below 100) or ``full``.
+        alert: a message about the highest threshold reached, if any.
     """
 
     name: str
@@ -83,13 +76,7 @@ class BudgetView:
 
 @dataclass(frozen=True)
 class HourView:
-    """What was settled in an hour of today.
-
-    Args:
-        label: when it begins, by the clock of the budget's zone; with the zone's name where the hour comes twice.
-        usd: dollars, for the chart.
-        is_ahead: it has not begun.
-    """
+    """One hour's settled spending. `label` is its local start time, with the zone name if the hour repeats."""
 
     label: str
     amount: Amount
@@ -99,7 +86,7 @@ class HourView:
 
 @dataclass(frozen=True)
 class TenantView:
-    """What was settled today for a tenant; `percent` is its share of what is shown."""
+    """A tenant's settled spending today. `percent` is its share of the visible total."""
 
     name: str
     amount: Amount
@@ -108,7 +95,7 @@ class TenantView:
 
 @dataclass(frozen=True)
 class DriftView:
-    """A bill that is not what was priced."""
+    """A billing discrepancy formatted for display."""
 
     drift_id: int
     kind: str
@@ -126,16 +113,12 @@ class DriftView:
 
 @dataclass(frozen=True)
 class MoneyOverview:
-    """Everything on the page.
+    """The content of the money page.
 
     Args:
-        day: its date, its bounds and its zone, in words.
-        whose: whose money is shown.
-        is_simulated: the provider is the simulator, and nobody pays this money.
-        no_daily: nothing real is sent, since there is no daily budget.
-        others: how many tenants there are beyond those that are shown, and what was settled for them; or None.
-        open_drifts: how many there are, of which at most `MOST_DRIFTS` are shown.
-        may_explain: the reader may put a word on them.
+        audience: the tenants or user whose spending is shown.
+        others: the number of tenants beyond those shown and their total, if any.
+        open_drifts: the total count; at most `MAX_DRIFTS` are listed.
     """
 
     day: str
@@ -156,36 +139,33 @@ class MoneyOverview:
 
 @dataclass(frozen=True)
 class Viewer:
-    """Whose things somebody sees: an admin everybody's, a token bound to a user that user's, others their tenant's."""
+    """What a session can see: everything for an admin, one user's data for a user-bound token, else its tenant's."""
 
     bearer: Bearer
 
     @property
     def is_admin(self) -> bool:
-        """True for who sees everything, and may act."""
         return self.bearer.has_scope(Scope.ADMIN)
 
     @property
     def user_id(self) -> UUID | None:
-        """The one user whose things these are."""
+        """The user to filter by, if any."""
         return None if self.is_admin else self.bearer.user_id
 
     @property
     def description(self) -> str:
-        """For people."""
         if self.is_admin:
             return "all tenants"
         return f"tenant {self.bearer.tenant}" if self.user_id is None else f"user {self.user_id}"
 
     def can_see(self, balance: Balance) -> bool:
-        """True for a budget that is shown."""
         hidden = () if self.user_id is None else (BudgetScope.GLOBAL, BudgetScope.TENANT)
         return balance.key.scope not in hidden and can_see_budget(self.bearer, balance)
 
 
 @dataclass(frozen=True)
 class Formatter:
-    """How money and times are written."""
+    """Formats amounts and times for display."""
 
     zone: ZoneInfo
     usd_per_credit: Decimal
@@ -193,30 +173,24 @@ class Formatter:
 
     @classmethod
     def at(cls, now: datetime, settings: Settings) -> Formatter:
-        """For what is looked at now."""
         return cls(settings.budget_timezone, settings.prices_at(now).usd_per_credit, now)
 
     def amount(self, millicredits: int) -> Amount:
-        """In dollars and credits."""
         return Amount(format_usd(to_usd(millicredits, self.usd_per_credit)), format_credits_with_unit(millicredits))
 
     def time(self, moment: datetime) -> str:
-        """A moment by the zone's clock: the hour today, else with its date."""
+        """Format a local time, with the date unless it is today."""
         local = moment.astimezone(self.zone)
         is_today = local.date() == self.now.astimezone(self.zone).date()
         return f"{local:%H:%M %Z}" if is_today else f"{local:%Y-%m-%d %H:%M %Z}"
 
     def precise_time(self, moment: datetime) -> str:
-        """A moment by the zone's clock, to the thousandth of a second."""
+        """Format a local date and time with milliseconds."""
         return moment.astimezone(self.zone).isoformat(" ", "milliseconds")[:23]
 
 
 def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOverview:
-    """What the page says to somebody at a moment.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Load the money page's content as visible to a token."""
     viewer, zone = Viewer(bearer), settings.budget_timezone
     formatter, day = Formatter.at(now, settings), window_at(Period.DAY, now, zone)
     all_balances = list_balances(now, zone)
@@ -247,7 +221,7 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
 
 
 def describe_day(day: Window, zone: ZoneInfo) -> str:
-    """When a day begins and ends, and how long it is if the clocks change."""
+    """Describe a day's start and end, and its length if the clocks change."""
     begins, ends = day.starts_at.astimezone(zone), day.ends_at.astimezone(zone)
     length = day.ends_at - day.starts_at
     change = "" if length == timedelta(hours=24) else f", {length / timedelta(hours=1):g} hours due to a clock change"
@@ -255,7 +229,6 @@ def describe_day(day: Window, zone: ZoneInfo) -> str:
 
 
 def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int], formatter: Formatter) -> BudgetView:
-    """A budget as it is shown."""
     used, limit = balance.spent + balance.reserved, balance.limit
     crossed = [] if not limit else reached_thresholds(thresholds, used, limit)
     is_full = limit is not None and used >= limit
@@ -284,13 +257,13 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
 
 
 def _budget_title(balance: Balance) -> str:
-    """A name of somebody else's choice is not changed."""
+    """Upper-case only the first letter, so that a tenant or token name keeps its case."""
     description = balance.key.description.removeprefix("the ")
     return description[:1].upper() + description[1:]
 
 
 def _format_limit(balance: Balance, amount: int, formatter: Formatter) -> Amount:
-    """As it was written, if that was in dollars."""
+    """A limit set in dollars is shown as it was entered."""
     shown = formatter.amount(amount)
     return shown if balance.usd is None else Amount(format_usd(balance.usd), shown.credits)
 
@@ -328,7 +301,7 @@ def _format_forecast(forecast: Forecast, balance: Balance, formatter: Formatter)
 
 
 def hour_views(day: Window, spent: Mapping[str, Sequence[int]], formatter: Formatter) -> list[HourView]:
-    """Each hour of a day, those that are ahead too."""
+    """Return every hour of the day, including future ones."""
     begins = hour_starts(day)
     labels = [f"{moment.astimezone(formatter.zone):%H:%M}" for moment in begins]
     sums = [sum(column) for column in zip(*spent.values(), strict=True)] or [0] * len(begins)
@@ -346,7 +319,7 @@ def hour_views(day: Window, spent: Mapping[str, Sequence[int]], formatter: Forma
 def tenant_views(
     spent: Mapping[str, Sequence[int]], formatter: Formatter
 ) -> tuple[list[TenantView], tuple[int, Amount] | None]:
-    """The tenants for whom most was settled, and the rest in one."""
+    """Return the top-spending tenants, and the count and total of the rest."""
     sums = sorted(((sum(hours), name) for name, hours in spent.items()), key=lambda pair: (-pair[0], pair[1]))
     total = sum(amount for amount, _ in sums) or 1
     rest = [amount for amount, _ in sums[MAX_TENANTS:]]
@@ -357,7 +330,6 @@ def tenant_views(
 
 
 def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
-    """A drift as it is shown."""
     attempt = drift.attempt
     explained = drift.explained_at
     return DriftView(

@@ -1,4 +1,4 @@
-"""Every page, and those for log-in and log-out, money and drifts."""
+"""The dashboard's route table, and the login, money and discrepancy pages."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections: RejectionLog) -> dict[str, Resource]:
-    """Every page: template to resource."""
+    """Return the dashboard's resources by URI template."""
     return {
         HOME: MoneyPage(dependencies),
         "/dashboard/money": MoneyFragment(dependencies),
@@ -63,18 +63,12 @@ class LogIn:
         self._failed = FailedLogins(dependencies.monotonic)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """The form."""
         send_html(resp, _render_login(safe_next_path(single_param(req, "next"))))
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Open a session for a token that is in force; what is wrong with another one is not said.
-
-        Raises:
-            Problem: 429, too many have failed; else as for `read_form`.
-            StoreUnavailable: the token can't be looked up now.
-        """
+        """Open a session for a valid token. The response does not say why a token is invalid."""
         fields, address = await read_form(req, None), req.remote_addr
-        # Looked at and counted without a pause between: many at once would all be let try.
+        # Check and count without awaiting in between, or concurrent attempts would all pass the limit.
         wait_s = self._failed.wait_s(address)
         if wait_s:
             message = f"Too many failed logins. Try again in {wait_s} s."
@@ -109,11 +103,6 @@ class LogOut:
         self._sessions = sessions
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Let the browser forget the session.
-
-        Raises:
-            Problem: as for `read_form`.
-        """
         await read_form(req, current_session(req))
         self._sessions.end(resp)
         redirect(resp, "/dashboard/login")
@@ -129,7 +118,6 @@ class MoneyPage:
         self._dependencies = dependencies
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Today's money."""
         overview = await run_in(self._dependencies.pool, self._load, bearer_of(req))
         explained = single_param(req, "explained") or ""
         notice = (
@@ -144,10 +132,9 @@ class MoneyPage:
 
 
 class MoneyFragment(MoneyPage):
-    """``GET /dashboard/money``: the part of the page that changes, which the page itself asks for."""
+    """``GET /dashboard/money``: the fragment that the money page polls."""
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """The same figures, without the frame."""
         overview = await run_in(self._dependencies.pool, self._load, bearer_of(req))
         send_html(resp, render("money_part.html", today=overview, counts={"drifts": overview.open_drifts}))
 
@@ -162,20 +149,11 @@ class DriftPage(Page):
         self._drifts = DriftService(dependencies)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
-        """A drift; with the form that explains it for an admin.
-
-        Raises:
-            NotFound: there is no such drift that the session sees.
-        """
+        """Show a discrepancy, with the explanation form for an admin."""
         await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, {}))
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
-        """Explain it, as ``POST /v1/drifts/{drift_id}/explain`` does.
-
-        Raises:
-            Problem: as for `read_form`.
-            NotFound: there is no such drift.
-        """
+        """Explain a discrepancy, like ``POST /v1/drifts/{drift_id}/explain``."""
         fields = await read_form(req, current_session(req))
         try:
             explanation = parse_note(fields.get("explanation"), _parse_credits(fields.get("billed_credits", "")))
@@ -202,7 +180,7 @@ def _render_login(next_path: str, form_error: str | None = None) -> str:
 
 
 def _parse_credits(text: str) -> object:
-    """The amount in a field of a form: nothing if it is empty, and what it is not otherwise refuses itself."""
+    """Parse the credits field; None if it is empty. Invalid text is returned unchanged for validation to reject."""
     try:
         return Decimal(text.strip()) if text.strip() else None
     except InvalidOperation:

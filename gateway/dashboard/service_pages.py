@@ -1,4 +1,4 @@
-"""The pages for who runs it: the provider's pace and the mode, dead letters, and webhooks that were not let in."""
+"""Operator pages: mode and rate limits, dead letters, and rejected webhooks."""
 
 from __future__ import annotations
 
@@ -50,15 +50,11 @@ class ServicePage(Page):
         self._mode, self._limits = ModeResource(dependencies), LimitsResource(dependencies)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Who parses, how the provider is, what limits now, and who waits."""
+        """Show the mode, provider status, rate limits and waiting jobs."""
         await self._render_page(req, resp, "service.html", self._load)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Switch the mode, or set a limit, whichever form was sent.
-
-        Raises:
-            Problem: as for `read_form`.
-        """
+        """Switch the mode or set a limit, depending on the form that was sent."""
         fields, pool = await read_form(req, current_session(req)), self._dependencies.pool
         try:
             if "mode" in fields:
@@ -98,7 +94,6 @@ BREAKER_LABELS: Final = {
     BreakerState.HALF_OPEN: "testing recovery",
     BreakerState.OPEN: "stopped",
 }
-"""An endpoint's breaker, in the words of who looks at the endpoint."""
 
 
 def _parse_mode(text: str) -> Mode:
@@ -118,11 +113,7 @@ class DeadLettersPage(Page):
         self._dead_letters = DeadLetterService(dependencies)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Messages that were refused or failed, with what a replay can cost.
-
-        Raises:
-            StoreUnavailable: RabbitMQ can't be asked now.
-        """
+        """List dead letters with the cost of replaying each."""
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             listing = self._dead_letters.list(MAX_LETTERS)
@@ -136,12 +127,7 @@ class DeadLettersPage(Page):
         await self._render_page(req, resp, "dead_letters.html", load)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Send one again, or drop it.
-
-        Raises:
-            Problem: as for `read_form`; 422, no such thing can be done.
-            NotFound: it is gone already.
-        """
+        """Replay or drop a dead letter."""
         fields = await read_form(req, current_session(req))
         action = {"replay": self._dead_letters.replay, "drop": self._dead_letters.drop}.get(fields.get("do", ""))
         if action is None:
@@ -160,7 +146,7 @@ class WebhooksPage(Page):
         self._rejections = rejections
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Webhooks that were not let in: how many for each reason, and the last of them."""
+        """Show rejected webhooks: totals by reason, and the most recent ones."""
         await self._rejections.flush()
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:

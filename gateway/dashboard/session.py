@@ -1,7 +1,7 @@
-"""Who has logged in at the dashboard: a sealed cookie, forms that belong to it, and a limit on failed attempts.
+"""Dashboard sessions: an encrypted cookie, CSRF protection and a limit on failed logins.
 
-The cookie holds the token's id, not the token: a copy of it opens the dashboard's pages and nothing else, for twelve
-hours at most. The token itself is looked up again with every request, so that revoking it ends its sessions too.
+The cookie holds the token's id, not the token, so a stolen cookie opens only the dashboard, for at most twelve hours.
+The token is looked up on every request, so revoking it ends its sessions.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ HOME: Final = "/dashboard"
 LOGIN_PATH: Final = "/dashboard/login"
 SESSION_LIFETIME: Final = timedelta(hours=12)
 MAX_CLOCK_SKEW: Final = timedelta(minutes=1)
-"""How far the clocks of two hosts may differ: a session from further ahead is refused."""
+"""A session created further in the future is rejected."""
 EPOCH: Final = datetime.fromtimestamp(0, UTC)
 PURPOSE: Final = "parsegate-dashboard-session"
 FORM_KEY: Final = "form_key"
-"""The field of every form that says which session it belongs to."""
+"""The form field that carries the session's CSRF token."""
 FOREIGN_FORM_MESSAGE: Final = "This form belongs to another session. Reload the page and try again."
 MAX_COOKIE_CHARS: Final = 1000
 MAX_FORM_BYTES: Final = 16 * 1024
@@ -51,11 +51,7 @@ _NEVER_NEXT: Final = (LOGIN_PATH, "/dashboard/logout", "/dashboard/static")
 
 @dataclass(frozen=True)
 class Session:
-    """Somebody who has logged in.
-
-    Args:
-        form_key: what the forms of this session carry, and nobody else can know.
-    """
+    """A logged-in session. `form_key` is its CSRF token."""
 
     token_id: UUID
     logged_in_at: datetime
@@ -63,22 +59,13 @@ class Session:
 
 
 class Sessions:
-    """Opens sessions, and reads them from their cookies.
-
-    Args:
-        secret_keys: every one in force, newest first; the newest seals.
-        clock: this host's time.
-    """
+    """Creates and reads session cookies. `secret_keys` are newest first, and `clock` is this host's clock."""
 
     def __init__(self, secret_keys: Sequence[bytes], clock: Clock) -> None:
         self._keys, self._clock = secret_keys, clock
 
     def open(self, bearer: Bearer, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Let the answer's cookie be a new session.
-
-        Raises:
-            BadSetting: there is no secret key to seal it with.
-        """
+        """Set the cookie of a new session. Raise `BadSetting` if there is no secret key."""
         payload = {
             "token": bearer.token_id.hex,
             "at": int(self._clock().timestamp()),
@@ -96,16 +83,15 @@ class Sessions:
         )
 
     def end(self, resp: falcon.asgi.Response) -> None:
-        """Let the browser forget its session."""
+        """Clear the session cookie."""
         resp.set_cookie(COOKIE, "", expires=EPOCH, path=HOME, secure=False, http_only=True, same_site="Strict")
 
     def from_request(self, req: falcon.asgi.Request) -> Session | None:
-        """The session that a request belongs to; None without one, or if it is forged, foreign or over."""
+        """Return the request's session, or None if it is missing, invalid or expired."""
         cookies = req.get_cookie_values(COOKIE) or []
         return self.read(cookies[0]) if len(cookies) == 1 else None
 
     def read(self, cookie: str) -> Session | None:
-        """The session that a cookie holds; None as for `of`."""
         if not 0 < len(cookie) <= MAX_COOKIE_CHARS:
             return None
         sealed = cookie.translate(_FROM_URL) + "=" * (-len(cookie) % 4)
@@ -123,19 +109,19 @@ _FROM_URL: Final = str.maketrans("-_", "+/")
 
 
 def current_session(req: falcon.asgi.Request) -> Session:
-    """The session of a request that was let in."""
+    """Return the session of an authenticated request."""
     session: Session = req.context.session
     return session
 
 
 async def read_form(req: falcon.asgi.Request, session: Session | None) -> dict[str, str]:
-    """The fields of a form, which must come from a page of this session.
+    """Read a URL-encoded form and check its CSRF token.
 
     Args:
-        session: None for the one form that opens a session; it is held by `check_origin` alone.
+        session: None for the login form, which only `check_origin` protects.
 
     Raises:
-        Problem: 415, 400, 413; 403 without the session's key.
+        Problem: 400, 413 or 415 for an invalid form; 403 for a wrong CSRF token.
     """
     if media_type(req) != "application/x-www-form-urlencoded":
         raise Problem(415, "unsupported_media_type", "Send the form as application/x-www-form-urlencoded.")
@@ -162,22 +148,18 @@ async def read_form(req: falcon.asgi.Request, session: Session | None) -> dict[s
 
 
 def check_origin(req: falcon.asgi.Request) -> None:
-    """Refuse to change anything at the word of another site's page, or of a program that says nothing of itself.
-
-    Raises:
-        Problem: 403.
-    """
+    """Raise a 403 `Problem` for a state-changing request that is cross-origin or has no origin headers."""
     if req.method in {"GET", "HEAD", "OPTIONS"}:
         return
     origin, fetch_site = header_text(req, "Origin"), header_text(req, "Sec-Fetch-Site")
-    # The scheme is the browser's: a proxy that ends TLS may not have said which it was.
+    # Ignore the scheme: a proxy that terminates TLS may not have forwarded it.
     is_same_host = origin is None or origin.partition("://")[2] == header_text(req, "Host")
     if not is_same_host or fetch_site not in {None, "same-origin"} or (origin is None and fetch_site is None):
         raise Problem(403, "foreign_origin", "Cross-origin request rejected. Submit the form from the dashboard.")
 
 
 def login_redirect(req: falcon.asgi.Request) -> falcon.HTTPStatus:
-    """The answer for who has no session: to log-in, and from there back to where they wanted to go."""
+    """Return a redirect to the login page, which then leads back to the requested page."""
     if header_text(req, "HX-Request") == "true":
         location = (header_text(req, "HX-Current-URL") or "").partition("#")[0].partition("://")[2]
         next_path = f"/{location.partition('/')[2]}"
@@ -191,7 +173,7 @@ def login_redirect(req: falcon.asgi.Request) -> falcon.HTTPStatus:
 
 
 def safe_next_path(next_path: str | None) -> str:
-    """Where to go after log-in: a page under `HOME`, or `HOME` itself whatever else was asked for."""
+    """Return the path if it is a dashboard page, else `HOME`. This prevents open redirects."""
     is_page = next_path is not None and len(next_path) <= 500 and _NEXT.fullmatch(next_path)
     if next_path is None or not is_page or next_path.startswith(_NEVER_NEXT):
         return HOME
@@ -199,13 +181,10 @@ def safe_next_path(next_path: str | None) -> str:
 
 
 class FailedLogins:
-    """How many log-ins failed, by address, in windows one after the other; it never grows.
+    """Counts failed logins per address in fixed time windows, in constant memory.
 
-    Addresses are counted in a fixed number of places, by a hash that nobody outside can foresee. Two that share one
-    share its limit; sessions that are open already are not touched by any of it.
-
-    Args:
-        monotonic: seconds on a clock that never goes back.
+    A keyed hash maps addresses to a fixed number of buckets, so collisions cannot be predicted. Addresses in one bucket
+    share its limit. Existing sessions are not affected.
     """
 
     BUCKETS: Final = 4096
@@ -217,7 +196,7 @@ class FailedLogins:
         self._counts, self._window = bytearray(self.BUCKETS), 0
 
     def wait_s(self, address: str) -> int:
-        """Seconds until this address may try again; 0 if it may now."""
+        """Return the seconds until this address may try again, or 0."""
         now = self._monotonic()
         self._advance_window(now)
         if self._counts[self._bucket(address)] < self.MAX_FAILURES:
@@ -225,13 +204,13 @@ class FailedLogins:
         return ceil((self._window + 1) * self.WINDOW_S - now)
 
     def record_attempt(self, address: str) -> None:
-        """One more begins; it counts as failed before it is looked at, or many at once would all be let try."""
+        """Count an attempt as failed before it is verified, so that concurrent attempts cannot exceed the limit."""
         self._advance_window(self._monotonic())
         bucket = self._bucket(address)
         self._counts[bucket] = min(self.MAX_FAILURES, self._counts[bucket] + 1)
 
     def record_success(self, address: str) -> None:
-        """It did not fail."""
+        """Undo `record_attempt`."""
         bucket = self._bucket(address)
         self._counts[bucket] = max(0, self._counts[bucket] - 1)
 
@@ -246,7 +225,7 @@ class FailedLogins:
 
 
 def _address_key(address: str) -> bytes:
-    """An address, or the network of one of IPv6: one household has more of those than we could count."""
+    """Return an IPv4 address, or the /64 of an IPv6 address, because one client can use the whole network."""
     try:
         parsed: Any = ip_address(address)
     except ValueError:

@@ -1,4 +1,4 @@
-"""Files that the pages use. All of them are here, named one by one; no page asks another host for anything."""
+"""The dashboard's static files. Only the listed files are served, and no page loads anything from another host."""
 
 from __future__ import annotations
 
@@ -26,16 +26,12 @@ TYPES: Final[Mapping[str, str]] = {
     "uplot-licence.txt": "text/plain; charset=utf-8",
 }
 CACHE_FOREVER: Final = "public, max-age=31536000, immutable"
-"""The address has a hash of the content: another content is at another address."""
+"""Safe because the URL contains a hash of the content."""
 
 
 @dataclass(frozen=True)
 class Asset:
-    """A file.
-
-    Args:
-        digest: of its content, in hex.
-    """
+    """A static file and the hex digest of its content."""
 
     content: bytes
     media_type: str
@@ -51,7 +47,6 @@ ASSETS: Final[Mapping[str, Asset]] = {name: _read(name) for name in TYPES}
 
 
 def asset_url(name: str) -> str:
-    """Where a file is. A name that is not there is a fault of ours."""
     return f"/dashboard/static/{ASSETS[name].digest}/{name}"
 
 
@@ -62,11 +57,6 @@ class StaticFile:
     operations: Mapping[str, Operation] = {}
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, digest: str, name: str) -> None:
-        """A file, for good.
-
-        Raises:
-            NotFound: there is none of that name with that content.
-        """
         asset = ASSETS.get(name)
         if asset is None or asset.digest != digest:
             raise NotFound("File not found. Reload the page.")

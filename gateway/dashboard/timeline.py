@@ -1,4 +1,4 @@
-"""A job's whole story: each message, step, call to the provider, entry in the books, event and webhook, in order."""
+"""A job's timeline: messages, state changes, provider calls, ledger entries, events and webhooks."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ from models.tables import Attempt, Delivery, LedgerEntry
 
 @dataclass(frozen=True)
 class TimelineEntry:
-    """Something that happened to a job.
+    """One entry in a job's timeline.
 
     Args:
         kind: ``message``, ``step``, ``call``, ``money``, ``event`` or ``webhook``.
-        who: whose doing it was; None where that is plain.
+        who: the actor or token that caused it, if recorded.
     """
 
     at: datetime
@@ -59,14 +59,7 @@ LEDGER_LABELS: Final = {
 
 
 def load_timeline(job_id: UUID, formatter: Formatter, *, is_admin: bool) -> list[TimelineEntry]:
-    """All that is known of a job, oldest first.
-
-    Args:
-        is_admin: others are not told why a webhook was refused: they may have sent it.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return a job's timeline, oldest first. Only admins see rejected webhooks, since others may have sent them."""
     attempts = for_job(job_id)
     timeline = [*_message_entries(job_id, formatter), *_history_entries(job_id, attempts), *_call_entries(job_id)]
     for attempt in attempts:
@@ -85,7 +78,7 @@ def load_timeline(job_id: UUID, formatter: Formatter, *, is_admin: bool) -> list
 def _message_entries(job_id: UUID, formatter: Formatter) -> Iterator[TimelineEntry]:
     for row in messages_of(job_id):
         repeats = f" ({row.times:,} times, last at {formatter.precise_time(row.last_at)})" if row.times > 1 else ""
-        # A row may be another version's.
+        # The row may name an actor from another version.
         queue = f" (queue {ACTORS[row.actor].queue})" if row.actor in ACTORS else ""
         yield TimelineEntry(
             row.first_at, "message", f"{row.actor}{queue} {OUTCOME_LABELS.get(row.fate, row.fate)}{repeats}"

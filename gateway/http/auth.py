@@ -1,4 +1,4 @@
-"""Who asks, and whether they may: by a bearer token, or on the dashboard by a session that was opened with one."""
+"""Authentication and scopes: bearer tokens for the API, sessions for the dashboard."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ from gateway.openapi.description import Operation
 from models.admin.tokens import Bearer, Scope, find_bearer, find_bearer_by_id
 
 CACHE_S: Final = 2.0
-"""How long a token that was just found may go on after it was revoked; the interface promises less than 5 s."""
+"""How long a revoked token may keep working. The documented bound is 5 s."""
 CACHE_SIZE: Final = 1000
 MAX_TOKEN_LENGTH: Final = 200
 
 
 class Resource(Protocol):
-    """A resource that says who may use it.
+    """A route's resource.
 
-    `scopes` maps methods to the scope they need; a method that is not in it needs `admin`. None: everybody may.
-    `operations` describes each method for ``/openapi.json``; pages of the dashboard have none.
+    `scopes` maps methods to the scope they require. An unlisted method requires `admin`; None makes the route public.
+    `operations` describes each method for ``/openapi.json``.
     """
 
     scopes: Mapping[str, Scope] | None
@@ -41,11 +41,7 @@ class Resource(Protocol):
 
 
 class TokenRateLimiter:
-    """How much each token sends, counted in windows one after the other.
-
-    Args:
-        monotonic: seconds on a clock that never goes back.
-    """
+    """Counts each token's requests in fixed windows."""
 
     def __init__(self, limits: Sequence[Rate], monotonic: Callable[[], float]) -> None:
         self._limits, self._monotonic = limits, monotonic
@@ -53,11 +49,10 @@ class TokenRateLimiter:
 
     @property
     def detail(self) -> str:
-        """The limits, for people."""
         return ", ".join(f"{limit.count:,} requests in {limit.seconds} s" for limit in self._limits)
 
     def count_request(self, token_id: UUID) -> float:
-        """Count a request; seconds until the token may send one again, 0 if it may send this one."""
+        """Count a request. Return 0 if it is allowed, otherwise the seconds until the token may send again."""
         now, waits = self._monotonic(), [0.0]
         for limit in self._limits:
             window, counts = self._counts[limit]
@@ -71,13 +66,7 @@ class TokenRateLimiter:
 
 
 class Authentication:
-    """Lets a request through to its resource only with a token that has the scope the resource asks for.
-
-    Args:
-        monotonic: seconds on a clock that never goes back.
-        limits: how many requests a token may send to this process; all of them hold.
-        sessions: of the dashboard.
-    """
+    """Middleware that requires a valid token with the resource's scope, within this process's rate `limits`."""
 
     def __init__(
         self,
@@ -94,12 +83,12 @@ class Authentication:
     async def process_resource(
         self, req: falcon.asgi.Request, resp: falcon.asgi.Response, resource: Resource, params: dict[str, Any]
     ) -> None:
-        """Before the resource, and before a byte of the body is read.
+        """Authenticate the request before any of its body is read.
 
         Raises:
-            Problem: 401 without a token in force, 403 without the scope or from another site, 429 beyond its rate.
-            HTTPStatus: on the dashboard, without a session in force: to log-in.
-            StoreUnavailable: the token can't be looked up now.
+            Problem: 401 invalid token, 403 missing scope or cross-site request, 429 rate limited.
+            HTTPStatus: a redirect to the dashboard's login page.
+            StoreUnavailable: the token cannot be looked up.
         """
         if is_dashboard(route_of(req)):
             check_origin(req)
@@ -122,7 +111,7 @@ class Authentication:
         req.context.look_again = partial(self._authenticate, req, known_for_s=0.0)
 
     async def _authenticate(self, req: falcon.asgi.Request, known_for_s: float = CACHE_S) -> Bearer:
-        """Who sends a request, by a token that was in force so many seconds ago, or later."""
+        """Identify the caller, accepting a cached look-up that is at most `known_for_s` old."""
         return await (self._from_cookie if is_dashboard(route_of(req)) else self._from_header)(req, known_for_s)
 
     async def _from_header(self, req: falcon.asgi.Request, known_for_s: float) -> Bearer:
@@ -141,7 +130,7 @@ class Authentication:
         return bearer
 
     async def _from_cookie(self, req: falcon.asgi.Request, known_for_s: float) -> Bearer:
-        """Whoever's session it is; a cookie opens nothing but the dashboard, and a bearer token not the dashboard."""
+        """A cookie is valid only on the dashboard, and a bearer token only outside it."""
         session = self._sessions.from_request(req)
         bearer = None if session is None else await self._from_session(session, known_for_s)
         if bearer is None:
@@ -169,6 +158,6 @@ class Authentication:
 
 
 def bearer_of(req: falcon.asgi.Request) -> Bearer:
-    """Who sent a request that passed `Authentication`."""
+    """Return the token of an authenticated request."""
     bearer: Bearer = req.context.bearer
     return bearer

@@ -1,4 +1,4 @@
-"""Which jobs a token may see."""
+"""Which jobs a token may read and change."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from models.tables import Job
 
 
 def visible_job(job_id: UUID, bearer: Bearer) -> Job:
-    """A job with its document, if it is of the token's tenant; an admin sees all.
+    """Return a job of the token's tenant, with its document. An admin sees every tenant's jobs.
 
     Raises:
-        NotFound: the same words whether there is none or it is another tenant's.
-        Problem: 410, its document was deleted.
+        NotFound: identical for a missing job and another tenant's.
+        Problem: 410, the document was deleted.
     """
     job = visible_or_deleted_job(job_id, bearer)
     if job.document.deleted_at is not None:
@@ -26,11 +26,7 @@ def visible_job(job_id: UUID, bearer: Bearer) -> Job:
 
 
 def visible_or_deleted_job(job_id: UUID, bearer: Bearer) -> Job:
-    """The same, also if its document was deleted.
-
-    Raises:
-        NotFound: as with `visible_job`.
-    """
+    """Like `visible_job`, but also return a job whose document was deleted."""
     job = find_job(job_id)
     if job is None or bearer.visible_tenant not in (None, job.tenant):
         raise NotFound(f"Job {job_id} not found.")
@@ -38,21 +34,13 @@ def visible_or_deleted_job(job_id: UUID, bearer: Bearer) -> Job:
 
 
 def changeable_job(job_id: UUID, bearer: Bearer) -> Job:
-    """A job that a token may change: one that it sees, and of its own user if it is bound to one.
-
-    Raises:
-        NotFound, Problem: as with `visible_job`; 403, it is another user's.
-    """
+    """Like `visible_job`, but raise a 403 `Problem` if the token is bound to another user."""
     job = visible_job(job_id, bearer)
     check_user(job.document.user_id, bearer)
     return job
 
 
 def check_user(user_id: UUID | None, bearer: Bearer) -> None:
-    """Refuse a token that is bound to another user than the one whose thing it would change.
-
-    Raises:
-        Problem: 403.
-    """
+    """Raise a 403 `Problem` if the token is bound to a different user."""
     if bearer.user_id not in (None, user_id):
         raise Problem(403, "foreign_user", "This token is bound to a user and cannot access another user's data.")

@@ -1,4 +1,4 @@
-"""Reading request bodies: never more than allowed, and JSON only as every reader understands it."""
+"""Reads request bodies within size limits, and parses strict JSON."""
 
 from __future__ import annotations
 
@@ -29,21 +29,13 @@ __all__ = [
 
 
 class ByteQuota:
-    """How many bytes may be kept at once.
-
-    Args:
-        most: for all that share it together.
-    """
+    """A limit on the bytes held at once, shared between requests."""
 
     def __init__(self, max_bytes: int) -> None:
         self._remaining = max_bytes
 
     def acquire(self, size: int) -> None:
-        """Before so many bytes are kept.
-
-        Raises:
-            Problem: 503, too many others are being sent.
-        """
+        """Count `size` bytes against the quota, or raise a 503 `Problem`."""
         if size > self._remaining:
             raise Problem(
                 503,
@@ -54,19 +46,14 @@ class ByteQuota:
         self._remaining -= size
 
     def release(self, size: int) -> None:
-        """They are not kept any more, or somebody vouches for them now."""
         self._remaining += size
 
 
 async def read_body(req: falcon.asgi.Request, max_bytes: int, quota: ByteQuota | None = None) -> bytes:
-    """The whole body, of a sender whose token is in force still.
-
-    Args:
-        allowance: shared with others; what is taken of it is given back at the end, whichever that is.
+    """Read the whole body, then check that the caller's token is still valid. `quota` is used only while reading.
 
     Raises:
-        Problem: 413 if it is, or says it is, larger than `max_bytes`; 400 if it is shorter than it says; 503 if others
-            send too much at once; 401, see `check_token_again`.
+        Problem: 413 larger than `max_bytes`, 400 truncated, 503 quota exhausted, 401 token no longer valid.
     """
     declared = declared_length(req)
     if declared is not None and declared > max_bytes:
@@ -89,7 +76,7 @@ async def read_body(req: falcon.asgi.Request, max_bytes: int, quota: ByteQuota |
 
 
 async def in_chunks(stream: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
-    """What comes, gathered: each chunk is worth the thread that writes it."""
+    """Join small pieces into chunks that are worth a thread hand-off."""
     pieces, size = list[bytes](), 0
     async for piece in stream:
         pieces.append(piece)
@@ -102,30 +89,23 @@ async def in_chunks(stream: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
 
 
 async def read_json(req: falcon.asgi.Request, max_bytes: int, usage: str) -> Any:
-    """What the body says, which must be JSON and say so. Large ones are for `Dependencies.read_json`.
-
-    Args:
-        usage: what to send, for who sent something else.
+    """Read and parse a small JSON body. Use `Dependencies.read_json` for large ones.
 
     Raises:
-        Problem: 415, 400; 413 as for `read_body`.
+        Problem: 415 with `usage` as its detail, 400 or 413.
     """
     return parse_json_body(await read_json_body(req, max_bytes, usage))
 
 
 async def read_json_body(req: falcon.asgi.Request, max_bytes: int, usage: str) -> bytes:
-    """The body, which must say that it is JSON; see `read_json`."""
+    """Read a body that must be declared as JSON."""
     if media_type(req) != "application/json":
         raise Problem(415, "unsupported_media_type", usage)
     return await read_body(req, max_bytes)
 
 
 def parse_json_body(body: bytes) -> Any:
-    """What a body says.
-
-    Raises:
-        Problem: 400, it is not JSON.
-    """
+    """Parse a body, or raise a 400 `Problem`."""
     try:
         return parse_json(body)
     except ValueError as error:
@@ -133,11 +113,7 @@ def parse_json_body(body: bytes) -> Any:
 
 
 def declared_length(req: falcon.asgi.Request) -> int | None:
-    """The `Content-Length` in bytes; None without one.
-
-    Raises:
-        Problem: 400 if it is not one number.
-    """
+    """Return the `Content-Length`, if any. Raise a 400 `Problem` unless it is a single number."""
     values = raw_headers(req, b"content-length")
     if not values:
         return None
@@ -147,7 +123,7 @@ def declared_length(req: falcon.asgi.Request) -> int | None:
 
 
 def media_type(req: falcon.asgi.Request) -> str:
-    """The `Content-Type` in lower case, without parameters; empty without one."""
+    """Return the `Content-Type` in lower case without parameters, or an empty string."""
     return (header_text(req, "Content-Type") or "").split(";", 1)[0].strip().lower()
 
 

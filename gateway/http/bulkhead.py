@@ -1,4 +1,4 @@
-"""Turns at what takes long: a few at once in this process, and never all of them for one tenant, or token."""
+"""An async bulkhead: a few permits per process, and never all of them for one key."""
 
 from __future__ import annotations
 
@@ -11,11 +11,7 @@ from gateway.http.problems import Problem
 
 
 class Bulkhead:
-    """Turns in the event loop: who waits for one takes no thread.
-
-    Args:
-        most: how many each may have at once. There is one more, for the others.
-    """
+    """Grants each key up to `per_key` permits, and keeps one more for other keys. Waiting uses no thread."""
 
     def __init__(self, per_key: int) -> None:
         self._most, self._taken = per_key, Counter[str]()
@@ -23,11 +19,7 @@ class Bulkhead:
 
     @asynccontextmanager
     async def permit(self, holder: str, wait_s: float, busy: Problem) -> AsyncIterator[None]:
-        """A turn for the length of the block.
-
-        Raises:
-            Problem: `busy`, none came in time.
-        """
+        """Hold a permit during the block. Raise `busy` if none is granted within `wait_s`."""
         try:
             async with asyncio.timeout(wait_s):
                 await self.acquire(holder)
@@ -39,25 +31,23 @@ class Bulkhead:
             self.release(holder)
 
     async def acquire(self, holder: str) -> None:
-        """Wait for a turn; end it with `leave`."""
         comes = asyncio.Event()
         self._waiting[comes] = holder
         self._grant()
         try:
             await comes.wait()
         except asyncio.CancelledError:
-            if self._waiting.pop(comes, None) is None:  # it came at the same moment
+            if self._waiting.pop(comes, None) is None:  # granted just as it was cancelled
                 self.release(holder)
             raise
 
     def release(self, holder: str) -> None:
-        """A turn is over."""
         self._taken[holder] -= 1
-        self._taken = +self._taken  # who has none any more is forgotten
+        self._taken = +self._taken  # drops zero counts
         self._grant()
 
     def _grant(self) -> None:
-        """Give the free turns to those who wait, of the holder with the fewest first."""
+        """Grant free permits, first to the key that holds the fewest."""
         while self._waiting and self._taken.total() <= self._most:
             comes = min(self._waiting, key=lambda comes: self._taken[self._waiting[comes]])
             if self._taken[self._waiting[comes]] >= self._most:

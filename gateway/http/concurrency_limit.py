@@ -1,7 +1,4 @@
-"""How much of a kind may be under way at once: in all, for one token, and for the tokens of one tenant together.
-
-So no token keeps out those beside it, and no tenant the others.
-"""
+"""Limits concurrent requests in total, per tenant and per token, so that no caller starves the others."""
 
 from __future__ import annotations
 
@@ -15,24 +12,14 @@ from models.admin.tokens import Bearer
 
 
 class ConcurrencyLimit:
-    """Places in this process.
-
-    Args:
-        most: in all; a quarter of it is for other tenants.
-        most_a_token: for one token.
-        reason, words: of the problem that those get who find none.
-    """
+    """A per-process limit. One tenant may use three quarters of it."""
 
     def __init__(self, total: int, per_token: int, reason: str, detail: str) -> None:
         self._most, self._most_a_token, self._reason, self._words = total, per_token, reason, detail
         self._by_token, self._by_tenant = Counter[UUID](), Counter[str]()
 
     def check(self, bearer: Bearer) -> None:
-        """Say no if there is no place.
-
-        Raises:
-            Problem: 503.
-        """
+        """Raise a 503 `Problem` if the limit is reached."""
         if (
             self._by_tenant.total() >= self._most
             or self._by_tenant[bearer.tenant] >= self._most * 3 // 4
@@ -42,7 +29,7 @@ class ConcurrencyLimit:
 
     @contextmanager
     def acquire(self, bearer: Bearer) -> Iterator[None]:
-        """Have a place, whether there is one or not: `check` comes first where there may be none."""
+        """Count the block against the limit, even if it is reached. Call `check` first."""
         self._by_token[bearer.token_id] += 1
         self._by_tenant[bearer.tenant] += 1
         try:
@@ -50,5 +37,4 @@ class ConcurrencyLimit:
         finally:
             self._by_token[bearer.token_id] -= 1
             self._by_tenant[bearer.tenant] -= 1
-            # Who holds nothing any more is forgotten.
             self._by_token, self._by_tenant = +self._by_token, +self._by_tenant

@@ -1,7 +1,7 @@
-"""The header `Idempotency-Key` (draft-ietf-httpapi-idempotency-key-header): what is sent again is ordered once.
+"""The `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header).
 
-The key stands for an id, which an order without one gets; so its record is the order itself. Where the order names an
-id of its own, the key is held to that (`models.jobs.idempotency`).
+A key maps to a UUID. A submission without an id takes that UUID, so the submission itself records the key. If the
+submission has its own id, the key is bound to that id in the database.
 """
 
 from __future__ import annotations
@@ -36,11 +36,7 @@ IDEMPOTENCY_KEY: Final = Parameter(
 
 
 def derived_id(req: falcon.asgi.Request) -> UUID | None:
-    """The id that stands for the request's `Idempotency-Key`: the same for the same token and key.
-
-    Raises:
-        Problem: 400 for more than one key, or an odd one.
-    """
+    """Derive a UUID from the request's token and `Idempotency-Key`. Raise a 400 `Problem` for an invalid key."""
     if not raw_headers(req, b"idempotency-key"):
         return None
     key = header_text(req, "Idempotency-Key")
@@ -53,14 +49,10 @@ def derived_id(req: falcon.asgi.Request) -> UUID | None:
 
 @contextmanager
 def idempotent_transaction(key_id: UUID | None, stands_for: str, now: datetime) -> Iterator[None]:
-    """A transaction that makes what a request asks for, and holds the request's key, if it has one, to it.
-
-    Args:
-        key_id: `derived_id`.
+    """Open a transaction that binds the request's key, if it has one, to what the block creates.
 
     Raises:
-        OrderConflict: the key was sent with something else.
-        StoreUnavailable: the database is away.
+        OrderConflict: the key is bound to something else.
     """
     with transaction():
         if key_id is not None:
@@ -69,7 +61,7 @@ def idempotent_transaction(key_id: UUID | None, stands_for: str, now: datetime) 
 
 
 class InFlightKeys:
-    """Keys whose first request is still being worked on: here and, where there may be several, at every gateway."""
+    """Keys whose first request is still running, in this gateway or any other."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._ids: set[UUID] = set()
@@ -78,11 +70,10 @@ class InFlightKeys:
 
     @asynccontextmanager
     async def lock(self, req: falcon.asgi.Request) -> AsyncIterator[None]:
-        """For as long as the request is worked on.
+        """Lock the request's key for the duration of the block.
 
         Raises:
-            Problem: 400 an odd key, 409 another request with this key is being worked on (section 2.6 of the draft).
-            StoreUnavailable: 503.
+            Problem: 400 invalid key, 409 a request with this key is running (section 2.6 of the draft).
         """
         key_id = derived_id(req)
         if key_id is None:

@@ -1,4 +1,4 @@
-"""What belongs to every request: its correlation id, its line in the log, and its headers as they came."""
+"""Per-request middleware and helpers: correlation id, security headers, access log and raw headers."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from domain.telemetry.traces import begin_span, is_traced
 from gateway.http.request_metrics import RequestTimes
 
 ON_AUTHENTICATED: Final = "parsegate.vouched"
-"""In a request's scope: what is to be called with the id of the token in force that it has shown."""
+"""ASGI scope key of a callback that tells the connection which token authenticated the request."""
 SECURITY_HEADERS: Final = {
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",
@@ -26,24 +26,20 @@ SECURITY_HEADERS: Final = {
     "Cross-Origin-Resource-Policy": "same-origin",
     "Cache-Control": "no-store",
 }
-"""What every answer says, unless it says otherwise itself (OWASP, HTTP Headers Cheat Sheet)."""
+"""Defaults for every response (OWASP HTTP Headers Cheat Sheet)."""
 
 _TRACE_PARENT: Final = re.compile(rb"00-(?!0{32})([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}")
 _UNTRACED: Final = {"/healthz", "/readyz", "/metrics"}
-"""Asked by machines all the time, about no order."""
+"""Polled constantly, and unrelated to any job."""
 _CORRELATION_ID: Final = "parsegate.correlation_id"
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 class RequestLog:
-    """Gives every answer its `Correlation-Id` and `SECURITY_HEADERS`, and every request one line in the log.
+    """Adds `Correlation-Id` and `SECURITY_HEADERS` to every response, and logs and measures every request.
 
-    The line has the route's template, not the path, and no header, query or body: those may hold secrets.
-
-    Args:
-        monotonic: seconds on a clock that never goes back.
-        times: where each is noted too.
+    The log has the route template only: paths, headers, queries and bodies may contain secrets.
     """
 
     def __init__(self, monotonic: Callable[[], float], times: RequestTimes) -> None:
@@ -51,37 +47,26 @@ class RequestLog:
         self._is_traced = is_traced()
 
     async def process_request(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Before routing."""
         req.context.started = self.monotonic()
 
     async def process_response(
         self, req: falcon.asgi.Request, resp: falcon.asgi.Response, resource: object, req_succeeded: bool
     ) -> None:
-        """After everything else, errors included."""
         resp.set_header("Correlation-Id", correlation_id(req))
         for name, value in SECURITY_HEADERS.items():
             if resp.get_header(name) is None:
                 resp.set_header(name, value)
         problem: str | None = getattr(req.context, "problem", None)
-        # Falcon may refuse a request before it begins.
+        # Falcon may reject a request before `process_request` runs.
         started: float = getattr(req.context, "started", self.monotonic())
         self.write(req.method, req.uri_template or "-", resp.status_code, started, problem, correlation_id(req))
 
     def write(self, method: str, route: str, status: int, started: float, problem: str | None, request_id: str) -> None:
-        """The one line of a request.
-
-        Args:
-            route: its template.
-            started: when it began, on the monotonic clock.
-            problem: the reason of what went wrong.
-            request_id: its correlation id.
-        """
         self.write_all(method, route, status, started, problem, (request_id,))
 
     def write_all(
         self, method: str, route: str, status: int, started: float, problem: str | None, ids: Sequence[str]
     ) -> None:
-        """The lines of requests that were worked on together, one for each correlation id, written at once."""
         seconds = self.monotonic() - started
         self._times.observe(method, route, status, seconds, len(ids))
         if self._is_traced and route not in _UNTRACED:
@@ -107,22 +92,20 @@ class RequestLog:
 
 
 def route_of(req: falcon.asgi.Request) -> str:
-    """The template of a request's route; its path if it has none. Falcon routes ``//a`` as ``/a``: the path may lie."""
+    """Return the route template, or the path if none matched. The path alone can mislead: ``//a`` routes as ``/a``."""
     return req.uri_template or req.path
 
 
 def is_dashboard(path: str) -> bool:
-    """True for the dashboard: pages for people, who log in there, and whose errors are pages too."""
     return path == "/dashboard" or path.startswith("/dashboard/")
 
 
 def correlation_id(req: falcon.asgi.Request) -> str:
-    """The request's id: its `Correlation-Id` header if that is one UUID, else its trace's, else one of our own."""
+    """Return the request's `Correlation-Id` if it is a single UUID, else its trace id, else a new id."""
     return correlation_id_of(req.scope)
 
 
 def correlation_id_of(scope: MutableMapping[str, Any]) -> str:
-    """`correlation_id`, of an ASGI scope, which keeps it."""
     known: str | None = scope.get(_CORRELATION_ID)
     if known is None:
         values = [value.decode("latin-1").lower() for value in header_values(scope, b"correlation-id")]
@@ -132,18 +115,18 @@ def correlation_id_of(scope: MutableMapping[str, Any]) -> str:
 
 
 def trace_id_of(scope: Mapping[str, Any]) -> str | None:
-    """The trace that the caller's request belongs to (W3C Trace Context, `traceparent`), written as a UUID."""
+    """Return the trace id of the W3C `traceparent` header, formatted as a UUID."""
     matches = [_TRACE_PARENT.fullmatch(value) for value in header_values(scope, b"traceparent")]
     return str(UUID(matches[0][1].decode())) if len(matches) == 1 and matches[0] is not None else None
 
 
 async def recheck_token(req: falcon.asgi.Request) -> None:
-    """Refuse a request whose token was revoked, or has expired, while its body came. Call it when all of that is here.
+    """Reject a request whose token was revoked or expired while its body arrived.
 
     Raises:
         Problem: 401.
-        StoreUnavailable: the token can't be looked up now.
-        AttributeError: the request did not pass `Authentication`, which says how to look, or that it needs no token.
+        StoreUnavailable: the token cannot be looked up.
+        AttributeError: the request did not pass through `Authentication`.
     """
     look_again: Callable[[], Awaitable[object]] | None = req.context.look_again
     if look_again is not None:
@@ -151,21 +134,16 @@ async def recheck_token(req: falcon.asgi.Request) -> None:
 
 
 def raw_headers(req: falcon.asgi.Request, name: bytes) -> list[bytes]:
-    """Every header of that name as it came; Falcon itself merges them.
-
-    Args:
-        name: in lower case.
-    """
+    """Return every value of a header, whose `name` is in lower case. Falcon itself merges repeated headers."""
     return header_values(req.scope, name)
 
 
 def header_values(scope: Mapping[str, Any], name: bytes) -> list[bytes]:
-    """`raw_headers`, of an ASGI scope."""
     headers: list[tuple[bytes, bytes]] = scope["headers"]
     return [value for header, value in headers if header == name]
 
 
 def header_text(req: falcon.asgi.Request, name: str) -> str | None:
-    """The one header of that name; None if there is none or more than one."""
+    """Return a header's value, or None if it is missing or repeated."""
     values: list[Any] = raw_headers(req, name.lower().encode())
     return values[0].decode("latin-1").strip() if len(values) == 1 else None

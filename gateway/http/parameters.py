@@ -1,4 +1,4 @@
-"""Parameters of a query that are read and described by one declaration."""
+"""Query parameters, declared once for both parsing and OpenAPI. An invalid value raises a 400 `Problem`."""
 
 from __future__ import annotations
 
@@ -19,12 +19,7 @@ _BOOLEANS: Final = {"true": True, "false": False}
 
 @dataclass(frozen=True)
 class IntParameter:
-    """A whole number.
-
-    Args:
-        usual: if it is left out.
-        words: one sentence about it.
-    """
+    """An integer within bounds."""
 
     name: str
     default: int
@@ -33,15 +28,10 @@ class IntParameter:
     description: str
 
     def parse(self, req: falcon.asgi.Request) -> int:
-        """What a request says.
-
-        Raises:
-            Problem: 400.
-        """
         text = single_param(req, self.name)
         if text is None:
             return self.default
-        # Python reads more than that as a number: signs, spaces, underscores, the digits of every script.
+        # int() also accepts signs, spaces, underscores and non-ASCII digits.
         if not text.isascii() or not text.isdigit() or len(text) > 18 or not self.minimum <= int(text) <= self.maximum:
             detail = f"{self.name} must be a whole number from {self.minimum} to {self.maximum}."
             raise Problem(400, "bad_parameter", detail)
@@ -49,24 +39,18 @@ class IntParameter:
 
     @property
     def openapi(self) -> Parameter:
-        """For ``/openapi.json``."""
         kind = Annotated[int, Field(ge=self.minimum, le=self.maximum, json_schema_extra={"default": self.default})]
         return Parameter(self.name, kind, self.description)
 
 
 @dataclass(frozen=True)
 class BoolParameter:
-    """Yes or no; no if it is left out."""
+    """A boolean that defaults to false."""
 
     name: str
     description: str
 
     def parse(self, req: falcon.asgi.Request) -> bool:
-        """What a request says.
-
-        Raises:
-            Problem: 400.
-        """
         text = single_param(req, self.name)
         if text is not None and text not in _BOOLEANS:
             raise Problem(400, "bad_parameter", f"{self.name} must be true or false.")
@@ -74,28 +58,18 @@ class BoolParameter:
 
     @property
     def openapi(self) -> Parameter:
-        """For ``/openapi.json``."""
         return Parameter(self.name, bool, self.description)
 
 
 @dataclass(frozen=True)
 class EnumParameter(Generic[_T]):
-    """One of the members of an enumeration, by its value.
-
-    Args:
-        kind: the enumeration.
-    """
+    """An optional member of an enumeration, by value."""
 
     name: str
     kind: type[_T]
     description: str
 
     def parse(self, req: falcon.asgi.Request) -> _T | None:
-        """What a request says; None if it is left out.
-
-        Raises:
-            Problem: 400.
-        """
         text = single_param(req, self.name)
         try:
             return None if text is None else self.kind(text)
@@ -104,23 +78,17 @@ class EnumParameter(Generic[_T]):
 
     @property
     def openapi(self) -> Parameter:
-        """For ``/openapi.json``."""
         return Parameter(self.name, self.kind, self.description)
 
 
 @dataclass(frozen=True)
 class UuidParameter:
-    """An id."""
+    """An optional UUID."""
 
     name: str
     description: str
 
     def parse(self, req: falcon.asgi.Request) -> UUID | None:
-        """What a request says; None if it is left out.
-
-        Raises:
-            Problem: 400.
-        """
         text = single_param(req, self.name)
         try:
             return None if text is None else UUID(text)
@@ -129,16 +97,11 @@ class UuidParameter:
 
     @property
     def openapi(self) -> Parameter:
-        """For ``/openapi.json``."""
         return Parameter(self.name, UUID, self.description)
 
 
 def single_param(req: falcon.asgi.Request, name: str) -> str | None:
-    """A parameter's text; None without it.
-
-    Raises:
-        Problem: 400, it comes more than once, and which one counts is not ours to guess.
-    """
+    """Return a parameter's text, if any. A repeated parameter is ambiguous and raises a 400 `Problem`."""
     text = req.params.get(name)
     if isinstance(text, list):
         raise Problem(400, "bad_parameter", f"Parameter {name!r} was given {len(text)} times. Send it once.")

@@ -1,7 +1,6 @@
-"""Errors as problem details (RFC 9457). `type` is ``/problems/<reason>``, and stays what it is.
+"""Errors as problem details (RFC 9457), with ``/problems/<reason>`` as the stable `type`.
 
-Nothing of our own insides goes to the caller: what is not the caller's to mend is said in general words, with the
-correlation id under which the log has the rest.
+Internal errors get a generic message and a correlation id. The details go only to the log.
 """
 
 from __future__ import annotations
@@ -65,9 +64,8 @@ class LlamaCloudProblem(TypedDict):
 
 
 FIELD_NAMES: Final = frozenset({*Submission.model_fields, "documents", "pages"})
-"""What a detail may begin with that is no word of a sentence."""
+"""Field names, which keep their case at the start of a detail."""
 RETRY_AFTER_S: Final = 5
-"""What a caller is told to wait, in seconds, when we can't do it now."""
 
 STATUS_BY_REASON: Final[Mapping[str, int]] = {"file_too_large": 413}
 STATUS_BY_CLASS: Final[Mapping[type[ParsegateError], int]] = {
@@ -93,14 +91,12 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 class Problem(falcon.HTTPError):
-    """An answer that says what is wrong.
+    """An error response.
 
     Args:
-        status: the HTTP status.
-        reason: a stable word for machines, the end of the problem's `type`.
-        detail: one sentence for people.
-        headers: of the answer.
-        members: more members of the problem's object.
+        reason: a stable code, the last part of the problem's `type`.
+        detail: a sentence for people.
+        members: extra members of the problem object.
     """
 
     def __init__(
@@ -117,11 +113,7 @@ class Problem(falcon.HTTPError):
 
 
 def add_error_handlers(app: falcon.asgi.App[Any, Any], refetch: Callable[[UUID], Awaitable[None]]) -> None:
-    """Answer every error with problem details, and on the dashboard with a page.
-
-    Args:
-        refetch: has the result of a job fetched again, whichever route missed it.
-    """
+    """Render every error as problem details, or as a page on the dashboard. `refetch` restores a lost result."""
 
     async def on_lost_result(
         req: falcon.asgi.Request, resp: falcon.asgi.Response, error: ResultLost, params: dict[str, Any]
@@ -136,13 +128,12 @@ def add_error_handlers(app: falcon.asgi.App[Any, Any], refetch: Callable[[UUID],
 
 
 def status_of(error: ParsegateError) -> int:
-    """The HTTP status that stands for an error."""
     by_class = next(STATUS_BY_CLASS[kind] for kind in type(error).__mro__ if kind in STATUS_BY_CLASS)
     return STATUS_BY_REASON.get(error.reason, by_class)
 
 
 def capitalize_detail(detail: str) -> str:
-    """The detail with a capital letter, unless it begins with the name of a field, which stays as it is."""
+    """Capitalize a detail, unless it starts with a field name."""
     first = detail.split(" ", 1)[0]
     is_name = not first.isalpha() or first in FIELD_NAMES
     return detail if is_name else detail[:1].upper() + detail[1:]
@@ -166,13 +157,13 @@ async def _on_parsegate_error(
 ) -> None:
     status = status_of(error)
     if status == 409 and is_llamacloud(route_of(req)):
-        # The SDK repeats what is answered with 409.
+        # The SDK retries a 409.
         status = 422
     if status >= 500:
         log.error("request failed", reason=error.reason, error=str(error), correlation_id=correlation_id(req))
     _render(req, resp, status, error.reason, GENERIC_DETAILS.get(status, str(error)), {})
     if isinstance(error, Misconfigured) and not isinstance(error, WrongSchema):
-        resp.set_header("X-Should-Retry", "false")  # what the official SDK goes by: a person must act first
+        resp.set_header("X-Should-Retry", "false")  # read by the official SDK; an operator must act first
     elif status == 503:
         resp.set_header("Retry-After", str(RETRY_AFTER_S))
     if status == 401:
@@ -220,7 +211,7 @@ def _render(
 
 
 def is_llamacloud(path: str) -> bool:
-    """True for LlamaCloud's own interface, whose errors are ``{"detail": ...}``."""
+    """Whether a path belongs to the LlamaCloud-compatible API, whose errors are ``{"detail": ...}``."""
     return path.startswith(("/api/v2/", "/api/v1/beta/", "/api/parsing/", "/api/v1/parsing/"))
 
 
@@ -229,7 +220,7 @@ def _set_body(
 ) -> None:
     req.context.problem = reason
     resp.status = status
-    # Escaped to ASCII: a detail may quote a lone surrogate, which no encoding of text can carry.
+    # Escaped to ASCII, because a detail may quote a lone surrogate, which UTF-8 cannot encode.
     resp.data = json.dumps(body).encode()
     resp.text = None
     resp.stream = None

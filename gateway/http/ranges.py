@@ -1,4 +1,4 @@
-"""A part of a representation by byte range (RFC 9110, 14): one range; of several the whole is sent, as it may be."""
+"""Single byte ranges (RFC 9110, 14). A request for several ranges gets the whole content, as the RFC allows."""
 
 from __future__ import annotations
 
@@ -11,14 +11,10 @@ _RANGE: Final = re.compile(r"bytes=(\d{0,18})-(\d{0,18})")
 
 
 def parse_range(header: str | None, size: int) -> tuple[int, int] | None:
-    """The first and last byte that a `Range` header asks for; None for the whole.
-
-    Args:
-        header: what can't be read is ignored, as the RFC says.
-        size: bytes that there are.
+    """Return the first and last byte that a `Range` header selects, or None for all. A malformed header is ignored.
 
     Raises:
-        Problem: 416, it asks for nothing that is there.
+        Problem: 416, the range lies outside `size`.
     """
     match = _RANGE.fullmatch(header.strip()) if header is not None else None
     if match is None or match[1] == match[2] == "":

@@ -1,4 +1,4 @@
-"""How long this process takes to answer, for ``/metrics``."""
+"""The request duration histogram for ``/metrics``."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ KNOWN_METHODS: Final = frozenset({"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIO
 
 
 class RequestTimes(Collector):
-    """Requests of this process by route and status; and its own memory, processor time and open files.
+    """Collects request durations by route and status, and the process's memory, CPU time and open files.
 
-    prometheus_client's own histogram takes one request at a time, and events of the provider come by the dozen.
+    prometheus_client's own histogram costs several times as much per observation.
     """
 
     def __init__(self) -> None:
@@ -32,15 +32,13 @@ class RequestTimes(Collector):
         self.registry.register(self)
 
     def observe(self, method: str, route: str, status: int, seconds: float, count: int = 1) -> None:
-        """A request was answered, or `count` that took as long."""
-        # A client may send any method: a series for each would never go away.
+        # Clients choose the method, so unknown ones share a series to bound cardinality.
         labels = (method if method in KNOWN_METHODS else "other", route, str(status))
         with self._lock:
             self._counts.setdefault(labels, [0] * (len(BUCKETS_S) + 1))[bisect_left(BUCKETS_S, seconds)] += count
             self._sums_s[labels] = self._sums_s.get(labels, 0.0) + seconds * count
 
     def collect(self) -> Iterator[Metric]:
-        """The histogram."""
         family = HistogramMetricFamily(
             "parsegate_request_seconds",
             "Request duration in seconds, by route template.",

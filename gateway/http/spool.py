@@ -1,4 +1,4 @@
-"""Copies of documents that are only looked at: each lies on the disk, without a name, for as long as that takes."""
+"""Spools documents to anonymous temporary files while they are inspected."""
 
 from __future__ import annotations
 
@@ -16,16 +16,11 @@ from gateway.http.bodies import ByteQuota, in_chunks
 from gateway.http.threads import run_in
 
 MAX_BYTES_PER_TOKEN: Final = 2_000_000_000
-"""Of all copies for one token together, which need not even be one that may order."""
+"""Bounds the disk space that one token can use, even a read-only one."""
 
 
 class Spool:
-    """Copies in this process.
-
-    Args:
-        max_bytes: of a document.
-        most_bytes: see `MOST_BYTES`; a document of the largest size always fits.
-    """
+    """Temporary files of at most `max_bytes` each. A token's quota always fits one file of that size."""
 
     def __init__(
         self, pool: ThreadPoolExecutor, max_bytes: int, *, max_bytes_per_token: int = MAX_BYTES_PER_TOKEN
@@ -36,12 +31,12 @@ class Spool:
 
     @asynccontextmanager
     async def write(self, stream: AsyncIterable[bytes], filename: str, token_id: UUID) -> AsyncIterator[IO[bytes]]:
-        """A copy of what comes, for the length of the block.
+        """Copy a stream to a temporary file that exists for the duration of the block.
 
         Raises:
-            OrderRefused: it is empty or too large.
-            Problem: 503, the token's other copies are too large.
-            OSError: it can't be written.
+            OrderRefused: the file is empty or too large.
+            Problem: 503, the token's quota is exhausted.
+            OSError: the file cannot be written.
         """
         quota = self._quotas.setdefault(token_id, ByteQuota(self._max_bytes_per_token))
         copy: IO[bytes] = await run_in(self._pool, TemporaryFile)

@@ -1,4 +1,4 @@
-"""Threads for what blocks: the database and the store. The event loop itself never waits for either."""
+"""Runs blocking database and store calls off the event loop."""
 
 from __future__ import annotations
 
@@ -13,5 +13,5 @@ T = TypeVar("T")
 
 
 async def run_in(pool: ThreadPoolExecutor, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
-    """Call `function` in one of the pool's threads and answer what it answers."""
+    """Call `function` in one of the pool's threads and return its result."""
     return await asyncio.get_running_loop().run_in_executor(pool, partial(function, *args, **kwargs))

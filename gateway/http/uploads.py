@@ -1,7 +1,6 @@
-"""A document that comes as ``multipart/form-data``: streamed to the store in constant memory, put in place at the end.
+"""Streams a ``multipart/form-data`` upload to the store in constant memory.
 
-The fields that say what the document is may come after the file, so the file waits in a staging folder of the store
-until the whole form was read and the order was accepted.
+The fields that identify the document may follow the file, so the file is staged until the submission is accepted.
 """
 
 from __future__ import annotations
@@ -33,21 +32,20 @@ from models.storage.store import STAGING, Store, Writer
 
 MAX_PARTS: Final = 64
 MAX_FIELD_BYTES: Final = 64 * 1024
-"""Bytes of one text field."""
 MAX_CONCURRENT: Final = 512
 MAX_PER_TOKEN: Final = 256
-"""Uploads of one token that may be under way at once on one route."""
+"""Concurrent uploads per route."""
 
 
 @dataclass
 class Upload:
-    """A form that was read to its end.
+    """A fully received form with a file.
 
     Args:
-        fields: the texts by name, in the order they came.
-        filename: as the sender named it, without folders; None if it did not.
-        path: where the bytes are in the store, for now.
-        content: their hash and size.
+        fields: text values by name, in the order received.
+        filename: the client's name for the file, without folders.
+        path: the staging path in the store.
+        content: the file's hash and size.
     """
 
     fields: dict[str, list[str]]
@@ -72,9 +70,9 @@ class UploadReceiver:
     """Receives uploads.
 
     Args:
-        max_bytes: of a file.
-        fields: the names of the text fields that a form may have; None leaves that check to the caller.
-        max_parts: of a form, including the file.
+        max_bytes: the size limit of the file.
+        fields: the allowed text fields. None leaves that check to the caller.
+        max_parts: the limit on parts, including the file.
     """
 
     def __init__(
@@ -94,12 +92,12 @@ class UploadReceiver:
 
     @asynccontextmanager
     async def receive(self, req: falcon.asgi.Request) -> AsyncIterator[Upload]:
-        """The request's form; what was not moved from its staging path by the end of the block is removed.
+        """Receive the request's form. The staged file is deleted after the block unless it was moved.
 
         Raises:
-            Problem: 400 for a malformed form, 415 for what is none; 401, see `check_token_again`.
-            OrderRefused: no file, two, an empty or too large one, or an unknown field.
-            StoreUnavailable: it can't be stored now.
+            Problem: 400 malformed form, 415 not a form, 401 token no longer valid.
+            OrderRefused: an unknown field, or a missing, second, empty or oversized file.
+            StoreUnavailable: the file cannot be stored.
         """
         async with self.receive_form(req) as (_, upload):
             if upload is None:
@@ -170,11 +168,7 @@ class UploadReceiver:
 
 
 def part_names(part: BodyPart) -> tuple[str, str | None]:
-    """A part's name and filename.
-
-    Raises:
-        Problem: 400, they are not UTF-8.
-    """
+    """Return a part's name and filename. Raise a 400 `Problem` if they are not UTF-8."""
     try:
         name, filename = part.name, part.filename
     except UnicodeDecodeError:
@@ -183,11 +177,7 @@ def part_names(part: BodyPart) -> tuple[str, str | None]:
 
 
 async def part_text(part: BodyPart, name: str) -> str:
-    """A text field's value.
-
-    Raises:
-        OrderRefused: it is not UTF-8, or a text that can't be stored.
-    """
+    """Return a text field's value. Raise `OrderRefused` if it is not UTF-8 or cannot be stored."""
     try:
         text = (await part.get_data()).decode()
         check_text(text)

@@ -1,5 +1,5 @@
-"""LlamaCloud's own interface: its official SDK works against Parsegate by changing its `base_url`.
+"""The LlamaCloud-compatible API: the official SDK works against Parsegate by changing its `base_url`.
 
-Shapes, names and messages are those of the SDK `llama-cloud` 2.19.0 and of the provider's answers; behind them are the
-same orders, budgets, pace and deduplication as behind ``/v1``.
+Shapes, names and messages follow the SDK `llama-cloud` 2.19.0 and the provider's responses. Jobs share the budgets,
+rate limits and deduplication of ``/v1``.
 """

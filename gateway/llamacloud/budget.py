@@ -1,4 +1,4 @@
-"""402 as LlamaCloud says it: under the policy `reject`, an order that no budget has room for now is refused at once."""
+"""Under the `reject` policy, answer 402 as LlamaCloud does when a submission exceeds the remaining budget."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from models.money.headroom import free_without_headroom
 
 
 class BudgetPrecheck:
-    """Looks ahead; only the ledger decides, and what it has no room for then ends as failed."""
+    """An advisory check. The ledger makes the final decision and may still reject the job later."""
 
     def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
         self._settings, self._configured = dependencies.settings, dependencies.configured_mode
@@ -30,16 +30,14 @@ class BudgetPrecheck:
         self._counting = counting
 
     async def check(self, submission: Submission, upload: Upload | None, token: str) -> None:
-        """Refuse an order that does not fit.
-
-        Under the other policies it waits, or is parsed here. What gets a copy of a result costs nothing, and fits.
+        """Reject a submission that does not fit. A duplicate of an existing result is free and always fits.
 
         Args:
-            upload: its bytes; None if they are fetched later: then it has one page at least.
-            token: the name of the one that it is ordered with.
+            upload: None if the source is fetched later; it is then priced as one page.
+            token: the name of the submitting token.
 
         Raises:
-            Problem: 402; 503, too many documents are being counted.
+            Problem: 402, or 503 if too many documents are being counted.
         """
         if self._settings.on_budget_exhausted is not OnExhausted.REJECT:
             return
@@ -76,7 +74,7 @@ class BudgetPrecheck:
         try:
             plan = None if pages is None else plan_pages(pages, terms)
         except OrderRefused:
-            return None  # it has none of the pages asked for: its job fails, and costs nothing
+            return None  # no requested page exists, so the job fails at no cost
         min_cost = terms.page_price if plan is None else plan.amount(plan.minimum)
         keys = applicable_budgets(submission.tenant, submission.user_id, token)
         (fit,) = check_fits(self._settings, keys, [min_cost], now)

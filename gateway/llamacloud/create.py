@@ -1,4 +1,4 @@
-"""Making a job by LlamaCloud's interface: the order, its bytes in their place, and repeats that make nothing twice."""
+"""Create jobs from LlamaCloud API requests, without creating a second job when a client retries."""
 
 from __future__ import annotations
 
@@ -42,21 +42,21 @@ from models.storage.store import STAGING
 from models.tables import Job
 
 RETRY_COUNT_HEADER: Final = "x-stainless-retry-count"
-"""The SDK's header: how often it has sent this call before."""
+"""The SDK's count of earlier tries of this call."""
 RETRY_WINDOW: Final = timedelta(minutes=30)
-"""How long after its call has failed a repeat may begin: the SDK waits for an answer, and then some seconds."""
+"""How long after a job fails a retry can still belong to it: the SDK's response timeout plus its backoff."""
 DEFAULT_FILENAME: Final = "document"
 
 
 def _add_option_properties(schema: dict[str, Any]) -> None:
-    """Options stand beside the order here; what is refused may be there if it says nothing."""
+    """Add the parse options as top-level properties. Unsupported fields are allowed only when empty."""
     properties = schema["properties"]
     properties |= {name: option for name, option in OPTIONS_SCHEMA["properties"].items() if name not in properties}
     properties |= {name: {"enum": [None, False, 0, "", [], {}]} for name in sorted(UNSUPPORTED_FIELDS)}
 
 
 class _CreateRequestBase(TypedDict):
-    """What every create call says."""
+    """The fields common to all create requests."""
 
     __pydantic_config__ = ConfigDict(extra="forbid", json_schema_extra=_add_option_properties)  # type: ignore[misc]
 
@@ -82,8 +82,6 @@ class ParseUrlRequest(_CreateRequestBase):
 
 
 class JobCreator:
-    """Makes jobs out of create calls."""
-
     def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
         self._enqueue, self._monotonic = dependencies.nudge_job, dependencies.monotonic
@@ -92,13 +90,12 @@ class JobCreator:
         self._budget = BudgetPrecheck(dependencies, counting)
 
     async def from_reference(self, req: falcon.asgi.Request, body: bytes) -> Job:
-        """A job for a file that was uploaded before, or for a URL.
+        """Create a job for a previously uploaded file or a URL.
 
         Raises:
-            Problem: 400, the body is not JSON.
-            NotFound: 404, no such file.
-            OrderRefused: 422.
-            Problem: 402, no budget has room for it, and the policy is `reject`.
+            Problem: 400 for invalid JSON; 402 if the budget is exhausted under the `reject` policy.
+            NotFound: the file does not exist.
+            OrderRefused: the request is invalid.
         """
         request, fields, extras = await self._read_bounded(
             req, len(body), lambda: self._parse_request(parse_json_body(body))
@@ -125,11 +122,7 @@ class JobCreator:
             await run_in(self._pool, self._store.delete, staged)
 
     async def from_upload(self, req: falcon.asgi.Request, upload: Upload, request: object) -> Job:
-        """A job for bytes that came with the call.
-
-        Raises:
-            OrderRefused: 422.
-        """
+        """Create a job for a file sent with the request. Raises as `from_reference` does."""
         request, fields, extras = self._parse_request(request)
         if request.get("file_id") is not None or request.get("source_url") is not None:
             raise OrderRefused("file_id and source_url cannot be combined with an upload.")
@@ -139,22 +132,13 @@ class JobCreator:
     async def from_reader(
         self, req: falcon.asgi.Request, upload: Upload | None, request: dict[str, Any], reader_format: ReaderFormat
     ) -> Job:
-        """A job for LlamaIndex's reader.
-
-        Args:
-            upload: None if `request` has a `source_url`.
-            request: the reader's options as a create call.
-
-        Raises:
-            OrderRefused: 422.
-            Problem: 402, no budget has room for it, and the policy is `reject`.
-        """
+        """Create a job from a translated LlamaIndex reader request. `upload` is None if it has a `source_url`."""
         _, fields, extras = self._parse_request(request)
         extras = replace(extras, reader_format=reader_format)
         call = await self._identify_call(
             req, request | reader_format.changes(), "" if upload is None else _upload_fingerprint(upload)
         )
-        # The reader retries without saying so: any call that was made before may be a retry.
+        # The reader does not mark its retries, so any repeated call may be one.
         call = replace(call, is_retry=True, stale_job_id=await run_in(self._pool, _find_stale_job, call))
         if upload is None:
             return await self._create_from_url(req, call, request["source_url"], fields, extras)
@@ -181,7 +165,7 @@ class JobCreator:
         )
 
     def _parse_request(self, request: object) -> tuple[dict[str, Any], dict[str, Any], Extras]:
-        """What was said, as the object that it must be; the fields of its order, and what is beside that."""
+        """Return the request as a dict, its submission fields and its extras."""
         fields, metadata, webhooks = parse_create_request(request)
         assert isinstance(request, dict)
         return request, fields, Extras(metadata, self._webhooks.parse(webhooks))
@@ -190,11 +174,11 @@ class JobCreator:
         bearer, retry_count = bearer_of(req), header_text(req, RETRY_COUNT_HEADER) or ""
         text = json.dumps([str(bearer.token_id), req.path, request, content], sort_keys=True)
         is_retry = retry_count.isascii() and retry_count.isdigit() and int(retry_count[:9]) > 0
-        # A body may have taken hours to come.
+        # Date the call from its headers, because the body may have taken hours to arrive.
         elapsed = timedelta(seconds=self._monotonic() - req.context.started)
         arrived_at = await run_in(self._pool, self._clock) - elapsed
         call = _Call(sha256(text.encode()).hexdigest(), bearer.name, is_retry, arrived_at)
-        # What failed long ago came of another call that said the same.
+        # A job that failed long ago belongs to an earlier, identical call.
         return (
             replace(call, stale_job_id=await run_in(self._pool, _find_stale_job, call, RETRY_WINDOW))
             if is_retry
@@ -204,7 +188,7 @@ class JobCreator:
     async def _check_budget(
         self, req: falcon.asgi.Request, call: _Call, submission: Submission, upload: Upload | None
     ) -> None:
-        """See `BudgetDesk.check`. A repeat gets the job that its call has made, whatever room there is by now."""
+        """Run the budget precheck. A retry gets its existing job even if the budget is now exhausted."""
         try:
             await self._budget.check(submission, upload, call.who)
         except Problem:
@@ -213,7 +197,7 @@ class JobCreator:
             if await run_in(self._pool, find_call_job, call.sha256, call.arrived_at) in (None, call.stale_job_id):
                 raise
         if upload is not None:
-            # It was copied or counted meanwhile, which takes its time.
+            # Copying or counting takes time, and the token may have been revoked meanwhile.
             await recheck_token(req)
 
     async def _create_and_enqueue(self, call: _Call, create: Callable[[], UUID], actor: str) -> Job:
@@ -253,10 +237,10 @@ def _upload_fingerprint(upload: Upload) -> str:
 
 
 def _find_stale_job(call: _Call, min_age: timedelta = timedelta()) -> UUID | None:
-    """The job that the same call has made before, if it serves nobody any more.
+    """Return the job of an earlier identical call if it must not be reused.
 
-    Args:
-        ago: since when it must have been so, before this call came.
+    That is a job the reader has finished with, or one that is deleted or has no result and that ended at least
+    `min_age` before this call arrived.
     """
     job_id = find_call_job(call.sha256, call.arrived_at)
     job = None if job_id is None else get_job(job_id)
@@ -269,7 +253,7 @@ def _find_stale_job(call: _Call, min_age: timedelta = timedelta()) -> UUID | Non
 
 @dataclass(frozen=True)
 class Extras:
-    """What a caller gave beside the order itself."""
+    """The parts of a create request that are stored separately from the submission."""
 
     metadata: Mapping[str, str] | None
     webhooks: Sequence[Webhook]
@@ -278,12 +262,11 @@ class Extras:
 
 @dataclass(frozen=True)
 class _Call:
-    """Which call it is.
+    """Identifies a create call, to recognize its retries.
 
     Args:
-        sha256: over who calls, and all of it.
-        arrived_at: when it came.
-        stale: a job that it does not stand for, though the same call has made it.
+        sha256: a hash of the token id, path, request and file.
+        stale_job_id: a job created by an identical call that must not be reused.
     """
 
     sha256: str

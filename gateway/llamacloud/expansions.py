@@ -29,12 +29,12 @@ FILES: Final[Mapping[str, str]] = {
 REBUILT_FILES: Final = ("text", "markdown", "items", "metadata")
 """Files that are made from the inline result if the provider described none under that key."""
 _KEY_ALIASES: Final[Mapping[str, str]] = {"md": "markdown", "fullText": "text_full", "json": "items"}
-"""The keys that some of the provider's documentation shows instead."""
+"""Alternative keys that appear in some of the provider's documentation."""
 USAGE: Final = "usage"
 EXPANSIONS: Final = (*CONTENT, "job_metadata", *FILES, USAGE, IMAGES_PART, FILES_PART)
 _EXPANSION: Final = f"({'|'.join(EXPANSIONS)})?"
 Expansion = Annotated[str, Field(pattern=f"^{_EXPANSION}(,{_EXPANSION})*$")]
-"""One, or several, comma-separated."""
+"""One or more comma-separated expansions."""
 
 Fields = dict[str, bytes]
 """A response's top-level fields as JSON text, so that large stored parts are never decoded."""
@@ -42,18 +42,14 @@ Fields = dict[str, bytes]
 
 @dataclass(frozen=True)
 class ResultLinks:
-    """Makes the signed URLs of one job: to an artifact, and to one of `REBUILT_FILES`."""
+    """Builds a job's signed URLs, for an artifact or for one of `REBUILT_FILES`."""
 
     to_artifact: Callable[[Artifact], str]
     to_rebuilt: Callable[[str], str]
 
 
 def validate_expansions(requested: Iterable[str]) -> list[str]:
-    """The expansions, each once.
-
-    Raises:
-        Problem: 400, one is unknown.
-    """
+    """Return the requested expansions without duplicates. Raise a 400 `Problem` if one is unknown."""
     names = list(dict.fromkeys(requested))
     if unknown := [name for name in names if name not in EXPANSIONS]:
         raise Problem(400, "unknown_expansion", f"Invalid expand values: {', '.join(unknown)[:200]}")
@@ -61,11 +57,7 @@ def validate_expansions(requested: Iterable[str]) -> list[str]:
 
 
 def check_available(job: Job, archive: ResultArchive | None, names: Iterable[str]) -> None:
-    """Refuse, in the provider's words, what a completed job lacks because its tier is ``fast``.
-
-    Raises:
-        Problem: 400.
-    """
+    """Raise the provider's 400 error for an expansion that a completed ``fast`` job does not have."""
     for name in names:
         if is_missing_on_fast_tier(job, archive, name):
             subject = OPTIONAL_ON_FAST_TIER[name].capitalize()
@@ -73,19 +65,19 @@ def check_available(job: Job, archive: ResultArchive | None, names: Iterable[str
 
 
 def null_fields(names: Sequence[str]) -> Fields:
-    """The requested fields of a job that has no result: each is null."""
+    """Return the requested fields as null, for a job without a result."""
     return {FILES_PART if name in FILES else name: b"null" for name in names if name != USAGE}
 
 
 def expand(parts: ResultParts, names: Sequence[str], image_filenames: Collection[str], links: ResultLinks) -> Fields:
-    """The requested fields of a result, and those that the provider sends without being asked.
+    """Return a result's requested fields, plus those that the provider always sends.
 
     Args:
         image_filenames: the images to list; empty for all.
 
     Raises:
-        Problem: 400, see `check_available`.
-        ResultLost, StoreUnavailable: the result can't be read.
+        Problem: see `check_available`.
+        ResultLost, StoreUnavailable: the result cannot be read.
     """
     check_available(parts.job, parts.archive, names)
     fields = _unrequested(parts, links)
@@ -105,13 +97,13 @@ def expand(parts: ResultParts, names: Sequence[str], image_filenames: Collection
 
 
 def join_fields(fields: Fields) -> bytes:
-    """The JSON object with these fields."""
+    """Join already encoded fields into a JSON object."""
     pieces = [piece for name, value in fields.items() for piece in (b",", _encode(name), b":", value)]
     return b"".join([b"{", *pieces[1:], b"}"])
 
 
 def _unrequested(parts: ResultParts, links: ResultLinks) -> Fields:
-    """Top-level fields that no known expansion asks for, so the provider must have sent them unasked."""
+    """Return the stored fields that belong to no expansion, which the provider must have sent unrequested."""
     archive, fields = parts.archive, Fields()
     if archive is None:
         return fields
@@ -136,7 +128,7 @@ def _images(parts: ResultParts, filenames: Collection[str], links: ResultLinks) 
 
 
 def _files(parts: ResultParts, names: Sequence[str], links: ResultLinks) -> dict[str, Any]:
-    """`result_content_metadata`. Keys without an expansion of their own, such as `grounded_items`, always come."""
+    """Build `result_content_metadata`. Keys with no expansion, such as `grounded_items`, are always included."""
     stored = _load_with_links(parts, FILES_PART, links)
     keys = [FILES[name] for name in names if name in FILES]
     if FILES_PART in names:

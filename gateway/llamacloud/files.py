@@ -296,14 +296,14 @@ def _list_page(file_filter: FileFilter, order_by: str, size: int, token: str | N
 
 
 def _encode_page_token(file: UploadFile, order_by: str) -> str:
-    """What follows a file, which may be gone when that is asked for."""
+    """Encode the sort position itself, because the file may be deleted before the next page is requested."""
     key = {"created_at": file.created_at.isoformat(), "name": file.name, "id": str(file.file_id)}[order_by]
     return urlsafe_b64encode(json.dumps([order_by, key, str(file.file_id)]).encode()).decode()
 
 
 def _decode_page_token(token: str, order_by: str) -> tuple[Any, UUID]:
     try:
-        # Not ours alone: anybody may send one.
+        # The token is untrusted input.
         token_order, key, file_id = parse_json(urlsafe_b64decode(token.encode()))
         if token_order != order_by or not isinstance(key, str):
             raise ValueError("the token belongs to a different order_by")

@@ -1,6 +1,6 @@
-"""What the provider recorded about its own job, made fit to show as the caller's.
+"""Sanitize the provider's job metadata before it is shown to the caller.
 
-After a cache hit, here or at the provider, that job was another caller's. It also carries Parsegate's webhook and ids.
+It contains Parsegate's webhook and ids. After a cache hit, here or at the provider, it describes another caller's job.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _JOB_ID: Final = re.compile(r"(parse|original|source|cached)?jobid")
 
 
 def job_metadata(job: Job, archive: ResultArchive | None, page_count: int) -> dict[str, Any]:
-    """The expansion `job_metadata`: the provider's entries, and Parsegate's own where it sent none."""
+    """Build the `job_metadata` expansion from the provider's entries, with Parsegate's own as defaults."""
     stored = None if archive is None else archive.load_part("job_metadata")
     provided: dict[str, Any] = sanitize_metadata(stored, job) if isinstance(stored, dict) else {}
     return {
@@ -35,7 +35,7 @@ def job_metadata(job: Job, archive: ResultArchive | None, page_count: int) -> di
 
 
 def sanitize_metadata(value: Any, job: Job, *, is_nested: bool = False) -> Any:
-    """`job_metadata` or `raw_parameters` with this job's name and id, and without private entries."""
+    """Return `job_metadata` or `raw_parameters` with this job's name and id, and without private entries."""
     if isinstance(value, list):
         return [sanitize_metadata(child, job, is_nested=True) for child in value]
     if not isinstance(value, dict):
@@ -53,7 +53,7 @@ def sanitize_metadata(value: Any, job: Job, *, is_nested: bool = False) -> Any:
 
 
 def identifies_job(key: str) -> bool:
-    """True for a top-level field that would name the provider's job, or show something private about it."""
+    """Return whether a top-level field identifies the provider's job or is private."""
     normalized = _normalize_key(key)
     return normalized in {"name", "id"} or any(
         (_PRIVATE.search(normalized), _FILE_NAME.fullmatch(normalized), _JOB_ID.fullmatch(normalized))

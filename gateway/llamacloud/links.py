@@ -1,4 +1,4 @@
-"""Links to content that need no token: signed, and for a while only."""
+"""Signed, expiring download links that need no API token."""
 
 from __future__ import annotations
 
@@ -52,11 +52,7 @@ _SIGNATURE_PARAMETERS: Final = (
 
 
 class LinkSigner:
-    """Makes and checks links.
-
-    Args:
-        dependencies: the newest secret key signs, and every one in force counts.
-    """
+    """Signs links with the newest secret key, and verifies them against all active keys."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._keys = [derive_key(key, "parsegate-links") for key in dependencies.settings.secret_key_bytes]
@@ -65,11 +61,7 @@ class LinkSigner:
     def sign(
         self, req: falcon.asgi.Request, kind: str, resource_id: UUID, expires_at: datetime, name: str | None = None
     ) -> str:
-        """A URL that anybody may get until `ends_at`. Only an `ARTIFACT` has a `name`.
-
-        Raises:
-            Problem: 503, there is no secret key to sign it with.
-        """
+        """Return a signed URL. Only an `ARTIFACT` has a `name`. Raise a 503 `Problem` if there is no secret key."""
         if not self._keys:
             raise Problem(
                 503, "no_secret_key", "Download links require PARSEGATE_SECRET_KEY. Ask the operator to set it."
@@ -80,7 +72,6 @@ class LinkSigner:
         return f"{self._public_url or req.prefix}/downloads/{path}?ends={expires}&signature={signature}"
 
     def result_links(self, req: falcon.asgi.Request, job_id: UUID, expires_at: datetime) -> ResultLinks:
-        """Makes the links to the files of a job's result."""
         return ResultLinks(
             to_artifact=lambda artifact: self.sign(req, ARTIFACT, job_id, expires_at, artifact.name),
             to_rebuilt=lambda kind: self.sign(req, kind, job_id, expires_at),
@@ -89,11 +80,7 @@ class LinkSigner:
     def verify(
         self, req: falcon.asgi.Request, kind: str, resource_id: str, now: datetime, name: str | None = None
     ) -> UUID:
-        """The id in a link that was signed here and has not expired.
-
-        Raises:
-            Problem: 403, the same words whatever is wrong.
-        """
+        """Return the id in a valid, unexpired link. Otherwise raise the same 403 `Problem`, whatever the cause."""
         expires, signature = req.get_param("ends") or "", req.get_param("signature") or ""
         is_unexpired = expires.isascii() and expires.isdigit() and len(expires) < 12 and int(expires) > now.timestamp()
         parsed, is_valid = parse_id(resource_id), False
@@ -181,7 +168,7 @@ class ArtifactDownloads:
 
 
 async def stream_file(pool: ThreadPoolExecutor, store: Store, path: str) -> AsyncIterator[bytes]:
-    """A file of the store, a piece at a time: however large it is, little of it is in memory."""
+    """Stream a stored file in chunks, to bound memory use."""
     with ExitStack() as stack:
         opened = await run_in(pool, stack.enter_context, store.open(path))
         while chunk := await run_in(pool, opened.read, CHUNK_BYTES):

@@ -1,4 +1,4 @@
-"""What a call of LlamaCloud's interface asks for: pages of lists, filters, orders."""
+"""Parse the query parameters and create requests of the LlamaCloud-compatible API."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ MAX_VALUE_CHARS: Final = 512
 NON_OPTION_FIELDS: Final = frozenset(
     {"tier", "file_id", "source_url", "user_metadata", "client_name", "webhook_configurations"}
 )
-"""Members of a create call that are no option of the parse; `client_name` only says which program calls."""
+"""Fields of a create request that are not parse options. `client_name` only identifies the client."""
 Metadata = Annotated[
     dict[Annotated[str, Field(max_length=MAX_KEY_CHARS)], Annotated[str, Field(max_length=MAX_VALUE_CHARS)]],
     Field(max_length=MAX_METADATA_ENTRIES),
@@ -42,10 +42,10 @@ UNSUPPORTED_FIELDS: Final[Mapping[str, str]] = {
 
 
 def parse_create_request(body: object) -> tuple[dict[str, Any], dict[str, str] | None, object]:
-    """The fields of an order, the caller's metadata, and its webhooks as they came, out of a create call's JSON.
+    """Split a create request into submission fields, user metadata and unvalidated webhook configurations.
 
     Raises:
-        OrderRefused: 422, a member is missing, malformed, or has no price.
+        OrderRefused: a field is missing, malformed or cannot be priced.
     """
     if not isinstance(body, dict):
         raise OrderRefused("The request body must be a JSON object.")
@@ -58,7 +58,7 @@ def parse_create_request(body: object) -> tuple[dict[str, Any], dict[str, str] |
         if not isinstance(given.get(name), str):
             raise OrderRefused(f"{name} is required.")
     if given.get("fast_options") == {}:
-        del given["fast_options"]  # a member of the SDK's that says nothing yet
+        del given["fast_options"]  # an SDK field that has no options yet
     options = {name: value for name, value in given.items() if name not in NON_OPTION_FIELDS}
     ranges = options.get("page_ranges")
     if isinstance(ranges, dict) and isinstance(ranges.get("target_pages"), str):
@@ -87,20 +87,11 @@ def _parse_metadata(metadata: object) -> dict[str, str] | None:
 
 
 def page_size_param(req: falcon.asgi.Request) -> int:
-    """How many items a page has.
-
-    Raises:
-        Problem: 422.
-    """
     return int_param(req, "page_size", default=DEFAULT_PAGE_SIZE, maximum=MAX_PAGE_SIZE)
 
 
 def int_param(req: falcon.asgi.Request, name: str, *, default: int, maximum: int) -> int:
-    """A whole number from 1 to `most`; `usual` if it is left out.
-
-    Raises:
-        Problem: 422.
-    """
+    """Return an integer from 1 to `maximum`, or `default` if absent. Raise a 422 `Problem` otherwise."""
     value = text_param(req, name)
     if value is None:
         return default
@@ -110,7 +101,7 @@ def int_param(req: falcon.asgi.Request, name: str, *, default: int, maximum: int
 
 
 def list_param(req: falcon.asgi.Request, name: str) -> list[str]:
-    """A list: repeated, with brackets or without, or comma-separated."""
+    """Return a list given as repeated `name` or `name[]` parameters, or comma-separated."""
     values: list[str] = []
     for key in (name, f"{name}[]"):
         for value in req.get_param_as_list(key, default=[]):
@@ -121,22 +112,18 @@ def list_param(req: falcon.asgi.Request, name: str) -> list[str]:
 
 
 def id_list_param(req: falcon.asgi.Request, name: str) -> Sequence[UUID] | None:
-    """A list of ids; None if there is none. What can be no id of ours matches nothing."""
+    """Return a list of ids, or None if absent. Malformed ids are dropped, so they match nothing."""
     values = list_param(req, name)
     return [parsed for parsed in map(parse_id, values) if parsed is not None] if values else None
 
 
 def time_param(req: falcon.asgi.Request, name: str) -> datetime | None:
-    """A moment, RFC 3339; without an offset it is UTC, as programs leave it out.
-
-    Raises:
-        Problem: 422.
-    """
+    """Return an RFC 3339 time, taken as UTC if it has no offset. Raise a 422 `Problem` if it is malformed."""
     value = text_param(req, name)
     if value is None:
         return None
     try:
-        # A plus sign that was not escaped comes as a space. Between date and time any character will do.
+        # An unescaped plus sign arrives as a space. Any character is valid between the date and the time.
         parsed = datetime.fromisoformat(value.replace(" ", "+"))
         return parsed.replace(tzinfo=UTC) if parsed.tzinfo is None else parsed.astimezone(UTC)
     except (ValueError, OverflowError, TypeError):
@@ -144,11 +131,7 @@ def time_param(req: falcon.asgi.Request, name: str) -> datetime | None:
 
 
 def text_param(req: falcon.asgi.Request, name: str) -> str | None:
-    """A parameter's text.
-
-    Raises:
-        Problem: 422, it can't be read.
-    """
+    """Return a parameter's value. Raise a 422 `Problem` if it is repeated or contains invalid characters."""
     value = req.params.get(name)
     if isinstance(value, list):
         raise Problem(422, "bad_parameter", f"Parameter {name!r} was given {len(value)} times. Send it once.")

@@ -255,7 +255,7 @@ class ParseJob:
 
         Raises:
             NotFound: 404.
-            Problem: 400, an expansion that is not to be had.
+            Problem: 400, an expansion is unknown or unavailable.
         """
         requested, filenames = list_param(req, "expand"), {name.strip() for name in list_param(req, "image_filenames")}
         headers, resp.data = await run_in(self._pool, self._build_response, req, parse_id(job_id), requested, filenames)
@@ -279,12 +279,12 @@ class ParseJob:
     def _build_response(
         self, req: falcon.asgi.Request, job_id: UUID | None, requested: Sequence[str], image_filenames: Collection[str]
     ) -> tuple[dict[str, str], bytes]:
-        """The response's headers and body; made in the pool, since a result may be large."""
+        """Return the response's headers and body. Runs in the pool because a result may be large."""
         job = result_job = get_tenant_job(job_id, bearer_of(req).tenant)
         names = validate_expansions(requested)
         fields = null_fields(names)
         if job.state == JobState.COMPLETED:
-            # What was done again for real is in the place of the earlier result.
+            # A re-parse by the provider replaces the earlier result.
             result_job = job_with_result(job)
             job.provenance = result_job.provenance
             links = self._links.result_links(req, job.job_id, self._host_clock() + LIFETIME)
@@ -336,11 +336,7 @@ class ParseCancel:
 
 
 def get_tenant_job(job_id: UUID | None, tenant: str) -> Job:
-    """A tenant's job, unless its document was deleted.
-
-    Raises:
-        NotFound: 404.
-    """
+    """Return a tenant's job. Raise `NotFound` if there is none or its document was deleted."""
     job = None if job_id is None else find_job(job_id)
     if job is None or job.tenant != tenant or job.document.deleted_at is not None:
         raise NotFound("Job not found")

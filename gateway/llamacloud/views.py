@@ -1,4 +1,4 @@
-"""Jobs and files as LlamaCloud answers them."""
+"""Serialize jobs and files in LlamaCloud's format."""
 
 from __future__ import annotations
 
@@ -34,7 +34,6 @@ STATES: Final[Mapping[str, Sequence[JobState]]] = {
     status: [state for state, mapped in STATUS.items() if mapped == status] for status in STATUS.values()
 }
 MAX_METADATA_ENTRIES: Final = 16
-"""Entries of `user_metadata`."""
 MAX_METADATA_VALUE: Final = 512
 
 
@@ -76,12 +75,11 @@ class ParseJobResponse(TypedDict):
 
 
 def tenant_project_id(tenant: str) -> str:
-    """The project that a tenant is to the SDK."""
+    """Return the stable project id that represents a tenant to the SDK."""
     return str(uuid5(NAMESPACE_URL, f"parsegate-tenant:{tenant}"))
 
 
 def file_view(file: UploadFile) -> FileResponse:
-    """A file."""
     return {
         "id": str(file.file_id),
         "name": file.name,
@@ -95,7 +93,7 @@ def file_view(file: UploadFile) -> FileResponse:
 
 
 def job_view(job: Job) -> ParseJobResponse:
-    """A job as it is created, listed, got and cancelled; `usage` comes only where it is asked for."""
+    """Serialize a job, without `usage`."""
     status = STATUS[JobState(job.state)]
     return {
         "id": str(job.job_id),
@@ -111,7 +109,7 @@ def job_view(job: Job) -> ParseJobResponse:
 
 
 def _error_message(job: Job) -> str:
-    """The provider's own words, or its bare code. Parsegate's reasons come with their message."""
+    """Return the provider's own message or bare code. Parsegate's reasons are followed by their message."""
     reason = job.reason or "INTERNAL_ERROR"
     if reason.startswith("source_"):
         return "SOURCE_URL_UNREACHABLE"
@@ -121,12 +119,12 @@ def _error_message(job: Job) -> str:
 
 
 def with_warnings(view: ParseJobResponse, completeness: Completeness) -> ParseJobResponse:
-    """A job with `truncated`, `failed_pages` and `warnings`, if its result is incomplete."""
+    """Add `truncated`, `failed_pages` and `warnings` if the result is incomplete."""
     return {**view, **completeness} if completeness["warnings"] else view
 
 
 def with_parsegate_metadata(view: ParseJobResponse, job: Job) -> ParseJobResponse:
-    """A job with its warnings and provenance in `user_metadata`, as far as there is room.
+    """Add the job's warnings and provenance to `user_metadata`, as far as its limits allow.
 
     That field is visible in every SDK, including those that drop unknown fields.
     """
@@ -139,12 +137,11 @@ def with_parsegate_metadata(view: ParseJobResponse, job: Job) -> ParseJobRespons
 
 
 def settled_credits(job: Job, settled: bool) -> float | None:
-    """What a job cost, once that is known."""
     return float(to_credits(job.cost)) if settled else None
 
 
 def parse_id(text: str) -> UUID | None:
-    """A job's or file's id out of a path; None for what can be none of ours."""
+    """Parse a job or file id. Return None if it is not a UUID."""
     try:
         return UUID(text) if len(text) == 36 else None
     except ValueError:

@@ -1,4 +1,4 @@
-"""The webhooks that a create call asks for: checked, and what the caller gave sealed before it is kept."""
+"""Validate a create request's webhooks, and encrypt their secrets and headers for storage."""
 
 from __future__ import annotations
 
@@ -23,7 +23,6 @@ FORMATS: Final = ("string", "json")
 RESERVED_HEADERS: Final = frozenset(
     {"host", "content-length", "transfer-encoding", "connection", "expect", "upgrade", "te"}
 )
-"""Headers that belong to the connection."""
 _NAME: Final = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,100}")
 _VALUE: Final = re.compile(r"[\t\x20-\x7e]*")
 
@@ -44,18 +43,16 @@ WEBHOOK_FIELDS: Final = frozenset(WebhookRequest.__annotations__)
 
 
 class WebhookParser:
-    """Reads `webhook_configurations`."""
-
     def __init__(self, dependencies: Dependencies) -> None:
         self._guard = AddressGuard(dependencies.settings.private_hosts)
         self._keys = dependencies.settings.secret_key_bytes
 
     def parse(self, configurations: object) -> Sequence[Webhook]:
-        """The webhooks of an order.
+        """Parse `webhook_configurations`.
 
         Raises:
-            OrderRefused: 422, malformed, or an address that is not to be reached.
-            BadSetting: there is no secret key to seal with.
+            OrderRefused: a configuration is malformed, or its address is not allowed.
+            BadSetting: there is no secret key.
         """
         if configurations is None:
             return []

@@ -1,1 +1,1 @@
-"""The HTTP interface by OpenAPI 3.1: from the types that validate or stand beside what does, and shape what goes."""
+"""Generates the OpenAPI 3.1 document from the resources' request and response types."""

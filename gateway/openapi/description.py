@@ -1,7 +1,7 @@
-"""What a resource says about itself beside its responders: parameters, bodies, answers.
+"""The types with which a resource declares its parameters, request bodies and responses.
 
-A resource has `operations` next to its `scopes`, one for each method. The words come from the responders' docstrings,
-and whatever holds for every route (a token, the errors that may always come) is added by `gateway.openapi.document`.
+A resource has one entry in `operations` per method. Descriptions come from the responders' docstrings. Authentication
+and the common errors are added by `gateway.openapi.document`.
 """
 
 from __future__ import annotations
@@ -16,12 +16,10 @@ FORM: Final = "multipart/form-data"
 
 @dataclass(frozen=True)
 class Parameter:
-    """A parameter.
+    """A request parameter. Declare a path parameter only to add to what the route template says.
 
     Args:
-        type: anything pydantic can describe.
-        words: one sentence.
-        where: a parameter of the path is only named to say more of it than the route's template does.
+        type: any type that pydantic can describe.
     """
 
     name: str
@@ -33,12 +31,12 @@ class Parameter:
 
 @dataclass(frozen=True)
 class ResponseSpec:
-    """An answer that is no error.
+    """A successful response.
 
     Args:
-        content: what pydantic can describe, by media type, or None for a part of such; nothing for an empty body.
-        headers: what they say, by name; each is always there.
-        optional_headers: the same for headers that are sent only if they apply.
+        content: the body's type by media type, or None for no schema. Empty for no body.
+        headers: descriptions of the headers that are always sent, by name.
+        optional_headers: the same for headers that are sent only when they apply.
     """
 
     content: Mapping[str, Any] = field(default_factory=dict)
@@ -52,10 +50,9 @@ class Operation:
 
     Args:
         name: the `operationId`.
-        answers: by status.
-        fails: the statuses of errors that are its own; those of every operation need not be named.
-        parameters: of the query and the headers; those of the path are in the route's template.
-        body: what pydantic can describe, by media type.
+        responses: by status.
+        errors: the error statuses besides those common to all operations.
+        body: the request body's type by media type.
     """
 
     name: str
@@ -66,9 +63,8 @@ class Operation:
 
 
 def json_response(shape: Any, **headers: str) -> ResponseSpec:
-    """JSON of a shape, with headers; ``_`` in their names stands for ``-``."""
+    """Describe a JSON response. Underscores in header names become hyphens."""
     return ResponseSpec({JSON: shape}, {name.replace("_", "-"): description for name, description in headers.items()})
 
 
 NO_CONTENT: Final = ResponseSpec()
-"""No body at all."""

@@ -1,4 +1,4 @@
-"""The OpenAPI document, put together from the table of routes."""
+"""Build the OpenAPI document from the route table."""
 
 from __future__ import annotations
 
@@ -25,7 +25,6 @@ Json = dict[str, Any]
 VERSION: Final = "3.1.0"
 METHODS: Final = ("get", "put", "post", "delete", "patch")
 COMMON_ERRORS: Final = (500, 503)
-"""Errors that any operation may end with: ours, and the store's."""
 AUTH_ERRORS: Final = (401, 403, 429)
 BODY_ERRORS: Final = (400, 413)
 PROBLEMS: Final[Mapping[str, Mapping[str, Any]]] = {
@@ -46,7 +45,7 @@ _CORRELATION_ID: Final[Json] = {
 
 @dataclass(frozen=True)
 class RouteOperation:
-    """An operation where it is in the table."""
+    """An operation together with its route."""
 
     template: str
     method: str
@@ -55,18 +54,17 @@ class RouteOperation:
 
     @property
     def path(self) -> str:
-        """The template as OpenAPI writes it."""
+        """The route template in OpenAPI syntax."""
         return _TEMPLATE_FIELD.sub(r"{\1}", self.template)
 
     @property
     def scope(self) -> Scope | None:
-        """The scope that a token needs; None if none is needed."""
+        """The required token scope; None for a public operation."""
         scopes = self.resource.scopes
         return None if scopes is None else scopes.get(self.method.upper(), Scope.ADMIN)
 
     @property
     def error_statuses(self) -> set[int]:
-        """The statuses of its errors."""
         always = {
             *COMMON_ERRORS,
             *(AUTH_ERRORS if self.scope is not None else ()),
@@ -76,16 +74,12 @@ class RouteOperation:
 
     @property
     def problem_type(self) -> str:
-        """The kind of its errors, of `PROBLEMS`."""
+        """The error format: a key of `PROBLEMS`."""
         return "LlamaCloudProblem" if is_llamacloud(self.path) else "Problem"
 
 
 def iter_operations(table: Mapping[str, Resource]) -> Iterator[RouteOperation]:
-    """Every operation of the table; the dashboard's pages, which are for people, are none.
-
-    Raises:
-        KeyError: a responder that its resource does not describe.
-    """
+    """Yield every operation except the dashboard's. Raise `KeyError` if a responder has no `operations` entry."""
     for template, resource in table.items():
         for method in METHODS:
             if not is_dashboard(template) and hasattr(resource, f"on_{method}"):
@@ -93,17 +87,13 @@ def iter_operations(table: Mapping[str, Resource]) -> Iterator[RouteOperation]:
 
 
 def document(table: Mapping[str, Resource]) -> Json:
-    """The document.
-
-    Args:
-        table: `gateway.app.routes`.
-    """
+    """Build the OpenAPI document for a route table."""
     package, schemas, names = metadata("parsegate"), Schemas(), set[str]()
     paths: dict[str, Json] = {}
     for route in iter_operations(table):
         name = route.operation.name
         if name in names:
-            # One resource on two routes: the longer one says what it has more.
+            # One resource serves two routes, so add the path parameters to the second one's id.
             parts = [part.title().replace("_", "") for part, *_ in _TEMPLATE_FIELD.findall(route.template)]
             name = "By".join((name, *parts))
         names.add(name)
@@ -160,7 +150,7 @@ def _operation(route: RouteOperation, name: str, schemas: Schemas) -> Json:
 
 
 def _docstring(route: RouteOperation) -> str:
-    """The responder's docstring, up to what it raises."""
+    """Return the responder's docstring without its `Raises` section."""
     responder = getattr(route.resource, f"on_{route.method}")
     return (inspect.getdoc(responder) or "").split("\n\nRaises:", 1)[0]
 
@@ -205,7 +195,7 @@ def _responses(route: RouteOperation, schemas: Schemas) -> Json:
 
 
 def _problems(table: Mapping[str, Resource], schemas: Schemas) -> Json:
-    """The errors that operations refer to."""
+    """Build the shared error responses."""
     kinds = sorted(
         {(route.problem_type, status) for route in iter_operations(table) for status in route.error_statuses}
     )

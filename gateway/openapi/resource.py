@@ -19,11 +19,7 @@ from models.admin.tokens import Scope
 
 
 class OpenApi:
-    """The description of everything beside it in the table of routes.
-
-    Args:
-        table: it may still grow until the first request.
-    """
+    """Serves the OpenAPI document. The route table may still grow until the first request."""
 
     scopes: Mapping[str, Scope] | None = None
     operations: Mapping[str, Operation] = {"GET": Operation("getOpenApi", {200: json_response(dict[str, Any])})}
@@ -35,8 +31,8 @@ class OpenApi:
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get this OpenAPI 3.1 document."""
-        async with self._lock:  # once, however many ask at the same time
-            # It takes most of a second, which the event loop has not.
+        async with self._lock:  # concurrent first requests build it only once
+            # Building takes most of a second, too long for the event loop.
             self._content = self._content or await run_in(self._pool, self._build)
         resp.data, resp.content_type = self._content, falcon.MEDIA_JSON
 

@@ -1,4 +1,4 @@
-"""One connection to RabbitMQ with one confirming channel: pika's callbacks as futures on the running loop."""
+"""One RabbitMQ connection with one confirming channel, with pika's callbacks wrapped as futures."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ CLOSE_TIMEOUT_S: Final = 5.0
 
 
 class Outcome(Enum):
-    """What became of one published message."""
+    """The outcome of publishing one message."""
 
     CONFIRMED = "the broker confirmed it"
     REJECTED = "the broker rejected it"
@@ -32,10 +32,10 @@ class Outcome(Enum):
 
 
 def amqp_parameters(url: str) -> pika.URLParameters:
-    """What pika needs to know from ``amqp://user:password@host:port/vhost`` (see `domain.config.servers.build_amqp_url`).
+    """Parse an AMQP URL.
 
     Raises:
-        BadSetting: malformed. The words never hold the URL, which has a password in it.
+        BadSetting: it is malformed. The message omits the URL, which contains a password.
     """
     try:
         return pika.URLParameters(build_amqp_url(url, name="parsegate gateway"))
@@ -44,10 +44,10 @@ def amqp_parameters(url: str) -> pika.URLParameters:
 
 
 class AmqpSession:
-    """A connection from its opening to its end; it is never opened twice.
+    """A single-use connection.
 
-    `closed` gets the reason when the connection or its channel ended, whoever ended it. `blocked` is True while the
-    broker takes nothing in (a memory or disk alarm). `declared` counts how often the topology was declared.
+    `closed` resolves with the reason when the connection or its channel closes. `blocked` is true during a broker
+    memory or disk alarm. `declared` counts the declarations of the topology.
     """
 
     def __init__(self) -> None:
@@ -65,10 +65,10 @@ class AmqpSession:
 
     @classmethod
     async def open(cls, parameters: pika.URLParameters) -> AmqpSession:
-        """Connect, ask for confirms, and declare the topology; only then anything may be published.
+        """Connect, enable confirms and declare the topology.
 
         Raises:
-            StoreUnavailable: the broker can't be reached, or refuses us or a declaration.
+            StoreUnavailable: the broker is unreachable, or rejects the login or a declaration.
         """
         session, opened = cls(), False
         try:
@@ -86,7 +86,7 @@ class AmqpSession:
         return session
 
     async def close(self) -> None:
-        """Say goodbye to the broker, and wait for its answer for at most 5 seconds."""
+        """Close the connection, waiting at most `CLOSE_TIMEOUT_S` for the broker."""
         self._end(StoreUnavailable("the gateway closed the RabbitMQ connection"))
         await asyncio.wait({self._disconnected}, timeout=CLOSE_TIMEOUT_S)
 
@@ -96,14 +96,10 @@ class AmqpSession:
         return len(self._outstanding)
 
     def publish(self, message: Message, body: bytes, settle: Callable[[Outcome], None]) -> None:
-        """Send one persistent message to its queue.
-
-        Args:
-            body: the message, encoded.
-            settle: called once, with the broker's verdict.
+        """Publish a persistent message, encoded as `body`. `settle` is called once with the outcome.
 
         Raises:
-            StoreUnavailable: the connection is closed; nothing was sent.
+            StoreUnavailable: the connection is closed, and nothing was sent.
         """
         if not self._channel.is_open:
             raise self.closed.result() if self.closed.done() else StoreUnavailable("the RabbitMQ connection is closing")
@@ -119,10 +115,10 @@ class AmqpSession:
         self._connection.flush()
 
     async def declare(self, seen: int) -> None:
-        """Declare every queue, exchange and binding, unless somebody has done so since `declared` was `seen`.
+        """Declare every queue, exchange and binding, unless another task has done so since `declared` was `seen`.
 
         Raises:
-            StoreUnavailable: the broker refuses one (it exists with other arguments, or we have no right to).
+            StoreUnavailable: a declaration conflicts with an existing one, or is not permitted.
         """
         async with self._declaring:
             if self.declared != seen:
@@ -150,7 +146,7 @@ class AmqpSession:
             await asyncio.wait({reply})
         finally:
             if not reply.done():
-                # pika can't give up a handshake without a failure inside it: this one runs out by its own limit.
+                # pika fails internally if a handshake is aborted, so let it finish or time out.
                 reply.add_done_callback(_close_late)
         if isinstance(reply.result(), BaseException):
             raise classify_broker_error(reply.result())
@@ -176,10 +172,10 @@ class AmqpSession:
         method = frame.method
         tags = [method.delivery_tag]
         if method.multiple:
-            # Tags only grow, and a dict keeps their order.
+            # Tags only increase, and a dict keeps insertion order.
             tags = list(takewhile(lambda tag: tag <= method.delivery_tag, self._outstanding))
         for tag in tags:
-            # After the end nobody waits for a confirm that was on its way.
+            # A confirm may arrive after the session has ended.
             message_id, settle = self._outstanding.pop(tag, (None, None))
             if settle is None:
                 continue
@@ -190,7 +186,7 @@ class AmqpSession:
             settle(outcome)
 
     def _on_return(self, _channel: Any, _method: Any, properties: Any, _body: bytes) -> None:
-        # The broker says so before it acknowledges the same message (rabbitmq.com/confirms.html).
+        # The broker returns a message before it confirms it (rabbitmq.com/confirms.html).
         self._returned.add(properties.message_id)
 
     def _on_disconnected(self, _connection: Any, error: BaseException) -> None:

@@ -1,4 +1,4 @@
-"""How messages leave the gateway: confirmed by RabbitMQ, or committed and handed to the in-process broker."""
+"""Publishers: to RabbitMQ with confirms, or to the database and the in-process broker."""
 
 from __future__ import annotations
 
@@ -23,32 +23,34 @@ from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameter
 from models.recovery.webhook_hints import persist_event
 
 SEND_TIMEOUT_S: Final = 8.0
-"""Seconds in which a message is safe, or its sender told that it may not be: the provider gives up soon."""
+"""A webhook is durable or has failed within this time, because the provider does not wait long."""
 BEST_EFFORT_TIMEOUT_S: Final = 2.0
 SOON_S: Final = 4.0
 """What is begun and not confirmed by then is sent again, with all the patience that there is."""
 HEAD_START: Final = timedelta(seconds=10)
-"""An event makes its job due no sooner than that: its message, which may bring a result, is to come first."""
+"""A webhook makes its job due only after this delay, so that its message, which may carry a result, comes first."""
 FIRST_WAIT_S: Final = 0.5
 MAX_WAIT_S: Final = 10.0
 MAX_OUTSTANDING: Final = 1000
-"""Unconfirmed messages of `send` and `nudge`, who wait for room then, and again as many of `begin`, who does not."""
+"""Unconfirmed messages. Beyond this, senders wait."""
 RETRY_DELAYS_S: Final = (0.05, 0.2)
-"""A quorum queue that has just been declared refuses messages until it has a leader: what was refused is repeated."""
+"""A newly declared quorum queue rejects messages until it has a leader, so rejected messages are retried."""
 RECONNECT_AFTER_S: Final = 10.0
-"""For so long a queue refuses before a new connection is tried. A channel that first speaks to a queue while its
-leader's node is gone is refused until that is back, whoever leads meanwhile (RabbitMQ 3.10,
-`rabbit_fifo_client:enqueue`). A full queue refuses too, so it is not tried more often."""
+"""How long a queue must keep rejecting messages before the publisher reconnects.
+
+A channel that first uses a queue while its leader's node is down is rejected until that node returns, even after a new
+election (RabbitMQ 3.10, `rabbit_fifo_client:enqueue`). A full queue also rejects messages, hence the delay.
+"""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 @asynccontextmanager
 async def send_deadline() -> AsyncIterator[None]:
-    """What makes an event safe has so long, and no longer.
+    """Limit the block to `SEND_TIMEOUT_S`.
 
     Raises:
-        StoreUnavailable: it took longer; whether the event is safe is not known, and taking it twice is harmless.
+        StoreUnavailable: it took longer. The event may or may not be stored; a duplicate is harmless.
     """
     try:
         async with asyncio.timeout(SEND_TIMEOUT_S):
@@ -58,23 +60,23 @@ async def send_deadline() -> AsyncIterator[None]:
 
 
 class Publisher(Protocol):
-    """Where messages go."""
+    """Sends the gateway's messages."""
 
     @property
     def ready(self) -> bool:
-        """True if `send` would work now."""
+        """Whether `send` would work now."""
 
     async def start(self) -> None:
-        """Begin to connect, in the running loop; `ready` says when it is done."""
+        """Start connecting in the running loop, without waiting for the connection."""
 
     async def stop(self) -> None:
-        """Let go of everything."""
+        """Disconnect."""
 
     async def send(self, message: Message) -> None:
-        """Return only when the message is safe, within `ANSWER_S`.
+        """Return once the message is durable, within `SEND_TIMEOUT_S`.
 
         Raises:
-            StoreUnavailable: it is not, or nobody knows; sending it again does no harm.
+            StoreUnavailable: the message may not be durable. Sending it again is harmless.
         """
 
     def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
@@ -85,7 +87,7 @@ class Publisher(Protocol):
         """
 
     async def nudge(self, message: Message) -> None:
-        """Try to send. A failure is logged and no more: what is unfinished is due again anyway."""
+        """Send on a best-effort basis. A failure is only logged, because the scheduler retries unfinished jobs."""
 
 
 class Batch:
@@ -111,13 +113,11 @@ class Batch:
 
 
 class AmqpPublisher:
-    """Publishes to RabbitMQ over one connection that is kept up; confirms are pipelined.
+    """Publishes to RabbitMQ over one self-healing connection, with pipelined confirms.
 
     Args:
         url: ``amqp://user:password@host:port/vhost``, or ``amqps``.
-        random: scatters the waits between attempts to connect.
-        confirm_timeout_s: how long `send` waits for the broker's confirm.
-        max_outstanding: how many messages may be unconfirmed at once.
+        random: the source of reconnect jitter.
 
     Raises:
         BadSetting: the URL is malformed.
@@ -141,38 +141,33 @@ class AmqpPublisher:
         self._error: StoreUnavailable | None = None
         self._is_stale = asyncio.Event()
         self._rejections: dict[str, tuple[float, float]] = {}
-        """By queue, the first and the last of those that follow each other, in the loop's time."""
+        """Per queue, the loop times of the first and last rejection in the current run."""
 
     def __repr__(self) -> str:
         return f"AmqpPublisher({self._address})"
 
     @property
     def ready(self) -> bool:
-        """True while connected, declared and not blocked by an alarm of the broker."""
+        """Whether the publisher is connected and not blocked by a broker alarm."""
         return self._session is not None and not self._session.closed.done() and not self._session.blocked
 
     @property
     def is_running(self) -> bool:
-        """True while somebody sees to the connection; False once that has ended, for whatever reason."""
+        """Whether the reconnect task is alive."""
         return self._connector is not None and not self._connector.done()
 
     def check(self) -> None:
-        """For another thread: wait until connecting was tried once, then say whether that helped.
-
-        Raises:
-            StoreUnavailable: why `ready` is False.
-        """
+        """Block another thread until the first connection attempt ends. Raise `StoreUnavailable` unless `ready`."""
         self._tried.wait()
         if not self.ready:
             raise self._error or StoreUnavailable("RabbitMQ is blocking publishers because of a memory or disk alarm")
 
     async def start(self) -> None:
-        """Begin to connect, and keep doing so until `stop`."""
         self._connector = asyncio.create_task(self._keep_connected())
         self._connector.add_done_callback(self._on_connector_done)
 
     async def stop(self) -> None:
-        """Disconnect. What is not confirmed by then raises in its `send`."""
+        """Disconnect. Unconfirmed messages raise in their `send`."""
         if self._connector is not None:
             self._connector.cancel()
             await asyncio.wait({self._connector})
@@ -181,11 +176,6 @@ class AmqpPublisher:
             await session.close()
 
     async def send(self, message: Message) -> None:
-        """Return when the broker has confirmed the message.
-
-        Raises:
-            StoreUnavailable: not connected, blocked, refused, or no confirm in time.
-        """
         await self._publish(message, self._confirm_timeout_s)
 
     def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
@@ -203,7 +193,6 @@ class AmqpPublisher:
         return True
 
     async def nudge(self, message: Message) -> None:
-        """Publish if that is possible within two seconds; otherwise say so in the log."""
         try:
             await self._publish(message, min(BEST_EFFORT_TIMEOUT_S, self._confirm_timeout_s))
         except StoreUnavailable as error:
@@ -232,7 +221,7 @@ class AmqpPublisher:
         raise StoreUnavailable(f"cannot publish to {message.queue_name}: {outcome.value}")
 
     def _record_rejection(self, queue: str) -> None:
-        """Have a new connection opened if the queue has refused for long; the present one serves until then."""
+        """Reconnect if the queue keeps rejecting messages. The current connection is used until then."""
         now = asyncio.get_running_loop().time()
         first, last = self._rejections.get(queue, (now, now))
         self._rejections[queue] = (first if now - last < RECONNECT_AFTER_S else now), now
@@ -242,7 +231,7 @@ class AmqpPublisher:
             self._is_stale.set()
 
     async def _publish_once(self, message: Message, ends_at: float) -> Outcome:
-        """Publish, and wait for the verdict until the loop's time is `ends_at`."""
+        """Publish, and wait for the outcome until the loop time `ends_at`."""
         body = message.encode()
         session = await self._acquire_capacity(ends_at)
         if session is None:
@@ -250,7 +239,7 @@ class AmqpPublisher:
         seen, future = session.declared, asyncio.get_running_loop().create_future()
 
         def settle(outcome: Outcome) -> None:
-            # Room is made by the broker's verdict, not by who gives up waiting: what is unconfirmed uses memory.
+            # Only the broker's reply frees capacity: an unconfirmed message uses memory even after a timeout.
             self._capacity.release()
             if not future.done():
                 future.set_result(outcome)
@@ -277,7 +266,7 @@ class AmqpPublisher:
         return outcome
 
     async def _acquire_capacity(self, ends_at: float) -> AmqpSession | None:
-        """The session with room for one more unconfirmed message, which is taken; None if there is none in time."""
+        """Acquire capacity for one unconfirmed message and return the session, or None on timeout."""
         session = self._usable_session()
         if not self._capacity.locked():
             await self._capacity.acquire()
@@ -329,7 +318,7 @@ class AmqpPublisher:
             await asyncio.sleep(wait_s)
 
     async def _use(self, session: AmqpSession) -> None:
-        """Publish over this connection until it is closed or stale; what is under way over a former one may end."""
+        """Publish over this session until it closes or goes stale."""
         previous, self._session = self._session, session
         self._is_stale.clear()
         self._tried.set()
@@ -343,7 +332,7 @@ class AmqpPublisher:
             stale.cancel()
 
     async def _drain(self, previous: AmqpSession, session: AmqpSession) -> None:
-        """Let what is under way over the former connection end; it serves on if the new one does not last so long."""
+        """Let the previous session's messages finish. Switch back to it if the new session closes meanwhile."""
         try:
             await asyncio.wait({session.closed}, timeout=SEND_TIMEOUT_S)
         finally:
@@ -365,12 +354,11 @@ class AmqpPublisher:
 
 
 class EmbeddedPublisher:
-    """For one process with everything in it: the commit makes a message safe, the in-process queue makes it fast.
+    """Publishes within one process: a commit makes a message durable, and the in-process queue delivers it.
 
     Args:
-        enqueue: hands a message to the in-process broker; it must not block.
-        pool: where the database is used.
-        clock: the time that the clock's sweep goes by; it is asked in the pool.
+        enqueue: passes a message to the in-process broker without blocking.
+        clock: the scheduler's clock. It is called in the pool.
     """
 
     def __init__(self, enqueue: Callable[[Message], None], pool: ThreadPoolExecutor, clock: Clock) -> None:
@@ -378,21 +366,16 @@ class EmbeddedPublisher:
 
     @property
     def ready(self) -> bool:
-        """Always: there is nothing to connect to."""
         return True
 
     async def start(self) -> None:
-        """Nothing to do."""
+        """There is nothing to connect to."""
 
     async def stop(self) -> None:
-        """Nothing to do."""
+        """There is nothing to disconnect from."""
 
     async def send(self, message: Message) -> None:
-        """Commit what an event names and that its job is due soon, then enqueue it.
-
-        Raises:
-            StoreUnavailable: the database is away.
-        """
+        """Commit the event's provider job id and make its job due soon, then enqueue the message."""
         job_id, provider_job_id = UUID(str(message.kwargs["job_id"])), message.kwargs.get("provider_job_id")
         async with send_deadline():
             await run_in(self._pool, lambda: persist_event(job_id, provider_job_id, self._clock() + HEAD_START))
@@ -403,5 +386,4 @@ class EmbeddedPublisher:
         return False
 
     async def nudge(self, message: Message) -> None:
-        """Enqueue."""
         self._enqueue(message)

@@ -1,12 +1,12 @@
-"""uvicorn's HTTP protocol without what it leaves open: one answer to a request, in the order in which they came.
+"""A stricter version of uvicorn's HTTP protocol, against request smuggling and unbounded buffering.
 
-- What another server could read otherwise is refused: versions other than 1.0 and 1.1, two `Host` headers or none, an
-  odd one, a target that is no path. (Two lengths, odd encodings and bad chunks its parser refuses.)
-- A trailer is no header: it comes after everything was decided by the headers.
-- A malformed request is answered after those before it, and never in the middle of an answer or as a second one.
-- Heads, trailers and what stands between chunks have a limit; neither uvicorn nor its parser has one.
-- So have number and size of the requests that are sent ahead of their answers: uvicorn reads on, and keeps them all.
-- Another protocol (`Upgrade`) is not spoken; what follows such a request is nothing to be read.
+- Ambiguous requests are rejected: versions other than 1.0 and 1.1, a missing, repeated or invalid `Host`, or a target
+  that is not a path. (The parser itself rejects repeated lengths, unknown encodings and bad chunks.)
+- Trailers are ignored, because they arrive after the headers were acted on.
+- A malformed request gets one response, after those of earlier requests.
+- Headers, trailers and chunk metadata have a size limit, which uvicorn and its parser lack.
+- Pipelined requests are limited in number and size, because uvicorn buffers them all.
+- `Upgrade` is not supported, and nothing after such a request is read.
 """
 
 from __future__ import annotations
@@ -21,13 +21,12 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 MAX_HEAD_BYTES: Final = 64 * 1024
-"""Bytes of a request's first line and headers, and of what is neither these nor its body."""
+"""Limits the request line and headers, and also trailers and chunk metadata."""
 MAX_HEADERS: Final = 256
-"""Header fields of a request: a head of tiny ones takes twenty times its size in memory."""
+"""Tiny headers take twenty times their size in memory."""
 MAX_PIPELINED: Final = 256
-"""Requests of a connection that wait for the answer to an earlier one (pipelining, RFC 9112 section 9.3.2)."""
+"""Requests per connection that wait for an earlier response (RFC 9112, 9.3.2)."""
 MAX_PIPELINED_BYTES: Final = 256 * 1024
-"""What may come while some wait."""
 
 BAD_REQUEST: Final = b"400 Bad Request"
 TOO_MANY_REQUESTS: Final = b"429 Too Many Requests"
@@ -41,22 +40,20 @@ HOST: Final = re.compile(rb"(?:\[[0-9a-f:.]+\]|[0-9a-z._~!$&'()*+,;=%-]*)(?::\d{
 
 
 class _Rejected(Exception):
-    """Raised out of the parser's callback: it then takes the request for malformed."""
+    """Raised from a parser callback, which makes the parser treat the request as malformed."""
 
 
 class StrictProtocol(HttpToolsProtocol):
-    """A connection."""
+    """A connection that rejects ambiguous and oversized requests."""
 
     _in_body = False
-    """Between the end of a request's head and its own."""
     _stopped_reading = False
-    """Nothing more is read."""
     _unparsed_bytes = 0
-    """Bytes that came since the last head, piece of a body or end of a request."""
+    """Bytes received since the last complete head, body chunk or request."""
     _pipelined_bytes = 0
-    """Bytes that came since no request waited."""
+    """Bytes received since the pipeline was last empty."""
     _error_status = BAD_REQUEST
-    """The answer to a request at which the parser stops."""
+    """The status for the request at which the parser stops."""
     _final_status: bytes | None = None
 
     def data_received(self, data: bytes) -> None:
@@ -77,7 +74,7 @@ class StrictProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._check_head()
-        # One that came in one piece was never seen half read.
+        # A head that arrives in one piece escapes the check in `data_received`.
         if len(self.url) + sum(len(name) + len(value) for name, value in self.headers) > MAX_HEAD_BYTES:
             self._stop_reading(HEAD_TOO_LARGE)
         if self._is_pipeline_full:
@@ -103,12 +100,12 @@ class StrictProtocol(HttpToolsProtocol):
         self.reject(self._error_status)
 
     def reject(self, status: bytes) -> None:
-        """Answer the request that is being read with this and nothing else, after those before it, and close."""
+        """Respond to the request being read with `status`, after any earlier responses, and close the connection."""
         self._stopped_reading = True
-        # There is none before the first head, whatever its annotation says.
+        # `cycle` is None before the first request, despite its annotation.
         is_responding = self.cycle is not None and not self.cycle.response_complete  # type: ignore[redundant-expr]
         if self._in_body and not self.pipeline:
-            # It is the one that is being answered.
+            # The application is already handling this request.
             self.cycle.disconnected = True
             self.cycle.message_event.set()
             self._close(None if self.cycle.response_started else status)
@@ -132,7 +129,7 @@ class StrictProtocol(HttpToolsProtocol):
             self.transport.close()
 
     def _unsupported_upgrade_warning(self) -> None:
-        """Called after a request that offers another protocol; the parser takes all that follows for that."""
+        """Called after an `Upgrade` request. The parser treats all further bytes as the new protocol."""
         self._stopped_reading = True
         self.cycle.keep_alive = False
 

@@ -1,4 +1,4 @@
-"""An ASGI app on uvicorn, in a thread with a loop of its own, on a socket that was bound before."""
+"""Runs an ASGI app on uvicorn in its own thread, on a socket that is already bound."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ SHUTDOWN_TIMEOUT_S: Final = 10
 
 
 def bind(host: str, port: int) -> socket.socket:
-    """A bound socket; port 0 takes a free one.
+    """Return a listening socket. Port 0 picks a free port.
 
     Raises:
-        StoreUnavailable: the port is in use, or the address is not this machine's; says what to do.
+        StoreUnavailable: the port is in use, or the address is not local.
     """
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     bound = socket.socket(family, socket.SOCK_STREAM)
     bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
         bound.bind((host, port))
-        # Listening at once makes a port that somebody else listens on an error here, not later.
+        # Listen immediately, so that a port conflict is reported here.
         bound.listen(2048)
     except OSError as error:
         bound.close()
@@ -42,7 +42,7 @@ def bind(host: str, port: int) -> socket.socket:
 
 
 class _Server(uvicorn.Server):
-    """uvicorn without its own signal handling: the process that starts it decides when it ends."""
+    """uvicorn without signal handling, which belongs to the owning process."""
 
     @contextlib.contextmanager
     def capture_signals(self) -> Iterator[None]:
@@ -53,12 +53,9 @@ class ServerThread:
     """Serves `app` until `stop`.
 
     Args:
-        app: the ASGI app.
-        listening: a bound socket; it is closed at the end.
-        before, after: run in the same loop before the first and after the last request.
-        patience: with slow senders; by default as `usual_patience` says.
-        lane: takes events of the provider in; without one they go the way of all requests.
-        proxies: addresses and networks whose word about the sender is believed (``X-Forwarded-For``, ``-Proto``).
+        listening: a bound socket, which is closed at the end.
+        before, after: run in the server's loop before the first and after the last request.
+        proxies: addresses and networks trusted to set ``X-Forwarded-For`` and ``X-Forwarded-Proto``.
     """
 
     def __init__(
@@ -81,7 +78,7 @@ class ServerThread:
             log_config=None,
             access_log=False,
             server_header=False,
-            # Without a proxy that is named, anybody's word about the sender would be believed.
+            # Trust forwarding headers only from configured proxies.
             proxy_headers=bool(proxies),
             forwarded_allow_ips=list(proxies),
             timeout_keep_alive=30,
@@ -96,17 +93,12 @@ class ServerThread:
 
     @property
     def url(self) -> str:
-        """Where it listens."""
         host, port = self._socket.getsockname()[:2]
         shown = "127.0.0.1" if host == "0.0.0.0" else f"[{host}]" if ":" in host else host  # noqa: S104
         return f"http://{shown}:{port}"
 
     def start(self) -> None:
-        """Start, and return when requests are served.
-
-        Raises:
-            ParsegateError: what `before` raised.
-        """
+        """Start, and return once requests are served. Raise any `ParsegateError` from `before`."""
         self._thread.start()
         self._ready.wait()
         if not self._server.started:
@@ -114,13 +106,12 @@ class ServerThread:
             raise self._error or StoreUnavailable("The gateway did not start. See the log for the cause.")
 
     def stop(self) -> None:
-        """Finish the requests under way, and stop."""
+        """Finish the requests in progress, and stop."""
         self._server.should_exit = True
         self._thread.join()
 
     @property
     def is_running(self) -> bool:
-        """False once it has stopped, for whatever reason."""
         return self._thread.is_alive()
 
     def _run(self) -> None:

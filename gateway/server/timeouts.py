@@ -1,9 +1,8 @@
-"""uvicorn's HTTP protocol with patience that ends, so that half-sent requests can't lock everybody out.
+"""Adds timeouts and a connection limit to the HTTP protocol, so that slow clients cannot lock others out.
 
-uvicorn limits only the pause between requests. Here a head and a body must arrive in time as well, and when too many
-connections are open, the one that has kept us waiting longest makes room for the new one. A request that is being
-worked on is never closed for another's sake. One that is uploaded with a token in force is only if that token has more
-of them than there are connections that do nothing: so no token keeps everybody out.
+uvicorn limits only the idle time between requests. Here headers and bodies must also arrive in time. At the connection
+limit, the connection that has stalled longest is closed. A request that is being processed is never evicted. A lagging
+authenticated upload is evicted only if its token has more of them than there are idle connections.
 """
 
 from __future__ import annotations
@@ -28,28 +27,28 @@ AUTHENTICATED_PATHS: Final = (
     "/api/v1/parsing/",
     "/dashboard/jobs",
 )
-"""Below these paths a body is read only from who has shown a token in force: others are answered before."""
+"""Under these paths a body is read only after authentication."""
 
 CHECK_OFFSETS: Final = 50
-"""Over how many moments the looks at connections are spread."""
+"""The number of moments per interval over which the connections' checks are spread."""
 
 _Phase = Literal["head", "body", "answer", "rest", "pause"]
-"""What a connection waits for: a head, a body, our answer, the rest of a body that was answered already, or nothing."""
+"""What a connection waits for: headers, a body, the response, the rest of an answered body, or the next request."""
 
 
 @dataclass(frozen=True)
 class ConnectionLimits:
-    """How long a connection may let us wait.
+    """Connection limits and timeouts.
 
     Args:
         connections: how many may be open at once.
-        head_s: from the connection, or the head's first byte, to the head's last.
-        body_s: for a body, and a second more for each `bytes_per_s` that have come. An event gets no more than this.
-        silent_s: for the next byte of a body, however fast it came before.
-        rest_s: for what still comes of a body after its answer.
-        unread_s: for who reads nothing of an answer.
-        pause_s: between two requests.
-        look_s: between two looks at a connection.
+        head_s: from connecting, or the first header byte, to the last header byte.
+        body_s: for a body. An authenticated upload gains a second per `bytes_per_s` received.
+        silent_s: between two bytes of a body.
+        drain_s: for the rest of a body after its response.
+        unread_s: for a client that reads none of its response.
+        idle_s: between two requests.
+        check_interval_s: between two timeout checks.
     """
 
     connections: int = MAX_CONNECTIONS
@@ -64,14 +63,14 @@ class ConnectionLimits:
 
 
 def default_limits() -> ConnectionLimits:
-    """As many connections as half of the files that this process may open."""
+    """Allow as many connections as half of the process's open-file limit."""
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     half = MAX_CONNECTIONS if files == resource.RLIM_INFINITY else files // 2
     return ConnectionLimits(connections=max(MIN_CONNECTIONS, min(half, MAX_CONNECTIONS)))
 
 
 class TimeoutProtocol(StrictProtocol):
-    """A connection."""
+    """A connection that enforces `ConnectionLimits`."""
 
     limits: ConnectionLimits
     _phase: _Phase = "head"
@@ -81,39 +80,39 @@ class TimeoutProtocol(StrictProtocol):
     _received = 0
     _next_check: asyncio.TimerHandle
     _unread = 0
-    """Bytes of answers that waited to be read at the last look."""
+    """Response bytes that were still buffered at the last check."""
     _unread_since = 0.0
-    """Since when nothing of them was."""
+    """When the client last read any of them."""
     _behind_since = 0.0
-    """Since when something of them waited at every look."""
+    """When the write buffer was last empty at a check."""
     token_id: UUID | None = None
-    """The token in force that a request on it had."""
+    """The token that last authenticated a request on this connection."""
 
     @property
     def is_evictable(self) -> bool:
-        """True if it does nothing but let us wait, and shows no token."""
+        """Whether the connection is idle or stalled, and is not an authenticated upload."""
         now, grace_s = self.loop.time(), self.limits.drain_s
         does_not_read = self.flow.write_paused and now - self._unread_since > grace_s
-        # Who may have a large answer has shown a token: what is public is read within seconds.
+        # Large responses require a token. Public ones can be read within seconds.
         reads_slowly = self._unread > 0 and now - self._behind_since > grace_s and self.token_id is None
         is_waiting = self._phase != "answer" and not self.is_upload and not self.transport.is_closing()
         return does_not_read or reads_slowly or is_waiting
 
     @property
     def is_upload(self) -> bool:
-        """True while a body comes of who has shown a token, or is about to be refused."""
+        """Whether a body is arriving for a request that is authenticated or about to be rejected."""
         return self._phase == "body" and self._requires_token and not self.transport.is_closing()
 
     @property
     def waiting_since(self) -> float:
-        """Since when it lets us wait; the loop's time. An upload does not for as long as it keeps its pace."""
+        """The loop time since which the client has stalled. It advances while an upload keeps the minimum rate."""
         return self._phase_started + (self._received / self.limits.bytes_per_s if self.is_upload else 0)
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._enter("head")
         self._behind_since = self._phase_started
-        # Those who came together are not given up together: the others would wait while hundreds are answered.
+        # Stagger the checks, so that hundreds of connections do not time out at once and block the loop.
         first_check_s = self.limits.check_interval_s * (1 + len(self.connections) % CHECK_OFFSETS) / CHECK_OFFSETS
         self._next_check = self.loop.call_later(first_check_s, self._check_timeouts)
         if len(self.connections) > self.limits.connections:
@@ -148,7 +147,7 @@ class TimeoutProtocol(StrictProtocol):
 
     def on_response_complete(self) -> None:
         super().on_response_complete()
-        if not self.cycle.response_complete:  # the next one, sent ahead, begins
+        if not self.cycle.response_complete:  # the next pipelined request starts
             self._received = 0
             self._enter("body" if self.cycle.more_body else "answer")
         elif self._phase in {"answer", "body"}:
@@ -162,14 +161,14 @@ class TimeoutProtocol(StrictProtocol):
         self.token_id = token_id
 
     def _enter(self, phase: _Phase) -> None:
-        # Half a head may have been sent ahead.
+        # Part of a pipelined request's headers may have arrived already.
         self._phase, self._phase_started = "head" if phase == "pause" and self._in_head else phase, self.loop.time()
         self._last_byte = self._phase_started
 
     def _evict_one(self) -> None:
         others = [other for other in self.connections if isinstance(other, TimeoutProtocol) and other is not self]
         waiting = [other for other in others if other.is_evictable]
-        # Who keeps the pace, or waits for us, lets nobody wait.
+        # Spare uploads that keep the minimum rate or are paused by the server.
         now, uploads = self.loop.time(), [other for other in others if other.is_upload and not other.flow.read_paused]
         uploads = [other for other in uploads if other.waiting_since < now]
         for token_id, count in Counter(other.token_id for other in uploads).most_common(1):
@@ -189,7 +188,7 @@ class TimeoutProtocol(StrictProtocol):
             self.transport.abort()
         if self.transport.is_closing():
             return
-        if self.flow.read_paused:  # we are the slow ones
+        if self.flow.read_paused:  # the server is the slow side
             self._phase_started += self.limits.check_interval_s
             self._last_byte = self.loop.time()
         elif self.loop.time() - self.waiting_since > self._allowed_s() or self._is_silent:

@@ -1,4 +1,4 @@
-"""Taking in the provider's events: read by their signature, and made safe as messages."""
+"""Verifies the provider's webhook events and publishes them durably."""
 
 from __future__ import annotations
 
@@ -22,9 +22,7 @@ EVENT_TYPES: Final = frozenset(
     f"parse.{name}" for name in ("pending", "running", "success", "error", "partial_success", "cancelled")
 )
 KNOWN_MEMBERS: Final = frozenset({"event_id", "event_type", "timestamp", "data"})
-"""What an event is known to have."""
 MAX_LOGGED_MEMBERS: Final = 10
-"""Of its other members, that are told."""
 
 
 class Asked(NamedTuple):
@@ -42,34 +40,23 @@ class Asked(NamedTuple):
 
 
 class WebhookIntake:
-    """Reads events, and makes them safe.
-
-    Args:
-        secret_keys: every secret key in force, 32 bytes each, newest first; without one nothing gets in.
-    """
+    """Verifies and publishes events. `secret_keys` are the active 32-byte keys, newest first."""
 
     def __init__(self, secret_keys: Sequence[bytes], publisher: Publisher, clock: Clock) -> None:
         self._secret_keys, self._publisher, self._clock = secret_keys, publisher, clock
 
     def verify(self, job_id: str, signatures: Sequence[bytes], body: bytes) -> dict[str, Any]:
-        """The event in a body.
+        """Verify a body's signature, then parse it.
 
         Raises:
-            BadSignature: whatever is wrong with it.
-            Problem: 400, it is signed, and no event.
+            BadSignature: the signature is invalid.
+            Problem: 400, the body is signed but is not an event.
         """
         verify_lc(self._secret_keys, job_id, signatures, body)
         return _parse_event(body)
 
     async def publish(self, job_id: str, event: Mapping[str, Any], body: bytes, request_id: str) -> None:
-        """Return once an event is safe.
-
-        Args:
-            request_id: the correlation id of the request that brought it.
-
-        Raises:
-            StoreUnavailable: it is not, or nobody knows; the provider repeats it.
-        """
+        """Return once the event is durable. On `StoreUnavailable` the provider sends it again."""
         await self._publisher.send(_message(job_id, event, body, request_id, self._now_ms()))
         _log_unknown_names(event, job_id, request_id)
 
@@ -111,13 +98,13 @@ class WebhookIntake:
 
 def _message(job_id: str, event: Mapping[str, Any], body: bytes, request_id: str, now_ms: int) -> Message:
     message_id = new_id()
-    # The order's own correlation id is in the database, which is not asked here.
+    # The job's own correlation id is in the database, which this route does not query.
     labels = {"request_id": request_id or message_id}
     return Message("ingest_result", _payload(job_id, event, body), message_id, now_ms, labels)
 
 
 def _parse_event(body: bytes) -> dict[str, Any]:
-    """An event in either of the provider's formats: a JSON object, or a JSON string that holds one (the default)."""
+    """Parse either of the provider's formats: a JSON object, or a JSON string that contains one (the default)."""
     try:
         event = parse_json(body)
         if isinstance(event, str):
@@ -144,7 +131,7 @@ def _payload(job_id: str, event: Mapping[str, Any], body: bytes) -> dict[str, st
 
 
 def _log_unknown_names(event: Mapping[str, Any], job_id: str, request_id: str) -> None:
-    """Tell of names that we don't know: the provider's pages disagree on them, and any event is taken in."""
+    """Log unknown event types and members. The provider's docs disagree on them, so every event is accepted."""
     name = event.get("event_type")
     if event.keys() <= KNOWN_MEMBERS and isinstance(name, str) and name in EVENT_TYPES:
         return

@@ -1,7 +1,7 @@
-"""``POST /webhooks/llamaparse/{job_id}``: the provider's events, let in by their signature alone.
+"""``POST /webhooks/llamaparse/{job_id}``: the provider's webhooks, authenticated only by their signature.
 
-No database here: the key is derived from the job's id, and the event is safe when RabbitMQ has confirmed it (embedded:
-when a commit has). What an event means is decided later, by asking the provider.
+The signing key is derived from the job id, so verifying needs no database. An event is durable once RabbitMQ confirms
+it (embedded: once it is committed). A worker then fetches the job's actual state from the provider.
 """
 
 from __future__ import annotations
@@ -23,7 +23,6 @@ from gateway.webhooks.rejections import RejectionLog
 from models.admin.tokens import Scope
 
 MAX_EVENT_BYTES: Final = 1024 * 1024
-"""Bytes."""
 JOB_ID: Final = Parameter(
     "job_id", Annotated[str, Field(pattern=f"^{UUID_TEXT.pattern}$")], "The job id, in lower case.", "path"
 )
@@ -36,15 +35,11 @@ _SIGNATURE: Final = Parameter(
 )
 _EMBEDDED_JSON: Final = {"contentMediaType": "application/json", "contentSchema": {"type": "object"}}
 Event = dict[str, Any] | Annotated[str, Field(json_schema_extra=_EMBEDDED_JSON)]
-"""An object, or a string that holds one."""
+"""A JSON object, or a JSON string that contains one."""
 
 
 class LlamaParseWebhook:
-    """Takes an event in.
-
-    Args:
-        allowance: for bodies that nobody has vouched for yet.
-    """
+    """Receives the provider's webhooks. `quota` bounds the memory used by unverified bodies."""
 
     scopes: Mapping[str, Scope] | None = None
     operations: Mapping[str, Operation] = {

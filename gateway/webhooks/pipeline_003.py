@@ -1,7 +1,7 @@
 """The older "003" webhooks: ``POST /api/v1/webhooks/llamaparse`` and ``POST /webhook/llamaparse/{job_id}``.
 
-One secret signs all of them, so a body that does not name its job could be replayed on any other: it only makes us ask
-the provider. What a body that names its job carries is taken in by `actors.results.ingest_003`.
+One secret signs them all, so a body without a job id could be replayed for any job. Such a body only triggers a request
+to the provider. The content of a body that names its job goes to the `ingest_003` actor.
 """
 
 from __future__ import annotations
@@ -42,8 +42,7 @@ from models.tables import Job
 
 MAX_CONCURRENT_PARSES: Final = 2
 MAX_BODY_BYTES: Final = 8 * 1024 * 1024
-"""Bytes. These events carry the whole result, and anybody may send one before its signature is looked at: a result that
-is larger is fetched from the provider."""
+"""These events carry the whole result and are buffered before verification. Larger results are fetched instead."""
 
 
 _SIGNATURE: Final = Parameter(
@@ -66,7 +65,7 @@ class Webhook003Response(TypedDict):
 
 
 class Webhook003:
-    """Takes an event in, with the job in the route or without."""
+    """Receives "003" webhooks, with or without a job id in the route."""
 
     scopes: Mapping[str, Scope] | None = None
     operations: Mapping[str, Operation] = {
@@ -83,7 +82,7 @@ class Webhook003:
         self._secrets = [secret.get_secret_value() for secret in dependencies.settings.webhook_secrets_003]
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.host_clock
         self._publisher, self._rejections, self._quota = dependencies.publisher, rejections, quota
-        # A result of many pages takes a thread, and memory, for a while.
+        # Parsing a large result occupies a thread and much memory.
         self._parsing = asyncio.Semaphore(MAX_CONCURRENT_PARSES)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str | None = None) -> None:
@@ -103,7 +102,7 @@ class Webhook003:
             signatures = raw_headers(req, b"x-webhook-signature")
             check_003_format(signatures)
             if not self._secrets:
-                raise BadSignature  # before a byte is read that nothing could make right
+                raise BadSignature  # no body could be valid, so do not read it
             body = await read_body(req, MAX_BODY_BYTES, self._quota)
             verify_003(self._secrets, signatures, body)
             async with send_deadline():
@@ -119,7 +118,7 @@ class Webhook003:
             raise
         except (Malformed003, NotFound) as error:
             self._rejections.record(req, error.reason, job_id=job_id, body=body)
-            # Which part was wrong is for our own record: it would tell which jobs and documents there are.
+            # The specific reason is only recorded: it would reveal which jobs and documents exist.
             raise Problem(422, "event_refused", "the event can't be accepted") from None
         response: Webhook003Response = {
             "success": True,
@@ -132,11 +131,10 @@ class Webhook003:
 
 
 def _prepare(body: bytes, route_job_id: UUID | None, store: Store) -> tuple[str, Job, str, dict[str, Any]]:
-    """An event's status, its job, the actor that takes it in, and what that is told; a result waits in the store.
+    """Return an event's status, job, actor and message payload, staging any result in the store.
 
     Raises:
-        Malformed003, NotFound: it can't be meant.
-        StoreUnavailable: the database or the store is away.
+        Malformed003, NotFound: the event is invalid.
     """
     event = parse_003(body)
     job = _job_of(event, route_job_id)
@@ -144,12 +142,7 @@ def _prepare(body: bytes, route_job_id: UUID | None, store: Store) -> tuple[str,
 
 
 def _job_of(event: Event003, route_job_id: UUID | None) -> Job:
-    """The job that an event is about.
-
-    Raises:
-        Malformed003: it names none, another than the route, or another document than the job's.
-        NotFound: there is none.
-    """
+    """Return the event's job. Raise `Malformed003` if its ids are missing or inconsistent, or `NotFound`."""
     if event.job_id is not None and route_job_id is not None and event.job_id != route_job_id:
         raise Malformed003("job_id does not match the job id in the URL", reason="job_mismatch")
     job_id = event.job_id or route_job_id
@@ -170,7 +163,7 @@ def _message(event: Event003, job: Job, store: Store, body: bytes) -> tuple[str,
         return "ingest_result", payload
     payload |= {"status": event.status.value, "parse_job_id": event.parse_job_id, "error": event.error}
     if event.result is not None and job.state not in FINAL:
-        # However often an event is sent, it lies here once.
+        # The path depends only on the body, so a redelivered event is staged once.
         path = STAGED_003.format(job_id=job.job_id, event_id=uuid5(job.job_id, digest))
         store.write_bytes(path, encode_pages(event.result, Provenance.REAL, truncated=False))
         payload["result_path"] = path

@@ -1,6 +1,6 @@
-"""Rejected webhooks on their way to the database, which the requests themselves never wait for.
+"""Records rejected webhooks in the background, and lists them.
 
-A flood of forged events costs one transaction a second, and no more memory than a thousand of them.
+A flood of forged events costs one transaction a second, and the memory of at most a thousand records.
 """
 
 from __future__ import annotations
@@ -33,18 +33,14 @@ LIMIT: Final = IntParameter("limit", 100, 1, MAX_KEPT, "Maximum number of reject
 MAX_HEADERS: Final = 40
 MAX_TEXT_LENGTH: Final = 500
 MAX_HEADER_CHARACTERS: Final = 4 * 1024
-"""Characters of all headers together: a flood costs no more than this for each."""
+"""For all recorded headers of one request together."""
 SECRET_HEADERS: Final = frozenset({"authorization", "cookie", "proxy-authorization", "x-api-key"})
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 class RejectionLog:
-    """Collects rejections and keeps them a moment later.
-
-    Args:
-        clock: this host's time.
-    """
+    """Buffers rejections and writes them in batches."""
 
     def __init__(self, pool: ThreadPoolExecutor, clock: Clock) -> None:
         self._pool, self._clock = pool, clock
@@ -62,7 +58,7 @@ class RejectionLog:
         body: bytes | None = None,
         payload: Mapping[str, Any] | None = None,
     ) -> None:
-        """Remember a webhook that was rejected for `reason`. Call it in the event loop."""
+        """Buffer a rejected webhook. Call it on the event loop."""
         rejection = Rejection(
             self._clock(),
             req.uri_template or "-",
@@ -88,7 +84,7 @@ class RejectionLog:
             self._flushing = asyncio.create_task(self._flush_later()) if self._buffer else None
 
     async def flush(self) -> None:
-        """Keep what was rejected until now; what can't be kept counts the next time."""
+        """Write the buffered rejections. If that fails, only their counts are kept for the next write."""
         async with self._write_lock:
             rejections, dropped = list(self._buffer), self._dropped
             if not rejections and not dropped:
@@ -170,7 +166,7 @@ def _view(row: RejectedWebhook) -> RejectionResponse:
 
 
 def redacted_headers(req: falcon.asgi.Request) -> list[tuple[str, str]]:
-    """A request's headers for people: as they came, cut, and without secrets."""
+    """Return a request's headers as received, truncated and with secrets masked."""
     headers: list[tuple[bytes, bytes]] = req.scope["headers"]
     redacted: list[tuple[str, str]] = []
     remaining = MAX_HEADER_CHARACTERS
@@ -188,5 +184,5 @@ def _redact(name: str, value: bytes) -> str:
 
 
 def _storable(text: str) -> str:
-    """Cut, and without NUL: PostgreSQL refuses it, and with it all that is kept in the same transaction."""
+    """Truncate and remove NUL, which would make PostgreSQL reject the whole batch."""
     return text[:MAX_TEXT_LENGTH].replace("\0", "")

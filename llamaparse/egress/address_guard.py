@@ -1,8 +1,8 @@
-"""Which addresses may be connected to when a stranger names the URL (`source_url`, `callback_url`, `webhook_url`).
+"""SSRF guard for untrusted URLs (`source_url`, `callback_url`, `webhook_url`).
 
-Refused, unless allow-listed: everything that IANA's registries of special-purpose addresses don't call globally
-reachable, the clouds' metadata services, and IPv6 forms that carry such an IPv4 address. The check on a URL is an
-early courtesy; what protects is the check on the very address that is then connected to (`llamaparse.egress.transport`).
+Unless allow-listed, it rejects addresses that IANA does not list as globally reachable, cloud metadata services, and
+IPv6 addresses that embed such an IPv4 address. The URL check only gives an early error. The protection is the
+transport's check of the address that it connects to.
 """
 
 from __future__ import annotations
@@ -63,13 +63,14 @@ _NAT64: Final = IPv6Network("64:ff9b::/96")
 MAX_HOST_LENGTH: Final = 253
 _HOST_NAME: Final = re.compile(r"(?!-)[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*", re.ASCII)
 _NUMBER: Final = re.compile(r"(.*\.)?(\d+|0x[0-9a-f]*)", re.ASCII)
-"""What ends in a number is an address or nothing (https://url.spec.whatwg.org/#ends-in-a-number-checker): some
-resolvers read one that is too large as a smaller one."""
+"""A host that ends in a number must be a valid address, because some resolvers wrap a number that is too large
+(https://url.spec.whatwg.org/#ends-in-a-number-checker).
+"""
 _LOOPBACK: Final = (IPv4Address("127.0.0.1"), IPv6Address("::1"))
 
 
 def _embedded_ipv4(address: Address) -> IPv4Address | None:
-    """The IPv4 address that traffic to this IPv6 address ends at, if it is one of the forms that carry one."""
+    """Return the IPv4 address inside a NAT64, IPv4-mapped or 6to4 address."""
     if isinstance(address, IPv4Address):
         return None
     if address in _NAT64:
@@ -78,7 +79,7 @@ def _embedded_ipv4(address: Address) -> IPv4Address | None:
 
 
 def is_public(address: Address) -> bool:
-    """Whether anyone on the internet could reach this address."""
+    """Return True if the address is globally reachable."""
     embedded = _embedded_ipv4(address)
     if embedded is not None:
         return is_public(embedded)
@@ -88,7 +89,7 @@ def is_public(address: Address) -> bool:
 
 
 def _parse_literal(host: str) -> Address | None:
-    """The address that a host name spells, also as the C library reads it: ``127.1``, ``0x7f1``, ``2130706433``."""
+    """Parse a host as an address, including the C library's forms: ``127.1``, ``0x7f1``, ``2130706433``."""
     try:
         return ip_address(host)
     except ValueError:
@@ -100,13 +101,9 @@ def _parse_literal(host: str) -> Address | None:
 
 
 class AddressGuard:
-    """Says what may be reached.
+    """Decides which hosts may be reached.
 
-    Args:
-        allowed: host names, addresses and networks (CIDR) that may be reached though they are private.
-
-    Raises:
-        BadSetting: an entry is neither.
+    `allowed` lists permitted private host names, addresses and CIDR networks. Raises BadSetting for a malformed entry.
     """
 
     def __init__(self, allowed: Sequence[str] = ()) -> None:
@@ -125,15 +122,13 @@ class AddressGuard:
         self._networks = tuple(networks)
 
     def check_url(self, url: str) -> None:
-        """Refuse what can be seen to be wrong without a look-up.
+        """Raise OrderRefused if the URL is not HTTP(S), contains credentials or is visibly private.
 
-        Raises:
-            OrderRefused: not an http or https URL, with a user name or password in it, or of a host that is private
-                by its very spelling.
+        Makes no DNS lookup.
         """
         try:
             parsed = httpx.URL(url)
-            # Only here is the name decoded, and what can't be is no name.
+            # httpx decodes the name lazily, so force it to reject an undecodable one.
             _ = parsed.host
         except (httpx.InvalidURL, UnicodeError) as error:
             raise OrderRefused(f"the URL is malformed: {str(error)[:120]}") from None
@@ -158,11 +153,7 @@ class AddressGuard:
             raise OrderRefused(self._refusal_message(host))
 
     def permitted(self, host: str, addresses: Sequence[str]) -> list[str]:
-        """Those addresses of `host` that may be connected to, in their order.
-
-        Raises:
-            OrderRefused: none of them.
-        """
+        """Return the host's permitted addresses, in order. Raises OrderRefused if all are rejected."""
         name = host.lower().removesuffix(".")
         if name in self._names:
             return list(addresses)
@@ -172,7 +163,7 @@ class AddressGuard:
         return accepted
 
     def _allows(self, address: Address) -> bool:
-        # A zone (fe80::1%eth0) only ever stands with a link-local address, which is private.
+        # A zone (fe80::1%eth0) occurs only on link-local addresses, which are private.
         forms = [form for form in (address, _embedded_ipv4(address)) if form is not None]
         return is_public(address) or any(form in network for form in forms for network in self._networks)
 
@@ -184,10 +175,5 @@ class AddressGuard:
 
 
 def check_url(url: str, allowed: Sequence[str] = ()) -> None:
-    """Refuse a URL of a stranger that is wrong or private by its spelling; see `AddressGuard.check_url`.
-
-    Raises:
-        OrderRefused: it is.
-        BadSetting: an entry of `allowed` is malformed.
-    """
+    """Check one URL with `AddressGuard.check_url`."""
     AddressGuard(allowed).check_url(url)

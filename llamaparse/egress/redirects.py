@@ -1,4 +1,4 @@
-"""Following redirects one hop at a time, so that every hop passes the address guard."""
+"""Follow redirects one hop at a time, so that every hop passes the address guard."""
 
 from __future__ import annotations
 

@@ -1,11 +1,10 @@
-"""An httpx transport with a deadline for the whole call, and, on request, a guard on the addresses it connects to.
+"""An httpx transport with a deadline for the whole call and an optional address guard.
 
-httpx's own timeouts start anew with every byte, so a server that drips one byte a second holds a call for ever. Here
-each look-up, connect, TLS handshake, read and write gets at most the smaller of its own timeout and the time left.
+httpx's timeouts restart with every byte, so a server that sends one byte a second can hold a call for ever. Here each
+DNS lookup, connect, TLS handshake, read and write is also limited to the time remaining.
 
-Ask for it per request: ``client.get(url, extensions={"deadline_s": 30.0})``; reading the answer's body counts too.
-With ``"least_bytes_per_s": 10_240`` beside it the answer must also come at that pace.
-Built on httpcore's public API: a `ConnectionPool` with a network backend of our own.
+Set it per request with ``extensions={"deadline_s": 30.0}``, which includes reading the body. Add
+``"least_bytes_per_s"`` to require a minimum transfer rate.
 """
 
 from __future__ import annotations
@@ -28,10 +27,9 @@ from domain.clock import boot_seconds
 from llamaparse.egress.address_guard import AddressGuard
 
 MonotonicClock = Callable[[], float]
-"""Seconds on a clock that never goes back."""
 
 Resolver = Callable[[str, int], Sequence[str]]
-"""The addresses of a host, best first, as text. Raises OSError when there are none."""
+"""Returns a host's addresses, best first. Raises OSError if there are none."""
 
 OPERATIONS: Final = ("connect", "read", "write", "pool")
 DEADLINE_EXCEEDED: Final = "the request exceeded its deadline"
@@ -53,7 +51,7 @@ _HTTPX_ERRORS: Final[Mapping[type[Exception], type[httpx.TransportError]]] = {
 
 
 def system_resolver(host: str, port: int) -> list[str]:
-    """What the operating system answers, in its order."""
+    """Resolve a host with the operating system's resolver, keeping its order."""
     try:
         found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     except UnicodeError as error:  # an empty or too long label, for Python's IDNA codec
@@ -62,12 +60,9 @@ def system_resolver(host: str, port: int) -> list[str]:
 
 
 class MinimumRate:
-    """How fast an answer must come: after `GRACE_S` seconds of waiting for it, in every further `PACE_S` of them.
+    """Enforces a minimum transfer rate in each `RATE_WINDOW_S` after the first `GRACE_S`.
 
-    The time between reads, in which we are the slow ones, does not count.
-
-    Raises:
-        httpcore.ReadTimeout: it comes slower.
+    Only time spent waiting for the server counts, not the time between reads.
     """
 
     def __init__(self, bytes_per_s: float) -> None:
@@ -75,7 +70,7 @@ class MinimumRate:
         self._received, self._waited_s, self._checked_s = 0, 0.0, 0.0
 
     def record(self, size: int, waited_s: float) -> None:
-        """Count what came, and how long it was waited for."""
+        """Count received bytes. Raises httpcore.ReadTimeout if the response is too slow."""
         self._received += size
         self._waited_s += waited_s
         elapsed_s = self._waited_s - self._checked_s
@@ -88,10 +83,10 @@ class MinimumRate:
 
 
 class TimeLimit(float):
-    """A timeout in seconds that knows the moment by which the whole call must be over.
+    """A timeout in seconds that also carries the deadline of the whole call.
 
-    httpcore hands each operation the timeout of the request it belongs to, as it is. So the deadline travels inside
-    the timeout: a reused connection keeps to the later request's deadline, and no state hangs on a thread.
+    httpcore passes each operation its request's timeout unchanged. Carrying the deadline inside it makes a reused
+    connection follow the current request's deadline, without thread-local state.
     """
 
     deadline: float
@@ -104,7 +99,7 @@ class TimeLimit(float):
 
 
 def _limits(request: httpx.Request, clock: MonotonicClock) -> dict[str, float | None]:
-    """The request's own timeouts, each with the request's deadline inside if it has one."""
+    """Return the request's timeouts, each carrying its deadline if it has one."""
     own: Mapping[str, float | None] = request.extensions.get("timeout", {})
     deadline_s: float | None = request.extensions.get("deadline_s")
     timeouts = {operation: own.get(operation) for operation in OPERATIONS}
@@ -132,7 +127,7 @@ def _seconds_left(timeout: float | None, clock: MonotonicClock, error_type: type
 
 
 class _DeadlineStream(httpcore.NetworkStream):
-    """httpcore's stream, each operation cut to the time left."""
+    """Limits each operation of an httpcore stream to the time remaining."""
 
     def __init__(self, stream: httpcore.NetworkStream, clock: MonotonicClock) -> None:
         self._stream = stream
@@ -148,7 +143,7 @@ class _DeadlineStream(httpcore.NetworkStream):
         return received
 
     def write(self, buffer: bytes, timeout: float | None = None) -> None:
-        # httpcore's own loop gives every partial send the whole timeout anew: a slow reader could stretch it for ever.
+        # httpcore restarts the timeout for every partial send, so a slow reader could stretch it for ever.
         sock: socket.socket = self._stream.get_extra_info("socket")
         unsent = memoryview(buffer)
         while unsent:
@@ -179,7 +174,7 @@ class _DeadlineStream(httpcore.NetworkStream):
 
 
 class _Backend(httpcore.NetworkBackend):
-    """Resolves once, lets the guard sort the addresses, and connects to one of exactly those."""
+    """Resolves a host once, and connects only to the addresses that the guard permits."""
 
     def __init__(self, guard: AddressGuard | None, resolve: Resolver, clock: MonotonicClock) -> None:
         self._guard = guard
@@ -202,7 +197,7 @@ class _Backend(httpcore.NetworkBackend):
             addresses = self._guard.permitted(host, addresses)
         problem: Exception = httpcore.ConnectError(f"no address found for {host}")
         for tried, address in enumerate(addresses):
-            # A share of the time for each, so that one that swallows packets doesn't use up what another needs.
+            # Split the time, so that an address that drops packets leaves some for the others.
             share = None if until is None else (until - self._clock()) / (len(addresses) - tried)
             if share is not None and share <= 0:
                 raise httpcore.ConnectTimeout(f"connecting to {host} timed out")
@@ -214,7 +209,7 @@ class _Backend(httpcore.NetworkBackend):
         raise problem
 
     def _look_up(self, host: str, port: int, seconds: float | None) -> Sequence[str]:
-        """The host's addresses. The system's resolver knows no timeout, so a thread waits for it in our place."""
+        """Resolve the host in a thread, because the system's resolver has no timeout."""
         try:
             return [str(ipaddress.ip_address(host))]
         except ValueError:
@@ -246,7 +241,7 @@ def _as_httpx() -> Iterator[None]:
 
 
 class _Body(httpx.SyncByteStream):
-    """The answer's body; closing it gives the connection back."""
+    """The response body. Closing it returns the connection to the pool."""
 
     def __init__(self, response: httpcore.Response) -> None:
         self._response = response
@@ -261,28 +256,17 @@ class _Body(httpx.SyncByteStream):
 
 @functools.cache
 def _default_tls() -> ssl.SSLContext:
-    """One for the whole process: reading the authorities' certificates takes 20 ms."""
+    """Shared by the process, because loading the CA certificates takes 20 ms."""
     return httpx.create_ssl_context()
 
 
 class DeadlineTransport(httpx.BaseTransport):
-    """HTTP/1.1 with a deadline for each request (`extensions["deadline_s"]`, seconds; none without it).
+    """An HTTP/1.1 transport with per-request deadlines, and without retries, redirects or environment proxies.
 
-    `extensions["until"]` is the latest moment for it, on the transport's clock.
+    `extensions["deadline_s"]` is the limit in seconds, and `extensions["until"]` caps it at a time on `clock`. Without
+    `guard`, any address is allowed. `max_keepalive_connections=0` gives each request its own connection.
 
-    It repeats nothing, follows no redirect and uses no proxy from the environment.
-
-    Args:
-        guard: what may be connected to; without it anything may.
-        resolve: names to addresses.
-        clock: seconds, monotonic.
-        max_keepalive_connections: how many idle connections wait for another request; 0 gives each its own.
-        keepalive_s: how long an idle connection is kept.
-        ssl_context: how to check certificates; httpx's default if None (`SSL_CERT_FILE` is honoured).
-
-    Raises:
-        OrderRefused: the guard refuses the URL or every address of its host.
-        httpx.TransportError: as httpx's own transport does; a passed deadline is a `TimeoutException`.
+    Requests raise OrderRefused if the guard rejects the host, and `httpx.TimeoutException` at the deadline.
     """
 
     def __init__(
@@ -308,7 +292,6 @@ class DeadlineTransport(httpx.BaseTransport):
         )
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        """Send the request once; the answer's body is still to be read, against the same deadline."""
         if self._guard is not None:
             self._guard.check_url(str(request.url))
         url = request.url
@@ -329,30 +312,23 @@ class DeadlineTransport(httpx.BaseTransport):
         )
 
     def close(self) -> None:
-        """Close every connection."""
         self._pool.close()
 
 
 def no_cookies() -> CookieJar:
-    """A jar that takes nothing in: calls must not depend on the ones before them."""
+    """Return a jar that accepts no cookies, so that calls stay independent."""
     return CookieJar(DefaultCookiePolicy(allowed_domains=[]))
 
 
 def guarded_client(
     allowed: Sequence[str], *, timeout: httpx.Timeout, resolve: Resolver = system_resolver
 ) -> httpx.Client:
-    """A client for what strangers name (`source_url`, `callback_url`). Close it after use.
+    """Return a client for untrusted URLs (`source_url`, `callback_url`). Close it after use.
 
-    http and https only, no redirects, no cookies kept, no proxy or password from the environment, each connection
-    for one request. Give every request a deadline: ``extensions={"deadline_s": 30.0}``. It asks for bodies as they
-    are; read them with `iter_raw` against a limit, since a server may compress them all the same.
+    It uses no redirects, cookies, environment settings or keep-alive. Give every request a `deadline_s`. Read bodies
+    with `iter_raw` against a size limit, because a server may compress them unasked.
 
-    Args:
-        allowed: hosts, addresses and networks that may be reached though private (`PARSEGATE_PRIVATE_HOSTS`).
-        timeout: for each connect, read and write, in seconds.
-
-    Raises:
-        BadSetting: an entry of `allowed` is malformed.
+    `allowed` is `PARSEGATE_PRIVATE_HOSTS`. Raises BadSetting if an entry is malformed.
     """
     transport = DeadlineTransport(guard=AddressGuard(allowed), resolve=resolve, max_keepalive_connections=0)
     return httpx.Client(

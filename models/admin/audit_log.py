@@ -1,4 +1,4 @@
-"""The audit log: who changed what about the service, when, from what to what. Only ever added to."""
+"""The append-only audit log of administrative changes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from models.db.database import reading, transaction
 from models.service_tables import Change
 
 OPERATOR: Final = "the command line"
-"""Who changes what by a command that uses the database itself: whoever may do that needs no token."""
+"""The author of changes made by commands that use the database directly, without a token."""
 
 
 class ChangeKind(StrEnum):
@@ -39,37 +39,30 @@ class ChangeKind(StrEnum):
 def record_change(
     what: ChangeKind, subject: str, *, who: str, now: datetime, before: Any = None, after: Any = None
 ) -> None:
-    """Put a change on record. Call it in the transaction that makes it.
+    """Append an entry. Call it in the transaction that makes the change.
 
-    Args:
-        subject: what it is of: a budget, a token's name, an id.
-        before, after: JSON values, never a secret; None where there is nothing to tell.
+    `subject` names the budget, token or id. `before` and `after` are JSON values, and never secrets.
     """
     with transaction():
         Change.insert(at=now, who=who[:200], what=what, subject=subject[:500], before=before, after=after).execute()
 
 
 def is_recorded(what: ChangeKind, subject: str) -> bool:
-    """True if such a change is on record already."""
     with reading():
         return bool(Change.select().where(Change.what == what, Change.subject == subject).limit(1).exists())
 
 
 class DuplicateFilter(NamedTuple):
-    """The same order under any id (`domain.job.duplicates.submission_tag`), if it was put on record since a moment."""
+    """Matches orphans of any document that have this fingerprint and were recorded after `since`."""
 
     fingerprint: str
     since: datetime
 
 
 def find_orphans(document_id: UUID, duplicates: DuplicateFilter | None = None) -> Mapping[str, Mapping[str, str]]:
-    """The provider's jobs that were made for a document and that nobody here waited for, oldest first.
+    """Return the recorded orphans of a document and of its `duplicates`, oldest first.
 
-    Args:
-        alike: also those of other documents.
-
-    Returns:
-        By each one's id: its `user_metadata`, its `status`, and the `base_url` at which it was seen.
+    Maps each provider job id to its tags, its `status` and the `base_url` where it was seen.
     """
     fingerprint, since = duplicates or (document_id, datetime.fromtimestamp(0, UTC))
     with reading():
@@ -78,7 +71,7 @@ def find_orphans(document_id: UUID, duplicates: DuplicateFilter | None = None) -
 
 _AFTER_TEXT: Final[Any] = Change.after.cast("TEXT")
 _ORPHANS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
-    # There are few: after a copy of the database was restored, if at all.
+    # LIKE is fast enough: orphans are rare, and mostly follow a restore.
     lambda document, fingerprint, since: (
         Change.select(Change.subject, Change.after)
         .where(
@@ -93,11 +86,7 @@ _ORPHANS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
 
 
 def list_changes(limit: int, *, what: ChangeKind | None = None, before: int | None = None) -> Sequence[Change]:
-    """Changes, the newest first.
-
-    Args:
-        before: only those with a lower `change_id`.
-    """
+    """Return entries, newest first. `before` is an exclusive upper bound on `change_id`."""
     query = Change.select()
     if what is not None:
         query = query.where(Change.what == what)

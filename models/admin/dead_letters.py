@@ -1,7 +1,7 @@
-"""Dead letters where they lie, RabbitMQ's ``.XQ`` queues, until somebody sends them again or drops them.
+"""Read, replay and drop the dead letters in RabbitMQ's ``.XQ`` queues.
 
-A queue can't be read without taking its messages. So whoever looks takes them, unacknowledged, and gives them back; two
-who did that at once would each see a part, so they take turns.
+A queue can only be read by taking its messages unacknowledged and requeueing them. Two concurrent readers would each
+see a part, so readers take a lock.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from domain.wire.messages import QUEUES, dead_letter_arguments
 from models.admin.pika_patch import ignore_undecodable_headers
 
 LOCK_QUEUE: Final = "parsegate.dead-letters"
-"""A queue that only one connection can have at a time, and that ends with it. Nothing is ever in it."""
+"""An empty exclusive queue that serves as the lock. It disappears with its connection."""
 LOCK_TIMEOUT_S: Final = 10.0
 BLOCKED_TIMEOUT_S: Final = 10
 _LOCKED: Final = 405
@@ -31,24 +31,24 @@ _LOCKED: Final = 405
 
 @dataclass(frozen=True)
 class UnackedLetter:
-    """A dead letter in the hands of whoever looks."""
+    """A dead letter that this reader has taken but not acknowledged."""
 
     letter: DeadLetter
     tag: int
 
 
 class DeadLetters:
-    """The dead letters, for as long as it is one's turn (`looking`)."""
+    """Access to the dead letters while the lock is held. See `open_dead_letters`."""
 
     def __init__(self, channel: Any) -> None:
         self._channel = channel
 
     def count(self, queue: str) -> int:
-        """How many there are of a queue. Ask before any is taken."""
+        """Count a queue's dead letters. Call it before taking any."""
         return int(self._channel.queue_declare(f"{queue}.XQ", passive=True).method.message_count)
 
     def take(self, queue: str) -> Iterator[UnackedLetter]:
-        """Those of a queue, each about a millisecond's work. Whoever was looked at before may come in another order."""
+        """Yield a queue's dead letters, at about a millisecond each. Their order may differ between readers."""
         while True:
             method, properties, body = self._channel.basic_get(f"{queue}.XQ")
             if method is None:
@@ -58,34 +58,28 @@ class DeadLetters:
             )
 
     def find(self, letter_id: str) -> UnackedLetter:
-        """One of them.
-
-        Raises:
-            NotFound: there is none with this id.
-        """
+        """Take one dead letter. Raises NotFound."""
         for unacked in self.take(dead_letter_queue(letter_id)):
             if unacked.letter.letter_id == letter_id:
                 return unacked
         raise NotFound(f"Dead letter {letter_id!r} not found.")
 
     def replay(self, letter: DeadLetter) -> None:
-        """Publish it, confirmed, to the queue that it was for. It stays a dead letter until it is removed."""
+        """Publish the message to its original queue, with confirmation. The dead letter stays until it is removed."""
         properties = pika.BasicProperties(
             content_type="application/json", delivery_mode=2, headers=dict(letter.headers) or None
         )
         self._channel.basic_publish("", letter.queue, letter.body, properties, mandatory=True)
 
     def remove(self, unacked: UnackedLetter) -> None:
-        """Take it away for good."""
         self._channel.basic_ack(unacked.tag)
 
 
 @contextmanager
 def open_dead_letters(url: str) -> Iterator[DeadLetters]:
-    """Look at the dead letters, alone. What is taken and not removed lies there again at the end.
+    """Lock the dead letters. Those taken and not removed are requeued on exit.
 
-    Raises:
-        StoreUnavailable: RabbitMQ can't be used now, or others have looked for 10 seconds.
+    Raises StoreUnavailable if RabbitMQ is unavailable or the lock is not free within `LOCK_TIMEOUT_S`.
     """
     ignore_undecodable_headers()
     address = build_amqp_url(url, name="parsegate dead letters", blocked_timeout_s=BLOCKED_TIMEOUT_S)
@@ -94,7 +88,7 @@ def open_dead_letters(url: str) -> Iterator[DeadLetters]:
         try:
             channel = _acquire_lock(connection)
             for queue in QUEUES:
-                # One that somebody has deleted must not hide the others.
+                # A deleted queue must not hide the others.
                 channel.queue_declare(f"{queue}.XQ", durable=True, arguments=dead_letter_arguments())
             try:
                 yield DeadLetters(channel)
@@ -130,6 +124,6 @@ def _acquire_lock(connection: Any) -> Any:
 def _requeue_and_unlock(channel: Any) -> None:
     channel.basic_nack(0, multiple=True, requeue=True)
     for queue in QUEUES:
-        # Answered after the messages are back: who comes next sees them all.
+        # The broker answers only after requeueing, so the next reader sees every message.
         channel.queue_declare(f"{queue}.XQ", passive=True)
     channel.queue_delete(LOCK_QUEUE)

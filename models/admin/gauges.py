@@ -1,4 +1,4 @@
-"""What the database says of the whole installation, in numbers: for `/metrics`."""
+"""Installation-wide figures from the database, for `/metrics`."""
 
 from __future__ import annotations
 
@@ -24,16 +24,15 @@ CALLS_WINDOW: Final = timedelta(minutes=5)
 
 @dataclass(frozen=True)
 class Gauges:
-    """A moment of the installation.
+    """A snapshot of the installation.
 
-    Args:
+    Attributes:
         unfinished: jobs by state.
-        drifts: bills that are not what was priced and not explained, by kind.
-        budgets: everybody's; no tenant's name and no user's id is told.
-        endpoints: of the provider, the state of the breaker.
-        overdue_s: for how long what is due first waits: about 0 while clock and workers run.
-        calls: to the provider in the last `CALLS`, by endpoint and how they ended.
-        rejections: webhooks that were not let in since the beginning, by reason.
+        drifts: unexplained billing discrepancies by kind.
+        budgets: global budgets only, so that no tenant or user is exposed.
+        endpoints: breaker state by provider endpoint.
+        calls: provider calls within `CALLS_WINDOW`, by endpoint and outcome.
+        rejections: all rejected webhooks by reason.
     """
 
     unfinished: Mapping[str, int]
@@ -46,11 +45,6 @@ class Gauges:
 
 
 def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
-    """The present moment.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
     with reading():
         return Gauges(
             _counts(Job.select(Job.state, fn.COUNT(Job.job_id)).where(Job.due_at.is_null(False)).group_by(Job.state)),
@@ -68,8 +62,8 @@ def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
 
 
 def overdue_s(now: datetime) -> float:
-    """For how long what is due first waits for a clock, or for workers, in seconds."""
-    # Those that wait to be admitted become due by the thousand, at midnight, and are looked at in pieces.
+    """Return how many seconds the oldest due work has waited: about 0 while the scheduler and workers run."""
+    # Skip jobs awaiting admission: thousands become due at midnight and are handled in batches.
     jobs: Any = Job.select(fn.MIN(Job.due_at)).where(Job.turn.is_null())
     first: list[Any] = [jobs.scalar(), *(table.select(fn.MIN(table.due_at)).scalar() for table in (Attempt, Delivery))]
     return float(max([0.0, *((now - due_at).total_seconds() for due_at in first if due_at is not None)]))

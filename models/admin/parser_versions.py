@@ -16,13 +16,13 @@ _NAME: Final = "provider_versions"
 
 @dataclass(frozen=True)
 class StoredVersions:
-    """The provider's last response, None if there has been none, and when to ask again."""
+    """The provider's last response, if any, and when to refresh it."""
 
     versions: Mapping[str, Any] | None = None
     refresh_at: datetime | None = None
 
     def is_due(self, now: datetime) -> bool:
-        """True if it is time to ask the provider."""
+        """True if the copy should be refreshed."""
         return self.refresh_at is None or self.refresh_at <= now
 
 

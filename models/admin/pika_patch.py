@@ -1,7 +1,7 @@
-"""Headers of messages that pika can't read: whoever may publish writes them, and they must stop nobody.
+"""Makes pika tolerate message headers that it cannot decode.
 
-pika raises in the middle of its connection's work, so the connection is lost each time the message is handed out, and
-that counts against every other message that the process holds.
+Any publisher can write such headers. pika would raise inside its I/O loop and drop the connection on each delivery,
+which counts as a redelivery of every other message that the process holds.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _decode_table = data.decode_table
 
 
 def _decode_table_or_skip(encoded: bytes, offset: int) -> tuple[dict[Any, Any], int]:
-    """As `pika.data.decode_table`, but a table with a value that can't be (a time in the year 10000) is empty."""
+    """Like `pika.data.decode_table`, but a table with an invalid value (a time in the year 10000) decodes as empty."""
     try:
         table, end = _decode_table(encoded, offset)
     except (AMQPError, ValueError, OverflowError, OSError, LookupError, RecursionError, struct.error):
@@ -26,5 +26,5 @@ def _decode_table_or_skip(encoded: bytes, offset: int) -> tuple[dict[Any, Any], 
 
 
 def ignore_undecodable_headers() -> None:
-    """From now on, in the whole process; pika has no other place for it."""
+    """Patch pika for the whole process; it has no per-connection hook."""
     data.decode_table = _decode_table_or_skip

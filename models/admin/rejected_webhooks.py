@@ -1,4 +1,4 @@
-"""Webhooks that were not let in, or changed nothing: counted by reason, and the last of them kept as evidence."""
+"""Rejected and ignored webhooks: counts by reason, and the most recent ones as evidence."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ MAX_KEPT: Final = 1000
 
 @dataclass(frozen=True)
 class Rejection:
-    """What is known of one.
+    """One rejected webhook.
 
-    Args:
+    Attributes:
         route: the route's template.
-        reason: a stable word; the caller was told none.
-        job_id: as the route or the signed body has it.
-        headers: names and values as they came, without secrets.
-        said: what a signed event said, as far as it matters.
-        body_sha256: in hex; None if the body was not read to its end.
+        reason: a stable code, which the caller never sees.
+        job_id: from the route or the signed body.
+        headers: as received, without secrets.
+        payload: the relevant fields of a signed event.
+        body_sha256: hex, or None if the body was not read in full.
     """
 
     at: datetime
@@ -41,15 +41,9 @@ class Rejection:
 
 
 def record_rejections(rejections: Sequence[Rejection], count_only: Mapping[str, int] | None = None) -> None:
-    """Count rejections, and keep the last ones, `MOST_KEPT` in all.
+    """Count the rejections and keep the latest `MAX_KEPT`. `count_only` adds counts by reason without evidence.
 
-    A flood pushes out its own kind: of each reason that there are few of, all are kept.
-
-    Args:
-        more: how many others there were, by reason, of which nothing is kept.
-
-    Raises:
-        StoreUnavailable: the database is away; nothing was counted.
+    The most frequent reasons are evicted first, so a flood cannot push out a rare one.
     """
     totals = Counter(rejection.reason for rejection in rejections) + Counter(count_only or {})
     with transaction():
@@ -80,31 +74,19 @@ def record_rejections(rejections: Sequence[Rejection], count_only: Mapping[str, 
 
 
 def count_rejections() -> Mapping[str, int]:
-    """How many there were, by reason.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the totals by reason."""
     with reading():
         return {row.reason: row.count for row in RejectionCount.select().order_by(RejectionCount.reason)}
 
 
 def latest_rejections(limit: int) -> Sequence[RejectedWebhook]:
-    """The last ones, newest first.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the latest rejections, newest first."""
     with reading():
         return list(RejectedWebhook.select().order_by(RejectedWebhook.rejection_id.desc()).limit(limit))
 
 
 def rejections_for_job(job_id: UUID) -> Sequence[RejectedWebhook]:
-    """Those of the last ones that named a job, oldest first.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the stored rejections that name a job, oldest first."""
     with reading():
         named = RejectedWebhook.select().where(RejectedWebhook.job_id == str(job_id))
         return list(named.order_by(RejectedWebhook.rejection_id))

@@ -1,4 +1,4 @@
-"""What is switched while running, in force on every process within a second: the mode, and who this instance is."""
+"""Settings that change at run time and reach every process within a second: mode, account status, instance id."""
 
 from __future__ import annotations
 
@@ -19,17 +19,11 @@ from models.service_tables import Setting
 _T = TypeVar("_T")
 
 CACHE_S: Final = 0.5
-"""How long a process may go on with what it last read, in seconds."""
 
 
 @dataclass(frozen=True)
 class EffectiveMode:
-    """The mode in force.
-
-    Args:
-        mode: the mode.
-        source: where it comes from, for people.
-    """
+    """The effective mode, and a description of where it was set."""
 
     mode: Mode
     source: str
@@ -39,21 +33,17 @@ _SETTING: Final[Prepared[Setting]] = Prepared(lambda name: Setting.select().wher
 
 
 def find_setting(name: str) -> Setting | None:
-    """What was put under a name, or None. Call it inside `reading` or a transaction."""
+    """Return a setting's row, or None. Call it inside `reading` or a transaction."""
     return _SETTING.first(name)
 
 
 def check_writable(now: datetime) -> None:
-    """See that the database takes changes: one that is full, or was demoted, still answers.
-
-    Raises:
-        StoreUnavailable: it does not.
-    """
+    """Raise StoreUnavailable unless the database accepts writes. A full or demoted one still answers reads."""
     put_setting("last_probe", {}, "worker", now)
 
 
 def configure_mode(configured: Mode, *, now: datetime) -> None:
-    """Say how who parses is configured: a worker does, when it starts. Another one than before undoes a switch."""
+    """Record the configured mode when a worker starts. A changed configuration cancels any run-time switch."""
     with transaction():
         known = _workers_mode()
         if known is configured:
@@ -61,18 +51,14 @@ def configure_mode(configured: Mode, *, now: datetime) -> None:
         put_setting("workers_mode", configured.value, "worker", now)
         switch = find_setting("mode")
         if known is None and switch is not None:
-            # Switched before the first worker started: that holds for it too.
+            # A switch made before the first worker started applies to that worker too.
             put_setting("mode", switch.value | {"over": configured.value}, switch.changed_by, switch.changed_at)
         elif switch is not None:
             switch.delete_instance()
 
 
 def set_mode(mode: Mode, configured: Mode, *, who: str, now: datetime) -> None:
-    """Switch the mode. It holds until the configured mode itself is changed.
-
-    Args:
-        configured: what this process's settings say; those of the workers count, if one has ever started.
-    """
+    """Switch the mode until the configured mode changes. `configured` counts only if no worker has ever started."""
     with transaction():
         before = effective_mode(configured).mode.value
         put_setting("mode", {"mode": mode.value, "over": (_workers_mode() or configured).value}, who, now)
@@ -80,12 +66,7 @@ def set_mode(mode: Mode, configured: Mode, *, who: str, now: datetime) -> None:
 
 
 def effective_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
-    """The mode by which the workers go, whatever the settings of this process say.
-
-    Args:
-        configured: the mode that they say; it counts while no worker has ever started.
-        source: where that one comes from.
-    """
+    """Return the mode that the workers use. `configured` and its `source` count only if no worker has ever started."""
     with reading():
         known = _workers_mode()
     return read_mode(configured, source) if known in {None, configured} else read_mode(known, "the workers' setting")
@@ -97,14 +78,7 @@ def _workers_mode() -> Mode | None:
 
 
 def read_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
-    """The mode in force where these are the workers' settings: as switched, unless the setting was changed since.
-
-    It is a part of `mode_in_force`, which knows theirs: ask that one.
-
-    Args:
-        configured: the mode that the settings say.
-        source: where that one comes from.
-    """
+    """Return the mode given the workers' configured one. Other processes should call `effective_mode`."""
     with reading():
         row = find_setting("mode")
     if row is None or row.value["over"] != configured.value:
@@ -113,43 +87,28 @@ def read_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
 
 
 class Cached(Generic[_T]):
-    """Something that is read from the database again by whoever asks when `CACHE_S` seconds have passed.
-
-    Args:
-        read: from the database; no lock is held meanwhile, so a slow one holds up nobody else.
-        monotonic: seconds on a clock that never goes back.
-    """
+    """A database value that is cached for `CACHE_S` seconds. No lock is held while it is read."""
 
     def __init__(self, read: Callable[[], _T], monotonic: Callable[[], float] = time.monotonic) -> None:
         self._read, self._monotonic = read, monotonic
         self._entry: tuple[float, _T] | None = None
 
     def __call__(self) -> _T:
-        """What is in force.
-
-        Raises:
-            StoreUnavailable: the database is away.
-        """
         entry, now = self._entry, self._monotonic()
         if entry is not None and now - entry[0] < CACHE_S:
             return entry[1]
         value = self._read()
-        # What was asked for earlier and took longer does not go over what is newer.
+        # A slow, earlier read must not overwrite a newer value.
         if self._entry is None or self._entry[0] <= now:
             self._entry = (now, value)
         return value
 
     def invalidate(self) -> None:
-        """Read it anew the next time: this process has changed it, or needs it as it is now."""
         self._entry = None
 
 
 class CachedMode(Cached[Mode]):
-    """The mode in force.
-
-    Args:
-        configured: the mode that the settings say.
-    """
+    """The effective mode, cached."""
 
     def __init__(
         self, configured: Mode, monotonic: Callable[[], float], read: Callable[[Mode], EffectiveMode] = effective_mode
@@ -159,19 +118,14 @@ class CachedMode(Cached[Mode]):
 
 @dataclass(frozen=True)
 class Exhausted:
-    """The provider's account has no credits left (402).
-
-    Args:
-        until: nothing is sent before.
-        said: the provider's words.
-    """
+    """The provider's account is out of credits (402). Nothing is sent before `until`."""
 
     until: datetime
     message: str
 
 
 def mark_exhausted(until: datetime, message: str, *, now: datetime) -> bool:
-    """Remember that the provider's account has no credits left; False if that was known. Call it in a transaction."""
+    """Record that the account is out of credits. Return False if that was known. Call it in a transaction."""
     known = read_exhausted()
     if known is not None and now < known.until:
         return False
@@ -180,7 +134,7 @@ def mark_exhausted(until: datetime, message: str, *, now: datetime) -> bool:
 
 
 def read_exhausted() -> Exhausted | None:
-    """What the provider last said of its account; it counts until then."""
+    """Return the last out-of-credits record, which may have expired."""
     with reading():
         row = find_setting("account")
     if row is None:
@@ -189,13 +143,13 @@ def read_exhausted() -> Exhausted | None:
 
 
 def clear_exhausted() -> bool:
-    """A person says that there are credits again; False if nobody had said otherwise."""
+    """Clear the out-of-credits record. Return False if there was none."""
     with transaction():
         return bool(Setting.delete().where(Setting.name == "account").execute())
 
 
 def instance_id(now: datetime) -> str:
-    """Who this installation is, made once; it marks our jobs at the provider, which other instances may share."""
+    """Return this installation's id, creating it once. It tags our jobs in a provider account that others may share."""
     with transaction():
         row = find_setting("instance")
         if row is None:
@@ -205,12 +159,7 @@ def instance_id(now: datetime) -> str:
 
 
 def put_setting(name: str, value: Any, who: str, now: datetime, *, replace: bool = True) -> None:
-    """Set what is kept while running.
-
-    Args:
-        value: JSON.
-        replace: False: if it is set already, it stays as it is.
-    """
+    """Store a JSON value. With `replace=False`, an existing value is kept."""
     insert = Setting.insert(name=name, value=value, changed_at=now, changed_by=who)
     with transaction():
         if replace:

@@ -1,4 +1,4 @@
-"""Bearer tokens: only their SHA-256 is kept, so that a copy of the database opens nothing."""
+"""API tokens. Only their SHA-256 is stored, so a copy of the database grants no access."""
 
 from __future__ import annotations
 
@@ -22,7 +22,6 @@ from models.service_tables import Token
 
 PREFIX: Final = "pg_"
 LAST_USED_PRECISION: Final = timedelta(minutes=1)
-"""How exactly the last use of a token is known."""
 
 
 class Scope(StrEnum):
@@ -42,11 +41,7 @@ IMPLIED_SCOPES: Final = {
 
 @dataclass(frozen=True)
 class Bearer:
-    """Who a request comes from.
-
-    Args:
-        user_id: the one whose all that it orders is, and whose budget holds it; None leaves that to the order.
-    """
+    """The authenticated caller. If `user_id` is set, all its submissions belong to that user and use that budget."""
 
     token_id: UUID
     name: str
@@ -56,11 +51,10 @@ class Bearer:
 
     @property
     def visible_tenant(self) -> str | None:
-        """The tenant whose things it sees; None is everybody's."""
+        """The only tenant that the caller can see, or None for all."""
         return None if self.has_scope(Scope.ADMIN) else self.tenant
 
     def has_scope(self, scope: Scope) -> bool:
-        """True if the token allows what `scope` names."""
         return scope in IMPLIED_SCOPES[self.scope]
 
 
@@ -74,18 +68,12 @@ def create_token(
     user_id: UUID | None = None,
     who: str = OPERATOR,
 ) -> str:
-    """Make a token and answer it, the only time it is seen.
+    """Create a token and return it. It cannot be retrieved later.
 
-    Args:
-        expires_at: it is refused from then on; None is never.
-        user_id: see `Bearer`.
-        who: by whose word, for the audit log.
-
-    Raises:
-        OrderRefused: there is one of that name, the name has a slash, or it would have expired already.
+    Raises OrderRefused if the name is taken or contains a slash, or if `expires_at` is in the past.
     """
     if "/" in name:
-        # "token:team/day" would be the daily budget of "team", whoever meant that of "team/day".
+        # "token:team/day" would be ambiguous: it also names the daily budget of the token "team".
         raise OrderRefused(f"Invalid token name {name!r}. Remove the slash, which budgets use in token:NAME/day.")
     if expires_at is not None and expires_at <= now:
         raise OrderRefused(f"The expiry time {expires_at:%Y-%m-%d %H:%M} UTC is in the past. Use a later time.")
@@ -118,12 +106,12 @@ def create_token(
 
 
 def find_bearer(token: str, now: datetime) -> Bearer | None:
-    """Who a token belongs to, or None if it is unknown, revoked or expired. That it was used is noted, to a minute."""
+    """Return the token's bearer and record the use. Return None if the token is unknown, revoked or expired."""
     return _find(Token.token_sha256 == _digest(token), now)
 
 
 def find_bearer_by_id(token_id: UUID, now: datetime) -> Bearer | None:
-    """The same by the token's id, for who has shown the token itself before."""
+    """Like `find_bearer`, for a caller that has already presented the token."""
     return _find(Token.token_id == token_id, now)
 
 
@@ -139,17 +127,13 @@ def _find(condition: Any, now: datetime) -> Bearer | None:
 
 
 def list_tokens() -> Sequence[Token]:
-    """Every token, oldest first."""
+    """Return all tokens, oldest first."""
     with reading():
         return list(Token.select().order_by(Token.created_at))
 
 
 def revoke_token(name: str, now: datetime, *, who: str = OPERATOR) -> None:
-    """Refuse a token from now on.
-
-    Raises:
-        NotFound: there is no such token in force.
-    """
+    """Revoke a token. Raises NotFound if no active token has this name."""
     with transaction():
         revoked = Token.update(revoked_at=now).where(Token.name == name, Token.revoked_at.is_null()).execute()
         if not revoked:

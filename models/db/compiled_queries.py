@@ -1,4 +1,4 @@
-"""Queries whose SQL is made once. Peewee takes longer to write one of forty columns than PostgreSQL to answer it."""
+"""Queries that are compiled to SQL once. Peewee takes longer to build a wide query than PostgreSQL takes to run it."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ _Model = TypeVar("_Model", bound=Base)
 
 
 class Prepared(Generic[_Row]):
-    """A query with values left open. Call it inside `reading` or a transaction.
+    """A query with placeholders. Run it inside `reading` or a transaction.
 
     Args:
-        make: the query, given a placeholder for each of `fields`. It must use each, and nothing that changes.
-        fields: how the values are converted.
+        build: returns the query, given one placeholder per field. It must use them all, and nothing else that varies.
+        fields: convert the values.
     """
 
     def __init__(self, build: Callable[..., Any], *fields: Field) -> None:
@@ -28,21 +28,21 @@ class Prepared(Generic[_Row]):
         self._statements: dict[bool, _Statement] = {}
 
     def rows(self, *values: object) -> list[_Row]:
-        """What matches these values."""
+        """Return the matching rows."""
         statement, cursor = self._execute(values)
         if statement.read is None:
             statement.read = _reader(statement.query, cursor)
         return list(map(statement.read, cursor.fetchall()))
 
     def run(self, *values: object) -> int:
-        """Write with these values; answers how many rows that changed.
+        """Run a write and return the number of changed rows.
 
-        An insert must name every column that has a default: a default is evaluated once, when the SQL is made.
+        An insert must name every column that has a default, because defaults are evaluated once, at compile time.
         """
         return int(self._execute(values)[1].rowcount)
 
     def first(self, *values: object) -> _Row | None:
-        """The first row that matches."""
+        """Return the first matching row, or None."""
         found = self.rows(*values)
         return found[0] if found else None
 
@@ -59,7 +59,8 @@ class Prepared(Generic[_Row]):
         sql, parameters = query.sql()
         used = {part.number for part in parameters if isinstance(part, _Placeholder)}
         assert used == set(range(len(self._fields))), "every value must be a part of the query"
-        # With a known LIMIT and an open value, PostgreSQL may keep a plan that hopes for an early row, and reads all.
+        # With a literal LIMIT and a parameter, PostgreSQL may cache a plan that expects an early match and scans the
+        # table.
         if not (is_postgres() and self._fields):
             sql, parameters = _with_constants(sql, parameters)
         return _Statement(query, sql, parameters)
@@ -74,10 +75,10 @@ class _Statement:
 
 
 def _with_constants(sql: str, parameters: Sequence[Any]) -> tuple[str, Sequence[Any]]:
-    """A statement with our own numbers and states written into it, and the parameters that are left.
+    """Inline integer and enum constants, and return the SQL with the remaining parameters.
 
-    SQLite compiles a statement anew each time if a parameter could decide its plan, as a state does with a partial
-    index (https://sqlite.org/c3ref/prepare.html). PostgreSQL plans anew while the LIMIT on a large table is one.
+    SQLite recompiles a statement on every run if a parameter could affect its plan, as a state does with a partial
+    index (https://sqlite.org/c3ref/prepare.html). PostgreSQL replans while a large table's LIMIT is a parameter.
     """
     (text, *pieces), remaining = sql.split(database.param), []
     for part, piece in zip(parameters, pieces, strict=True):
@@ -92,9 +93,9 @@ def _with_constants(sql: str, parameters: Sequence[Any]) -> tuple[str, Sequence[
 
 
 def _reader(query: Any, cursor: Any) -> Callable[[Any], Any]:
-    """What makes a row of this query's cursor into what `query.execute()` would answer: a model, or a tuple.
+    """Return a function that converts a cursor row to what `query.execute()` would yield: a model or a tuple.
 
-    How columns become fields is found out once: for forty of them it takes longer than the query.
+    Columns are mapped to fields only once, because for a wide table that takes longer than the query.
     """
     wrapper = query._get_cursor_wrapper(cursor)
     wrapper.initialize()
@@ -112,17 +113,17 @@ def _reader(query: Any, cursor: Any) -> Callable[[Any], Any]:
 
 
 def _is_plain(field: Any) -> bool:
-    """True for a column of a model, which is neither calculated nor another name's."""
+    """True for a model's own column, as opposed to an expression or an alias."""
     return isinstance(field, Field) and not isinstance(field, FieldAlias)
 
 
 def _model_reader(
     model: type[Base], fields: Sequence[Any], foreign_key: str | None = None, other: type[Base] | None = None
 ) -> Callable[[Any], Any]:
-    """Makes rows into models. Peewee, which sets field by field, takes as long for it as the query.
+    """Return a function that builds models from rows, bypassing Peewee's slow field-by-field assignment.
 
     Args:
-        refers_by: the foreign key by which `other`, whose fields are among these too, is found.
+        foreign_key: the field that refers to the joined model `other`.
     """
     own, others = (
         [(number, field.name, field.python_value) for number, field in enumerate(fields) if field.model is owner]
@@ -142,10 +143,10 @@ def _model_reader(
 
 
 class PreparedUpdate:
-    """Updates of some rows, each of the columns that it is called with. Call it in a transaction.
+    """An UPDATE that is compiled once per set of changed columns. Run it in a transaction.
 
     Args:
-        where: what chooses the rows, given a placeholder for each of `fields`.
+        where: returns the condition, given one placeholder per field.
     """
 
     def __init__(self, model: type[Base], where: Callable[..., Any], *fields: Field) -> None:
@@ -153,13 +154,9 @@ class PreparedUpdate:
         self._queries: dict[tuple[str, ...], Prepared[Any]] = {}
 
     def run(self, changes: Mapping[str, Any], *values: object) -> int:
-        """Set columns where these values match; answers how many rows that changed.
-
-        Args:
-            changes: by the names of the fields.
-        """
+        """Apply `changes`, keyed by field name, to the rows that match `values`. Return the number of changed rows."""
         if any(isinstance(self._model._meta.fields[name].db_value(value), Node) for name, value in changes.items()):
-            # On SQLite a JSON value is a function call, which can't be a parameter.
+            # On SQLite a JSON value is a function call, so it cannot be a parameter.
             return int(self._model.update(**changes).where(self._where(*values)).execute())
         names = tuple(sorted(changes))
         if names not in self._queries:
@@ -175,18 +172,14 @@ class PreparedUpdate:
 
 
 def create(model: type[_Model], **values: Any) -> _Model:
-    """Add a row, as `Model.create` does. Call it in a transaction.
-
-    Raises:
-        IntegrityError: it conflicts with another one; the transaction must be rolled back.
-    """
+    """Insert a row like `Model.create`, in a transaction. After an `IntegrityError`, the transaction must roll back."""
     row, is_added = _insert(model, values, or_ignore=False)
     assert is_added
     return row
 
 
 def create_once(model: type[_Model], **values: Any) -> _Model | None:
-    """Add a row; None if there is one that it conflicts with. Call it in a transaction."""
+    """Insert a row in a transaction. Return None if it conflicts with an existing one."""
     row, is_added = _insert(model, values, or_ignore=True)
     return row if is_added else None
 
@@ -205,7 +198,7 @@ def _insert(model: type[_Model], values: Mapping[str, Any], *, or_ignore: bool) 
         return (query.on_conflict_ignore() if or_ignore else query).returning(*keys).tuples()
 
     if any(isinstance(fields[name].db_value(value), Node) for name, value in data.items()):
-        # On SQLite JSON is a call of a function, and so no value.
+        # On SQLite a JSON value is a function call, so it cannot be a parameter.
         added = list(build(*data.values()).execute())
     else:
         query = _INSERTS.setdefault((model, or_ignore, names), Prepared(build, *(fields[name] for name in names)))
@@ -217,7 +210,5 @@ def _insert(model: type[_Model], values: Mapping[str, Any], *, or_ignore: bool) 
 
 
 class _Placeholder:
-    """Stands for a value."""
-
     def __init__(self, number: int) -> None:
         self.number = number

@@ -1,7 +1,4 @@
-"""The database: SQLite embedded, PostgreSQL distributed, the same models on both.
-
-Peewee binds models to a database once for each process, through `database`; `open_database` says which.
-"""
+"""Connections, transactions and time for SQLite (embedded) and PostgreSQL (distributed)."""
 
 from __future__ import annotations
 
@@ -31,21 +28,27 @@ from domain.errors import StoreRefused, StoreUnavailable
 from models.db.engines import EmbeddedDatabase, ServerDatabase
 
 database: Final = DatabaseProxy()
-"""Peewee's one binding of models to a database; set by `open_database`."""
+"""The database that all models use; set by `open_database`."""
 
 CONNECT_TIMEOUT_S: Final = 5
 IDLE_TRANSACTION_S: Final = 11
-"""How long a session may do nothing in a transaction before PostgreSQL ends it. A process that is frozen, or whose host
-is gone without a word, would hold up all others with its locks for hours. Only our store is ever waited for in one."""
+"""PostgreSQL ends a transaction that is idle this long.
+
+Otherwise a frozen process or lost host could hold its locks for hours. Only the file store is ever waited for inside a
+transaction.
+"""
 LOCK_WAIT_S: Final = 5
-"""How long PostgreSQL lets anybody wait for a lock; for a row twice, first for the turn and then for its holder. Below
-half of `STANDSTILL_S`: else what one thread of a frozen process leaves would go to its next one, and so on through all.
-Who waits may have locks itself, and keep them: such a process holds up others for two waits and one standstill."""
+"""PostgreSQL's lock timeout.
+
+A row lock can wait twice: for its place in the queue, then for the holder. Keep it below half of `IDLE_TRANSACTION_S`,
+or a lock could pass from one thread of a frozen process to the next. A waiter keeps its own locks, so a frozen process
+blocks others for at most two waits plus one idle timeout.
+"""
 _SESSION: Final = {
     "timezone": "UTC",
     "idle_in_transaction_session_timeout": f"{IDLE_TRANSACTION_S}s",
     "lock_timeout": f"{LOCK_WAIT_S}s",
-    # What is about to be paid is on the disk first, whatever the server's own default is.
+    # An attempt must be on disk before it is paid for, whatever the server's default.
     "synchronous_commit": "on",
 }
 _KEEPALIVE: Final[Mapping[str, Any]] = {
@@ -54,16 +57,16 @@ _KEEPALIVE: Final[Mapping[str, Any]] = {
     "keepalives_count": 3,
     "tcp_user_timeout": 25_000,
 }
-"""A server whose host is gone without a word is noticed within 25 seconds, and not after two hours (libpq, 34.1.2)."""
+"""Detects a vanished server within 25 seconds instead of two hours (libpq manual, 34.1.2)."""
 CLOCK_REFRESH_S: Final = 30.0
 _UNAVAILABLE_CODES: Final = ("08", "25006", "53", "57P")
-"""PostgreSQL's codes for: no connection, read only, out of resources, shutting down or starting up."""
+"""SQLSTATE prefixes: connection failure, read-only, out of resources, shutting down or starting up."""
 _LIMIT_EXCEEDED: Final = "54"
 _NOT_SQLITE: Final = "file is not a database"
 
 
 class Base(Model):
-    """Every table's base."""
+    """Base class of all models."""
 
     class Meta:
         database = database
@@ -93,22 +96,21 @@ else:
 
 
 class UtcField(_Utc, _Moment):
-    """A moment."""
+    """A UTC timestamp."""
 
 
 class OptionalUtcField(_Utc, _MaybeMoment):
-    """A moment, or NULL."""
+    """A nullable UTC timestamp."""
 
     def __init__(self) -> None:
         super().__init__(null=True)
 
 
 def open_database(url: str) -> Database:
-    """Bind the models to the database at `url`. Nothing is connected before the first query.
+    """Bind the models to a database. The first query connects.
 
     Args:
-        url: ``sqlite:///relative.db``, ``sqlite:////absolute.db`` or ``postgresql://user:password@host:port/name``; the
-            settings let no other one pass.
+        url: ``sqlite:///relative.db``, ``sqlite:////absolute.db`` or ``postgresql://user:password@host:port/name``.
     """
     parts = urlsplit(url)
     opened: Database
@@ -136,7 +138,7 @@ def is_postgres() -> bool:
 
 @contextlib.contextmanager
 def allow_long_idle() -> Iterator[None]:
-    """In a transaction: around what may take longer than `STANDSTILL_S`. Hold no lock that everybody needs."""
+    """Lift `IDLE_TRANSACTION_S` for a slow step of a transaction. Do not hold a shared lock meanwhile."""
     has_timeout = is_postgres() and database.transaction_depth()
     if has_timeout:
         database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '1h'")
@@ -147,7 +149,7 @@ def allow_long_idle() -> Iterator[None]:
 
 @contextlib.contextmanager
 def without_plan_cache() -> Iterator[None]:
-    """Around queries whose best plan depends on their values: PostgreSQL keeps none for them. Use it in `reading`."""
+    """Stop PostgreSQL from caching plans for queries whose best plan depends on their values. Use inside `reading`."""
     if not is_postgres():
         yield
         return
@@ -160,25 +162,25 @@ def without_plan_cache() -> Iterator[None]:
 
 
 def is_unavailable(error: PeeweeException) -> bool:
-    """True if the database could not be used, rather than refusing what was asked of it.
+    """True if the error means that the database is unavailable, not that it rejected the statement.
 
-    A PostgreSQL that was demoted, or is in recovery after a failover, answers, but lets nothing be written: that is an
-    `InternalError`, with a code (https://www.postgresql.org/docs/current/errcodes-appendix.html).
+    A demoted or recovering PostgreSQL rejects writes with an `InternalError`, recognised by its code
+    (https://www.postgresql.org/docs/current/errcodes-appendix.html).
     """
     code = getattr(getattr(error, "orig", None), "sqlstate", None) or ""
     if isinstance(error, OperationalError | InterfaceError):
-        # psycopg counts what is too large for PostgreSQL's own limits among these.
+        # psycopg also raises these for a value that exceeds PostgreSQL's limits.
         return not code.startswith(_LIMIT_EXCEEDED)
     return _NOT_SQLITE in str(error) or code.startswith(_UNAVAILABLE_CODES)
 
 
 @contextlib.contextmanager
 def reading() -> Iterator[None]:
-    """Around queries that change nothing.
+    """Translate the connection errors of read-only queries.
 
     Raises:
-        StoreUnavailable: the database is away; this thread's connection is closed, so that the next use reconnects.
-        StoreRefused: it refuses us (password, name, rights).
+        StoreUnavailable: the database is unavailable. The connection is closed, so the next use reconnects.
+        StoreRefused: the password, database name or privileges are wrong.
     """
     try:
         yield
@@ -198,22 +200,22 @@ def reading() -> Iterator[None]:
 
 
 class _TransactionState(threading.local):
-    """What this thread does once its transaction is committed."""
+    """This thread's after-commit actions and nesting depth."""
 
     def __init__(self) -> None:
         self.actions: list[Callable[[], object]] = []
         self.depth = 0
         self.is_broken = False
-        """A part of the open transaction failed: it must not be committed."""
+        """A nested block failed, so the transaction must not commit."""
 
 
 _state: Final = _TransactionState()
 
 
 def after_commit(action: Callable[[], object]) -> None:
-    """Do something once the transaction that is open is committed, or at once if none is; never if it is rolled back.
+    """Run `action` after the current transaction commits, or now if there is none. A rollback discards it.
 
-    So that no call over the network is made inside a transaction, and none about what did not happen.
+    This keeps network calls out of transactions.
     """
     if _state.depth:
         _state.actions.append(action)
@@ -241,13 +243,13 @@ def _collecting() -> Iterator[None]:
 
 @contextlib.contextmanager
 def transaction() -> Iterator[None]:
-    """All of it is committed at the end, or nothing; then `after_commit` has its turn. `BEGIN IMMEDIATE` on SQLite.
+    """Run a block in a transaction (`BEGIN IMMEDIATE` on SQLite), then its `after_commit` actions.
 
-    Inside another one it is a part of that one, and if it fails, so does the whole; see `savepoint`.
+    A nested block joins the outer transaction, and its failure fails the whole; see `savepoint`.
 
     Raises:
-        StoreUnavailable: the database is away; nothing was committed, or, if it went away during the commit, all of it
-            may have been: what runs again must find out by compare-and-set.
+        StoreUnavailable: the database is unavailable. A failed commit may still have succeeded, so a retry must use
+            compare-and-set.
     """
     if database.transaction_depth():
         with _nested():
@@ -267,12 +269,10 @@ def transaction() -> Iterator[None]:
 
 @contextlib.contextmanager
 def writing() -> Iterator[None]:
-    """Around one statement that writes: without BEGIN and COMMIT it is a transaction of its own.
-
-    Inside another one it is a part of that one, as in `transaction`.
+    """Run a single write without BEGIN and COMMIT. Inside a transaction, it joins that transaction.
 
     Raises:
-        StoreUnavailable: the database is away; the change may have been made, or not.
+        StoreUnavailable: the database is unavailable. The write may have succeeded.
     """
     if database.transaction_depth():
         with _nested():
@@ -288,7 +288,7 @@ def writing() -> Iterator[None]:
 
 @contextlib.contextmanager
 def savepoint() -> Iterator[None]:
-    """A part of the open transaction that may fail alone: then it is undone, and the rest can go on."""
+    """Run a block whose failure is rolled back without failing the enclosing transaction."""
     was_broken, is_rolled_back = _state.is_broken, True
     try:
         with _collecting(), database.savepoint():
@@ -316,7 +316,7 @@ def _begin(stack: contextlib.ExitStack) -> None:
     except (DatabaseError, InterfaceError) as error:
         if database.transaction_depth() or not is_postgres() or not is_unavailable(error):
             raise
-        # The server was restarted since this connection was last used; nothing was done on it yet.
+        # The server restarted since this connection was last used. Nothing has run yet, so reconnect.
         close_connection()
         stack.enter_context(database.atomic())
 
@@ -329,11 +329,7 @@ def close_connection() -> None:
 
 
 def server_now() -> datetime:
-    """The database's own time, so that hosts with skewed clocks agree; on SQLite this host's.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the database's time, so that hosts with skewed clocks agree. On SQLite, return this host's."""
     if not is_postgres():
         return datetime.now(UTC)
     with reading():
@@ -342,11 +338,7 @@ def server_now() -> datetime:
 
 
 def server_version() -> str:
-    """The database's own version, such as ``15.4``.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the database's version, such as ``15.4``."""
     query = "SHOW server_version" if is_postgres() else "SELECT sqlite_version()"
     with reading():
         version: str = database.execute_sql(query).fetchone()[0]
@@ -354,10 +346,10 @@ def server_version() -> str:
 
 
 class DatabaseClock:
-    """The database's time, asked for now and then and counted on in between.
+    """The database's time, read every 30 seconds and extrapolated in between.
 
     Args:
-        monotonic: seconds on a clock that never goes back, and goes on while the host sleeps.
+        monotonic: a clock in seconds that keeps counting while the host is suspended.
     """
 
     def __init__(self, monotonic: Callable[[], float] = boot_seconds) -> None:
@@ -365,33 +357,21 @@ class DatabaseClock:
         self._reference: tuple[float, datetime] | None = None
 
     def __call__(self) -> datetime:
-        """Now, as an aware UTC datetime; the database is asked if it was not for half a minute.
-
-        Raises:
-            StoreUnavailable: the database is away, and was never asked before.
-        """
+        """Return the current UTC time. Raises `StoreUnavailable` only if it has never been read."""
         stale = self._reference is None or self._monotonic() - self._reference[0] >= CLOCK_REFRESH_S
-        # Not inside a transaction: a failure there would undo it.
+        # A failed query would abort an open transaction.
         if stale and not database.transaction_depth():
             self.refresh()
         return self.cached()
 
     def cached(self) -> datetime:
-        """Now, without asking the database: for an event loop, which must not wait.
-
-        Raises:
-            StoreUnavailable: the database was never asked.
-        """
+        """Return the current time without I/O, for event loops. Raises `StoreUnavailable` if it has never been read."""
         if self._reference is None:
             raise StoreUnavailable("The current time has not been read from the database yet.")
         return self._reference[1] + timedelta(seconds=self._monotonic() - self._reference[0])
 
     def refresh(self) -> None:
-        """Ask the database; while it is away, what is known goes on.
-
-        Raises:
-            StoreUnavailable: the database is away, and was never asked before.
-        """
+        """Read the database's time. During an outage, keep the last reading, or raise if there is none."""
         try:
             self._reference = (self._monotonic(), server_now())
         except StoreUnavailable:

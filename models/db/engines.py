@@ -1,4 +1,4 @@
-"""Peewee's two databases, as they are used here."""
+"""Peewee's SQLite and PostgreSQL databases, tuned for Parsegate."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from peewee import PostgresqlDatabase, SqliteDatabase
 
 BUSY_TIMEOUT_S: Final = 30
 COMPILED_STATEMENTS: Final = 512
-"""How many a connection to SQLite keeps. Python's 128 are fewer than a worker uses."""
+"""SQLite's statement cache per connection. A worker uses more than Python's default of 128."""
 
 
 class EmbeddedDatabase(SqliteDatabase):
-    """SQLite with one writer at a time in this process: without it a thread was seen starved for a second."""
+    """SQLite with a per-process writer lock. SQLite's own busy handler can starve a thread for a second."""
 
     def __init__(self, path: str) -> None:
         pragmas = {"journal_mode": "wal", "synchronous": "full", "foreign_keys": 1}
@@ -26,16 +26,16 @@ class EmbeddedDatabase(SqliteDatabase):
         self.writer = threading.RLock()
 
     def connect(self, reuse_if_open: bool = False) -> bool:
-        """Connect; a file that is not there yet is made, for its owner alone."""
-        # SQLite gives its other files (-wal, -shm) the rights of this one: nobody else may read documents' names.
-        # A file that is there is never opened: closing it would drop the locks of this process's other connections, and
-        # the next process that leaves would take itself for the last one and remove the log (sqlite.org/howtocorrupt).
+        """Connect, creating a missing file with mode 0600."""
+        # The -wal and -shm files inherit this file's mode. Never open an existing file here: closing it would drop the
+        # POSIX locks of this process's other connections, and the next process to exit would then delete the log
+        # (sqlite.org/howtocorrupt).
         with contextlib.suppress(OSError):
             os.close(os.open(self.database, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600))
         return super().connect(reuse_if_open)
 
     def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
-        """See `ServerDatabase.ask`."""
+        """See `ServerDatabase.run_sql`."""
         return self.execute_sql(sql, parameters)  # type: ignore[no-untyped-call]
 
 
@@ -45,14 +45,14 @@ class _CachedCursor(threading.local):
 
 
 class ServerDatabase(PostgresqlDatabase):
-    """PostgreSQL. Each connection keeps a cursor: to make one takes a third of a short statement's time."""
+    """PostgreSQL with one cached cursor per connection: creating a cursor takes a third of a short statement's time."""
 
     def __init__(self, url: str, **options: Any) -> None:
         self._cached = _CachedCursor()
         super().__init__(url, **options)
 
     def cursor(self, named_cursor: str | None = None, *, fresh: bool = False) -> Any:
-        """The connection's own, which Peewee begins and ends transactions with, or another one."""
+        """Return the connection's cached cursor, or a new one if `fresh`."""
         connection, cached = self.connection(), self._cached  # type: ignore[no-untyped-call]
         if fresh:
             return connection.cursor()
@@ -61,9 +61,9 @@ class ServerDatabase(PostgresqlDatabase):
         return cached.cursor
 
     def execute_sql(self, sql: str, params: Any = None) -> Any:
-        """Execute on a cursor of its own: Peewee reads it row by row, and may execute others in between."""
+        """Execute on a new cursor: Peewee reads rows lazily and may run other statements in between."""
         return self._execute_cursor(sql, params, fresh=True)  # type: ignore[attr-defined]
 
     def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
-        """Execute a statement whose answer is read before the next one is executed; answers the cursor."""
+        """Execute on the cached cursor and return it. Fetch the rows before running the next statement."""
         return self._execute_cursor(sql, parameters)  # type: ignore[attr-defined]

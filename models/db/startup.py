@@ -1,4 +1,4 @@
-"""What a process does with its settings before it works: it checks them, and opens the state that they name."""
+"""Start-up checks: validates the settings and opens the database."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ _T = TypeVar("_T")
 
 
 def store_url(settings: Settings) -> str:
-    """Where raw files and results lie: a folder beside the data by default."""
+    """Return the file store's location, by default a folder in the data directory."""
     return settings.results_url or str(settings.data_dir.absolute() / "store")
 
 
 def database_url(settings: Settings) -> str:
-    """Where the state is: SQLite in the data folder by default."""
+    """Return the database's URL, by default SQLite in the data directory."""
     if settings.database_url is not None:
         return settings.database_url.get_secret_value()
     return f"sqlite:///{settings.data_dir.absolute() / 'parsegate.db'}"
@@ -40,7 +40,7 @@ _HINTS: Final = {
 
 
 def find_missing_setting(mode: Mode, settings: Settings) -> str | None:
-    """The name of a setting without which nothing may be sent in this mode; None if all are there."""
+    """Return the name of an unset setting that this mode requires, or None."""
     if mode is Mode.MOCK:
         return None
     needed = {"api_key": settings.api_key is not None, "daily_budget_usd": settings.budget_is_set}
@@ -48,11 +48,7 @@ def find_missing_setting(mode: Mode, settings: Settings) -> str | None:
 
 
 def check_startup_settings(settings: Settings) -> None:
-    """Refuse to start with settings that would fail or overspend later.
-
-    Raises:
-        BadSetting: one sentence that says what to set.
-    """
+    """Raise `BadSetting` for settings that would fail or overspend later."""
     mode = settings.effective_mode
     if mode is Mode.MOCK:
         return
@@ -64,14 +60,11 @@ def check_startup_settings(settings: Settings) -> None:
 
 
 def wait_for(description: str, attempt: Callable[[], _T], seconds: float) -> _T:
-    """Try until it works, with a line on standard error for each failure, growing waits, and a limit.
-
-    Args:
-        what: what is waited for and where it is, for people.
+    """Retry `attempt` with backoff for up to `seconds`, printing each failure to standard error.
 
     Raises:
-        Misconfigured: it refuses us: no waiting mends that.
-        StoreUnavailable: it did not work in time.
+        Misconfigured: the server denies access, which waiting cannot fix.
+        StoreUnavailable: the time ran out.
     """
     deadline, tries = time.monotonic() + seconds, 0
     while True:
@@ -89,11 +82,11 @@ def wait_for(description: str, attempt: Callable[[], _T], seconds: float) -> _T:
 
 
 def open_checked_database(settings: Settings) -> None:
-    """Open the database and check its schema, waiting for it if it is not there yet.
+    """Open the database, wait until it answers, and check its schema.
 
     Raises:
-        StoreUnavailable: it did not come.
-        Misconfigured: it refuses us, or has another schema; says what helps.
+        StoreUnavailable: it did not answer in time.
+        Misconfigured: it denies access or has another schema version.
     """
     url = database_url(settings)
     open_database(url)
@@ -101,11 +94,7 @@ def open_checked_database(settings: Settings) -> None:
 
 
 def open_shared_database(settings: Settings) -> None:
-    """Check what one process of several needs, and open the database that they share.
-
-    Raises:
-        Misconfigured, StoreUnavailable: with one sentence that says what to do.
-    """
+    """Check the settings that a distributed process needs, then call `open_checked_database`."""
     for name, url in (("AMQP", settings.amqp_url), ("DATABASE", settings.database_url)):
         if url is None:
             raise BadSetting(f"PARSEGATE_{name}_URL is not set. Set it, or use 'parsegate up', which does not need it.")
@@ -114,10 +103,10 @@ def open_shared_database(settings: Settings) -> None:
 
 
 def configure_budget(settings: Settings, now: datetime) -> None:
-    """Take the daily budget from the settings, unless it was changed while running and the setting was not.
+    """Apply the daily budget setting, unless the budget was changed at run time and the setting was not.
 
-    Where it was never set it is zero: nothing real may be spent until somebody sets it. A process that is told none,
-    such as a clock without an API key, leaves the others' as it is. Limits in dollars get the price of today.
+    A budget that was never set is zero, so nothing is spent. A process without the setting, such as a scheduler without
+    an API key, leaves the budget unchanged. Budgets in dollars are converted at today's price.
     """
     usd, price, zone = settings.daily_budget_usd, settings.prices_at(now).usd_per_credit, settings.budget_timezone
     if not settings.budget_is_set:

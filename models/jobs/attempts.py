@@ -1,4 +1,4 @@
-"""Attempts to have a document parsed, and their money: each ends once, by the provider's word, and never reopens."""
+"""Attempts and their costs."""
 
 from __future__ import annotations
 
@@ -131,13 +131,13 @@ _ADD_COST: Final[Prepared[Any]] = Prepared(
 
 
 def for_job(job_id: UUID) -> Sequence[Attempt]:
-    """Every attempt of a job, in their order; at most one is under way."""
+    """A job's attempts, oldest first. At most one is active."""
     with reading():
         return _OF_JOB.rows(job_id)
 
 
 def for_document(document_id: UUID) -> Sequence[Attempt]:
-    """Every attempt of all jobs of a document, oldest first."""
+    """The attempts of all jobs of a document, oldest first."""
     with reading():
         return list(Attempt.select().join(Job).where(Job.document == document_id).order_by(Attempt.created_at))
 
@@ -184,7 +184,7 @@ def get_attempt(attempt_id: UUID) -> Attempt:
 
 
 def ended_unsettled(job_id: UUID) -> Sequence[Attempt]:
-    """The job's attempts that ended but whose cost the provider has not told."""
+    """The job's attempts that have ended and are waiting for the provider to report their cost."""
     with reading():
         return [
             attempt for attempt in _OF_JOB.rows(job_id) if attempt.state in ATTEMPT_FINAL and attempt.due_at is not None
@@ -198,7 +198,7 @@ def is_settled(job_id: UUID) -> bool:
 
 
 def billed_below_reservation(job_id: UUID) -> bool:
-    """True if an attempt of a job was billed less than was held for it, or was never made."""
+    """True if an attempt of the job cost less than it reserved."""
     with reading():
         return _BELOW_RESERVATION.first(job_id) is not None
 
@@ -338,7 +338,7 @@ def was_sent_before(attempt: Attempt, within: timedelta) -> bool:
 
 
 def was_made_before(attempt: Attempt) -> bool:
-    """True if the provider has made an earlier attempt of the same job."""
+    """True if an earlier attempt of the same job created a provider job."""
     return any(
         earlier.state != AttemptState.NEVER_MADE and not earlier.borrowed for earlier in _earlier_attempts(attempt)
     )
@@ -382,7 +382,7 @@ def is_shared(attempt: Attempt) -> bool:
 
 
 def paid_without_result(document_id: UUID) -> Sequence[Attempt]:
-    """What the provider has made of a document whose result nobody took in, the latest first: it may be there."""
+    """A document's paid attempts whose result was never stored, newest first. The provider may still have it."""
     query = (
         Attempt.select()
         .join(Job)
@@ -401,7 +401,7 @@ def paid_without_result(document_id: UUID) -> Sequence[Attempt]:
 
 
 def in_doubt_since(attempt: Attempt) -> datetime:
-    """When it became known that the answer to the paid call of an attempt in doubt is lost."""
+    """When the attempt went in doubt."""
     with reading():
         return _TRANSITIONS_TO.rows(attempt.job_id, attempt.attempt_id, AttemptState.IN_DOUBT)[0].at
 
@@ -429,7 +429,7 @@ _TRANSITIONS_TO: Final[Prepared[History]] = Prepared(
 
 
 def never_made_at(job_id: UUID) -> Sequence[datetime]:
-    """When those of a job's attempts were sent that were in doubt, and are proved never to have been made."""
+    """When those attempts of a job were sent that went in doubt and turned out to have created no provider job."""
     with reading():
         return [moment for (moment,) in _NEVER_MADE.rows(job_id)]
 
@@ -444,7 +444,7 @@ _NEVER_MADE: Final[Prepared[tuple[datetime]]] = Prepared(_never_made, History.jo
 
 
 def by_ids(attempt_ids: Sequence[UUID]) -> dict[UUID, Attempt]:
-    """Those attempts that there are, by their ids."""
+    """Load attempts by id, omitting unknown ids."""
     found = dict[UUID, Attempt]()
     with reading():
         for start in range(0, len(attempt_ids), _BATCH_SIZE):
@@ -454,7 +454,7 @@ def by_ids(attempt_ids: Sequence[UUID]) -> dict[UUID, Attempt]:
 
 
 def submitting() -> Sequence[Attempt]:
-    """Those whose paid call has begun and not ended, oldest first."""
+    """The attempts whose billable call is in progress, oldest first."""
     with reading():
         return _SUBMITTING.rows()
 

@@ -1,4 +1,4 @@
-"""Documents that are ordered together, all or none: one progress, one sum, one event when the last one has ended."""
+"""Batches: documents submitted atomically, with combined progress and cost and one completion event."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from models.tables import Attempt, Batch, Document, Job
 
 @dataclass(frozen=True)
 class BatchSubmission:
-    """What is ordered.
+    """A request to parse several documents.
 
     Args:
-        orders: each with a `document_id` that was not ordered before.
-        order_sha256: over all that was asked for: who repeats it gets the same batch.
-        callback_url: where the one event at the end is posted.
+        submissions: each with a `document_id` that was not submitted before.
+        order_sha256: a hash of the whole request. Repeating the request returns the same batch.
+        callback_url: receives the completion event.
     """
 
     batch_id: UUID
@@ -42,15 +42,12 @@ class BatchSubmission:
 
 
 def create_batch(submission: BatchSubmission, *, who: str, now: datetime) -> Batch:
-    """Order all of its documents, or find the batch if it was ordered before.
+    """Create a batch and its jobs, or return the batch if the same request was made before.
 
-    Its jobs are due at once: the clock nudges them, some hundreds at a time.
-
-    Args:
-        who: the name of the token that it is ordered with.
+    The jobs are due at once, and the scheduler enqueues them. `who` is the name of the submitting token.
 
     Raises:
-        OrderConflict: the id is another batch's, or one of its documents was ordered before; then nothing is ordered.
+        OrderConflict: the batch id or a document id is already in use. Nothing is created.
     """
     with transaction():
         created = (
@@ -75,7 +72,7 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime) -> Bat
                     f"Batch {submission.batch_id} already exists with different content. Use another batch_id."
                 )
             return batch
-        # In one order, so that two batches with the same documents do not wait for each other.
+        # Insert in sorted order, so that two batches with the same documents cannot deadlock.
         for document in sorted(submission.submissions, key=lambda document: document.document_id):
             if not accept_submission(
                 document, who=who, now=now, due_at=now, batch_id=submission.batch_id, token=who
@@ -88,20 +85,19 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime) -> Bat
 
 
 def find_batch(batch_id: UUID) -> Batch | None:
-    """The batch, or None."""
     with reading():
         found: Batch | None = Batch.get_or_none(Batch.batch_id == batch_id)
     return found
 
 
 def list_batch_jobs(batch_id: UUID) -> Sequence[Job]:
-    """A batch's jobs, in no order: their ids, their documents' and their states alone."""
+    """A batch's jobs, unordered, with only their ids, document ids and states."""
     with reading():
         return list(Job.select(Job.job_id, Job.document, Job.state).where(Job.batch_id == batch_id))
 
 
 def has_other_users(batch_id: UUID, user_id: UUID) -> bool:
-    """True if it has documents of another user."""
+    """Whether the batch has documents of a user other than `user_id`."""
     query = Job.select().join(Document).where(Job.batch_id == batch_id, Document.user_id != user_id)
     with reading():
         return bool(query.exists())
@@ -109,16 +105,15 @@ def has_other_users(batch_id: UUID, user_id: UUID) -> bool:
 
 @dataclass(frozen=True)
 class BatchTotals:
-    """A batch's documents, added up.
+    """Sums over a batch's jobs.
 
     Args:
-        states: how many are in each.
-        priced: how many have a price; the others' pages are not counted yet.
-        pages: of those with a price.
-        estimate: what those cost at most.
-        open_estimates: of those that hold nothing in a budget yet, what each costs at most.
-        cost: what was settled.
-        settled: whether that is the last word.
+        states: the number of jobs in each state.
+        priced: the number of jobs whose pages have been counted.
+        pages, estimate: the pages and the maximum cost of the priced jobs.
+        open_estimates: the maximum cost of each priced job that has no reservation yet.
+        cost: the amount settled so far.
+        settled: whether `cost` is final.
     """
 
     states: dict[str, int]
@@ -132,25 +127,20 @@ class BatchTotals:
 
     @property
     def uncounted(self) -> int:
-        """How many wait whose pages are not counted yet."""
+        """The number of waiting jobs whose pages have not been counted."""
         waiting = sum(self.states.get(state, 0) for state in (JobState.RECEIVED, JobState.DEFERRED))
         return waiting - len(self.open_estimates)
 
     @property
     def ended(self) -> int:
-        """How many have ended."""
+        """The number of jobs in a final state."""
         return sum(count for state, count in self.states.items() if JobState(state) in FINAL)
 
 
 def batch_totals(batch_id: UUID) -> BatchTotals:
-    """Add up a batch.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
     in_batch = Job.batch_id == batch_id
     with reading():
-        # First, so that a sum that is called settled has everything in it.
+        # Read this first, so that a cost reported as settled is complete.
         unsettled = Attempt.select().join(Job).where(in_batch, Attempt.settled_at.is_null()).exists()
         states: Any = (
             Job.select(Job.state, fn.COUNT(Job.job_id)).where(in_batch).group_by(Job.state).order_by(Job.state)
@@ -175,7 +165,7 @@ def batch_totals(batch_id: UUID) -> BatchTotals:
 
 
 def cancel_batch(batch_id: UUID, *, who: str, now: datetime, instance: str, exchange: bool) -> None:
-    """Cancel what has not ended, one job after the other; what ends meanwhile stays as it ended."""
+    """Cancel the batch's unfinished jobs one by one. A job that finishes meanwhile keeps its outcome."""
     with reading():
         open_jobs = [
             row.job_id for row in Job.select(Job.job_id).where(Job.batch_id == batch_id, Job.state.not_in(FINAL))
@@ -188,10 +178,10 @@ def cancel_batch(batch_id: UUID, *, who: str, now: datetime, instance: str, exch
 
 
 def claim_finished_batches(limit: int) -> Sequence[Batch]:
-    """Batches whose last job has ended, and that nobody was told of. Call it in the transaction that tells.
+    """Lock the batches whose last job has ended and whose event is not yet published. Call it in a transaction.
 
-    Several clocks may claim at once: on PostgreSQL each takes what the others have not locked. Nothing is counted as
-    jobs end: the row of a batch would be locked out of order with the budgets', and by every one of its jobs.
+    Concurrent schedulers skip each other's rows. Batches keep no counter, because every job would then lock the batch's
+    row, in an order that could deadlock with the budget rows.
     """
     return _FINISHED_BATCHES.rows(limit)
 
@@ -207,12 +197,7 @@ _FINISHED_BATCHES: Final[Prepared[Batch]] = Prepared(_finished_batches, IntegerF
 
 
 def finish_batch(batch: Batch, now: datetime, *, instance: str, exchange: bool, due_at: datetime) -> Sequence[UUID]:
-    """Tell of its end, once; answers the deliveries that were made. Call it in the transaction that claims it.
-
-    Args:
-        instance, exchange: see `models.outbox.job_events.announce`.
-        due_at: see `models.outbox.deliveries.add_deliveries`.
-    """
+    """Mark a claimed batch as finished and queue its event. Return the ids of the deliveries."""
     Batch.update(finished_at=now).where(Batch.batch_id == batch.batch_id).execute()
     event = cloud_event(EventType.BATCH_COMPLETED, batch.batch_id, _event_data(batch), instance=instance, now=now)
     bodies = dict.fromkeys(targets_of(batch.callback_url, exchange=exchange), encode_event(event))

@@ -1,4 +1,4 @@
-"""What a message is about: its order's correlation id and tenant, in one query."""
+"""Looks up the correlation id and tenant of a message's job."""
 
 from __future__ import annotations
 
@@ -24,17 +24,14 @@ _QUERY_BY_ID: Final[Mapping[str, Prepared[Job]]] = {
 
 
 def labels_of_job(job: Job) -> Mapping[str, str]:
-    """The `correlation_id` and the `tenant` of a job, for its messages."""
+    """Return a job's `correlation_id` and `tenant`."""
     return {"correlation_id": str(job.correlation_id), "tenant": job.tenant}
 
 
 def labels_of(kwargs: Mapping[str, Any]) -> Mapping[str, str]:
-    """The `correlation_id` and the `tenant` of the job that a message names, or whose event it delivers.
+    """Return the `correlation_id` and `tenant` of the job or delivery that a message's kwargs name.
 
-    Nothing if it is about none, or the database is away: they are told to people, and nothing depends on them.
-
-    Args:
-        said: the message's kwargs, as they were let in.
+    Labels are informational, so the result is empty if there is no such job or the database is unavailable.
     """
     for name in _QUERY_BY_ID:
         if name in kwargs:
@@ -45,11 +42,7 @@ def labels_of(kwargs: Mapping[str, Any]) -> Mapping[str, str]:
 
 @lru_cache(maxsize=4096)
 def _look_up(name: str, value: str) -> Mapping[str, str]:
-    """They never change; that there is no such job may, and is not remembered.
-
-    Raises:
-        LookupError: there is none.
-    """
+    """Labels never change, so they are cached. A missing job raises `LookupError`, which is not cached."""
     with reading():
         job = _QUERY_BY_ID[name].first(UUID(value))
     if job is None:

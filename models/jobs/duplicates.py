@@ -1,4 +1,4 @@
-"""The same work ordered again: it waits for the order that does it, and gets a copy of the result."""
+"""Finds duplicates: jobs with the same work key, which wait for one leader and then copy its result."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LEADING: Final = (
     JobState.PARSING,
     JobState.INGESTING,
 )
-"""States in which a job does its work; once it leaves them, its twins are due (`models.jobs.records.step`)."""
+"""The states of a job that is doing the work. When it leaves them, its duplicates become due."""
 
 
 _RESULT: Final[Prepared[Job]] = Prepared(
@@ -36,7 +36,7 @@ _RESULT: Final[Prepared[Job]] = Prepared(
             Job.job_id != job_id,
             Job.state == JobState.COMPLETED,
             Job.provenance.in_([Provenance.REAL, Provenance.CACHED]),
-            # A copy is as old as what it is a copy of.
+            # Only originals count, so that copying does not extend the reuse period.
             Job.reused_from.is_null(),
             Job.finished_at >= since,
             ~Job.truncated,
@@ -52,9 +52,9 @@ _RESULT: Final[Prepared[Job]] = Prepared(
 
 
 def _in_progress(work_key: Any, job_id: Any, since: Any) -> Any:
-    # One that may be paid for leads until it has ended; one that was never sent, while it comes on.
+    # A job that may be paid for leads until it ends. An unsent job leads only while it makes progress.
     leads = Job.state.in_(LEADING) & ((Job.state != JobState.RESERVED) | (Job.updated_at >= since))
-    # What the local parser makes is of no use to who wants it for real.
+    # A local result is of no use to a job that wants the provider's.
     mocked = Attempt.select(Attempt.attempt_id).where(
         Attempt.job == Job.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)), Attempt.provenance == Provenance.MOCK
     )
@@ -72,7 +72,7 @@ _LEADER: Final[Prepared[Job]] = Prepared(_leader, Job.work_key, Job.job_id, Job.
 
 
 def find_result(job: Job, since: datetime) -> Job | None:
-    """The latest job, finished since a moment, with the provider's untruncated result of the same work; or None."""
+    """Find the latest job finished after `since` with an untruncated provider result for the same work."""
     if job.work_key is None:
         return None
     with reading():
@@ -80,7 +80,7 @@ def find_result(job: Job, since: datetime) -> Job | None:
 
 
 def completed_work_keys(work_keys: Sequence[str], since: datetime) -> set[str]:
-    """Those of some works that a job has done since a moment; `find_result` decides who may have its result."""
+    """The given keys with a job completed after `since`. `find_result` decides whether its result is reusable."""
     query: Any = Job.select(Job.work_key).where(
         Job.work_key.in_(list(work_keys)), Job.state == JobState.COMPLETED, Job.finished_at >= since, ~Job.truncated
     )
@@ -89,12 +89,10 @@ def completed_work_keys(work_keys: Sequence[str], since: datetime) -> set[str]:
 
 
 def find_leader(job: Job, since: datetime) -> UUID | None:
-    """The job that does the same work now; None if nobody does. Call it in the admission step.
+    """Find the job that is doing the same work. Call it during admission.
 
-    On PostgreSQL it can't end before the transaction does: then it finds whom it must wake.
-
-    Args:
-        since: who was not sent, and has not come on since then, is no leader: it may never go.
+    On PostgreSQL the leader is locked until the transaction ends, so that it sees this job when it wakes its
+    duplicates. An unsent job that has made no progress after `since` does not lead.
     """
     if job.work_key is None:
         return None
@@ -104,15 +102,12 @@ def find_leader(job: Job, since: datetime) -> UUID | None:
 
 
 def find_duplicate(work_key: str, settings: Settings, now: datetime, *, exclude: UUID = NO_JOB) -> UUID | None:
-    """The job of which an order of this work would get a copy: its result is there, or is being made.
+    """Find a job, other than `exclude`, that has produced or is producing a result for this work.
 
-    It locks nothing, so that it is a moment old: admission decides.
-
-    Args:
-        besides: a job whose own work does not count.
+    It takes no lock, so the answer may be stale.
     """
     with reading():
-        # First who does it, then what was done: so none who ends in between is missed.
+        # Check running jobs first, so that one that completes between the queries is not missed.
         found = _IN_PROGRESS.first(work_key, exclude, now - timedelta(seconds=settings.stuck_after_seconds))
         found = found or _RESULT.first(work_key, exclude, now - timedelta(seconds=settings.reuse_seconds))
     return None if found is None else found.job_id
@@ -139,7 +134,7 @@ _ABANDONED: Final[Prepared[Attempt]] = Prepared(
 
 
 def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
-    """What other documents' orders of the same work, cancelled or given up since a moment, may have paid for."""
+    """Possibly paid attempts of other documents' duplicates that were cancelled or failed after `since`."""
     if job.work_key is None:
         return ()
     with reading():
@@ -147,13 +142,13 @@ def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
 
 
 def lock_work_key(job: Job) -> None:
-    """Until the open transaction ends nobody else claims a paid call for the same work."""
+    """Keep other transactions from claiming a create call for the same work until this one ends."""
     if is_postgres() and job.work_key is not None:
         database.run_sql("SELECT pg_advisory_xact_lock(%s)", (int(job.work_key[:15], 16),))
 
 
 def wait_for_duplicate(job: Job, leader_id: UUID, due_at: datetime) -> None:
-    """Take a waiting job out of the queue until its twin has ended. Call it in the admission step."""
+    """Take a waiting job out of the admission queue until its leader ends. Call it during admission."""
     message = "Waiting for another job with the same document and options."
     if Job.get_by_id(leader_id).tenant == job.tenant:
         message = f"{message} To start this job instead, cancel job {leader_id}."
@@ -162,6 +157,6 @@ def wait_for_duplicate(job: Job, leader_id: UUID, due_at: datetime) -> None:
 
 
 def disable_reuse(job_id: UUID | None) -> None:
-    """A job's result is not used again. Call it in a transaction."""
+    """Exclude a job's result from reuse. Call it in a transaction."""
     if job_id is not None:
         Job.update(work_key=None).where(Job.job_id == job_id).execute()

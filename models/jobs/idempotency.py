@@ -1,4 +1,4 @@
-"""What each `Idempotency-Key` was first sent with, for as long as its request may come again."""
+"""Idempotency keys: which request each key was first used for."""
 
 from __future__ import annotations
 
@@ -12,19 +12,15 @@ from models.db.database import reading, transaction
 from models.service_tables import IdempotencyKey
 
 KEY_RETENTION: Final = timedelta(hours=24)
-"""How long a key is held to what it was sent with. An order without an id of its own has the key's for ever."""
+"""How long a key stays bound to its request. A document id derived from a key never expires."""
 IN_FLIGHT: Final = ""
-"""What a key stands for while its first request is being worked on."""
+"""The `stands_for` value of a key whose first request is still running."""
 LEASE: Final = timedelta(seconds=30)
-"""After so long the process that works on it may have ended: another one may begin."""
+"""After this long the request's process may have died, so another request may take the key."""
 
 
 def acquire_key(key_id: UUID, now: datetime) -> bool:
-    """Say that a key's request is being worked on; False if another process does so already.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Mark a key's request as running. Return False if another process is already running it."""
     with transaction():
         query = IdempotencyKey.insert(key_id=key_id, stands_for=IN_FLIGHT, made_at=now).on_conflict_ignore()
         if query.as_rowcount().execute():
@@ -41,26 +37,18 @@ def acquire_key(key_id: UUID, now: datetime) -> bool:
 
 
 def release_key(key_id: UUID) -> None:
-    """A key's request was answered: if it made nothing, the key is free again.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Free a key whose request ended without creating anything."""
     with transaction():
         IdempotencyKey.delete().where(IdempotencyKey.key_id == key_id, IdempotencyKey.stands_for == IN_FLIGHT).execute()
 
 
 def bind_key(key_id: UUID, stands_for: str, now: datetime) -> None:
-    """Hold a key to what it is sent with; call it in the transaction that makes that.
-
-    Args:
-        key_id: of the key and of who sent it.
-        stands_for: what is made, such as ``document <id>``.
+    """Bind a key to what its request creates, such as ``document <id>``. Call it in the creating transaction.
 
     Raises:
-        OrderConflict: it was sent with something else.
+        OrderConflict: the key is bound to something else.
     """
-    # Whoever comes at the same moment with the same key waits here.
+    # A concurrent request with the same key blocks here.
     IdempotencyKey.insert(key_id=key_id, stands_for=stands_for, made_at=now).on_conflict_ignore().execute()
     IdempotencyKey.update(stands_for=stands_for, made_at=now).where(
         IdempotencyKey.key_id == key_id, IdempotencyKey.stands_for == IN_FLIGHT
@@ -71,11 +59,7 @@ def bind_key(key_id: UUID, stands_for: str, now: datetime) -> None:
 
 
 def delete_expired_keys(now: datetime) -> int:
-    """Forget keys whose requests will not come again; answers how many. Quick when there are none.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Delete expired keys and return their number."""
     before = now - KEY_RETENTION
     with reading():
         if not _EXPIRED.rows(before):

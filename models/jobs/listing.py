@@ -1,4 +1,4 @@
-"""Jobs as people list them: filtered, newest first, page by page."""
+"""Lists jobs, newest first, with filters and keyset pagination."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from models.tables import Document, Job
 
 @dataclass(frozen=True)
 class JobFilter:
-    """Which jobs; None is any.
+    """Conditions on jobs. None matches any value.
 
     Args:
-        text: a part of the file's name, whatever its case, or a job's, document's or correlation's whole id.
-        since, until: when it was ordered, both included.
+        text: part of the filename, in any case, or a complete job, document or correlation id.
+        since, until: inclusive bounds on the creation time.
     """
 
     tenant: str | None = None
@@ -35,29 +35,23 @@ class JobFilter:
 
 @dataclass(frozen=True)
 class JobCursor:
-    """A job's place in the list; what follows is older."""
+    """A position in the list. The next page holds older jobs."""
 
     created_at: datetime
     job_id: UUID
 
 
-# Options may be large, a thousand times.
+# Options can be large, and a page can hold a thousand jobs.
 _LISTED_FIELDS: Final = tuple(field for field in Job._meta.sorted_fields if field is not Job.options)
 
 
 def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) -> Sequence[Job]:
-    """At most so many jobs with their documents, newest first, those after a place only; without their options.
-
-    Jobs that come while somebody turns the pages are before the first, and shift nothing.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """List up to `limit` jobs after the cursor, newest first, with their documents but without their options."""
     query = Job.select(*_LISTED_FIELDS, Document).join(Document).where(*_conditions(filters))
     if after is not None:
         older = (Job.created_at < after.created_at) | (Job.job_id < after.job_id)
         query = query.where(Job.created_at <= after.created_at, older)
-    # A plan for any name or tenant goes along all jobs by their age, and for a rare one to the end.
+    # A generic query plan scans all jobs by age, which is slow for a rare name or tenant.
     with reading(), without_plan_cache():
         return list(query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(limit))
 

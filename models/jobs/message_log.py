@@ -1,4 +1,4 @@
-"""Which messages were about a job, and what became of them. People read this; no decision does (decision 0040)."""
+"""The messages handled for each job, and their outcomes. For display only (decision 0040)."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from models.service_tables import PastMessage
 from models.tables import Delivery, Job
 
 BATCH_SIZE: Final = 500
-"""Messages in one statement: far below what either database takes of values."""
+"""Messages per statement, well below either database's parameter limit."""
 _JOB_BY: Final[dict[str, tuple[Any, Any]]] = {
     "job_id": (Job.job_id, Job.job_id),
     "delivery_id": (Delivery.delivery_id, Delivery.job),
 }
 ID_NAMES: Final = tuple(_JOB_BY)
-"""The ids by which a message's job is found."""
+"""The kwargs that identify a message's job."""
 
 
 class MessageOutcome(StrEnum):
-    """What became of a message."""
+    """How a message ended."""
 
     DONE = "done"
     POSTPONED = "put_off"
@@ -37,11 +37,11 @@ class MessageOutcome(StrEnum):
 
 @dataclass(frozen=True)
 class HandledMessage:
-    """A message that a worker has had in hand.
+    """A message that a worker handled.
 
-    Args:
-        about: one of `ABOUT`, and its value.
-        at: when it was taken in hand, UTC.
+    Attributes:
+        about: one of `ID_NAMES`, and its value.
+        at: when handling began.
     """
 
     about: tuple[str, UUID]
@@ -51,17 +51,13 @@ class HandledMessage:
 
 
 def record_messages(handled: Sequence[HandledMessage]) -> None:
-    """Put up to `AT_ONCE` messages on their jobs' records; those that are about no known job leave nothing.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Add up to `BATCH_SIZE` messages to their jobs' timelines. Messages of unknown jobs are dropped."""
     jobs, grouped = _jobs_of(handled), defaultdict[tuple[UUID, str, MessageOutcome], list[datetime]](list)
     for message in handled:
         if message.about in jobs:
             grouped[jobs[message.about], message.actor, message.fate].append(message.at)
     if grouped:
-        # In one order: else two workers may wait for each other's rows.
+        # Sorted, so that two workers cannot deadlock on each other's rows.
         _upsert([(*key, len(times), min(times), max(times)) for key, times in sorted(grouped.items())])
 
 
@@ -88,10 +84,6 @@ def _upsert(rows: Sequence[tuple[UUID, str, MessageOutcome, int, datetime, datet
 
 
 def messages_of(job_id: UUID) -> Sequence[PastMessage]:
-    """A job's messages, oldest first.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return a job's messages, oldest first."""
     with reading():
         return list(PastMessage.select().where(PastMessage.job_id == job_id).order_by(PastMessage.first_at))

@@ -1,7 +1,7 @@
-"""Who goes next: documents that wait are admitted one at a time, by priority, then tenants in turn, then age.
+"""The admission queue, ordered by priority, then round-robin by tenant, then age.
 
-A waiting job has a `turn`. A tenant's documents get rising turns that begin no lower than the one just admitted
-(start-time fair queueing): ten thousand documents of one tenant don't stand before the first of another.
+A waiting job has a position, `turn`. A tenant's jobs get increasing positions, starting no lower than the one last
+admitted (start-time fair queueing), so one tenant's backlog does not delay another tenant's first job.
 """
 
 from __future__ import annotations
@@ -25,16 +25,15 @@ from models.jobs.records import WAITING
 from models.tables import ALL_TENANTS, Attempt, Document, Job, TenantTurn
 
 _LOCK: Final = 0x61646D69
-"""The PostgreSQL advisory lock of the admission step (an arbitrary constant)."""
+"""The key of PostgreSQL's advisory lock for admission (an arbitrary constant)."""
 
 
 @dataclass
 class Blocked:
-    """Who is passed in this round: whoever needs more than a budget that refused somebody had left. Who fits goes on.
+    """Which jobs an admission pass skips.
 
-    Args:
-        room: what was free in each of those budgets.
-        paying: nobody who pays can go: the provider's account has no credits left, or enough are on their way.
+    `room` has the remaining amount of each budget that refused a job; jobs that need more are skipped. `paying` skips
+    every billable job, because the provider account has no credits or enough jobs are waiting to be sent.
     """
 
     room: dict[BudgetKey, Millicredits] = field(default_factory=dict)
@@ -42,7 +41,7 @@ class Blocked:
 
     @property
     def all_billable(self) -> bool:
-        """True once what all share has run out."""
+        """True if no billable job can be admitted."""
         return self.paying or any(key.scope is Scope.GLOBAL for key, free in self.room.items() if not free)
 
     def exhausted_subjects(self, scope: Scope) -> list[str]:
@@ -52,7 +51,7 @@ class Blocked:
 
 @contextmanager
 def admission_lock() -> Iterator[None]:
-    """A transaction that only one process at a time may be in: the ordered admission step."""
+    """Open a transaction that holds the installation-wide admission lock."""
     with transaction():
         if is_postgres():
             database.run_sql("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
@@ -145,22 +144,14 @@ def record_admitted(job: Job) -> None:
 
 
 def next_waiting(blocked: Blocked, *, free: bool = False) -> Job | None:
-    """The job that is to be admitted next, with its document; None if nobody waits who is not blocked.
-
-    Args:
-        free: see `heads`.
-    """
+    """The next job to admit that is not blocked, with its document."""
     return next(iter(queue_heads(blocked, free=free)), None)
 
 
 def queue_heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
-    """The job that is to be admitted next; if budgets held somebody up before, the first for each of them.
+    """The next job to admit, and the first job waiting for each budget, in order and without blocked jobs.
 
-    In order, with their documents, and nobody who is blocked. However many wait for a budget, only the first who may
-    fit in it is looked at: the others need it too.
-
-    Args:
-        free: documents are parsed here, and pay nothing, unless their order asked for a mode of its own.
+    `free` means that jobs are parsed locally and cost nothing, unless their submission chose a mode.
     """
     if blocked.all_billable and not free:
         return ()
@@ -185,16 +176,16 @@ def queue_heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
 
 
 def _all_of(conditions: Sequence[Any]) -> Any:
-    """All of them, in a tree as flat as can be: hundreds in a row are too deep for SQLite and for Peewee."""
+    """Combine conditions with AND in a balanced tree: a chain of hundreds is too deep for SQLite and Peewee."""
     half = len(conditions) // 2
     return conditions[0] if not half else _all_of(conditions[:half]) & _all_of(conditions[half:])
 
 
 def _first_of_each(query: Any, blocked: Blocked) -> Sequence[Job]:
-    """The first of those who wait for each budget, and of those who were not held up by any, in order."""
+    """The first job waiting for each budget, and the first that no budget has refused, in order."""
     room = dict[str, int]()
     for key, free in blocked.room.items():
-        for period in Period:  # who waits for one of them needs the others too
+        for period in Period:  # A job that waits for one period's budget needs the other's too.
             name = str(BudgetKey(key.scope, period, key.subject))
             room[name] = min(free, room.get(name, free))
     rows = ", ".join([f"({database.param}, {database.param})"] * len(room)) or "('', 0)"
@@ -214,12 +205,12 @@ def _first_of_each(query: Any, blocked: Blocked) -> Sequence[Job]:
             return list(query)
         first = {job_id for job_id, _ in found if job_id is not None}
         jobs = list(query.where(Job.job_id.in_(first)).limit(None)) if first else []
-        if len(jobs) == len(first):  # nobody was cancelled in between, who had another behind him
+        if len(jobs) == len(first):  # Otherwise a job was cancelled in between, and the one behind it is missing.
             return jobs
 
 
 MAX_HEADS: Final = 500
-"""For more budgets than this all who wait are looked through instead."""
+"""With more budgets than this, the whole queue is scanned instead."""
 _WAITED_FOR: Final = f"""
 WITH RECURSIVE every(name, number) AS (
     SELECT min(waits_for), 1 FROM job WHERE turn IS NOT NULL
@@ -227,22 +218,19 @@ WITH RECURSIVE every(name, number) AS (
     SELECT (SELECT min(waits_for) FROM job WHERE turn IS NOT NULL AND waits_for > every.name), number + 1
     FROM every WHERE every.name IS NOT NULL AND number <= {MAX_HEADS}
 ), waited AS (SELECT name FROM every WHERE name IS NOT NULL)"""  # noqa: S608
-"""What documents were held up by: one step through the index for each name, however many wait for it."""
+"""The budgets that jobs wait for, by a loose index scan: one index lookup per budget."""
 
 
 _MAY_FIT: Final = """
 (room.free IS NULL OR room.free >= (
     SELECT min(estimate) FROM job cheapest WHERE cheapest.turn IS NOT NULL AND cheapest.waits_for = waited.name))"""
-"""Whether anybody who waits for a budget needs no more than what it has left: one look into an index."""
+"""Whether the cheapest job waiting for a budget fits in what is left: one index lookup."""
 
 
 def group_by_budget(key: BudgetKey, free: Millicredits) -> None:
-    """Note what holds up all who need more than a budget has left, so that they can be passed at once. Call it alone.
+    """Set `waits_for` on all waiting jobs that need more than a budget has left, so that a pass skips them together.
 
-    What was noted before may have room again: it says with whom they stand, not that they can't go.
-
-    Raises:
-        StoreUnavailable: the database is away; it matters to nothing but speed.
+    This only speeds up admission: `waits_for` groups jobs and does not block them. Call it outside a transaction.
     """
     query: Any = Job.select(Job.job_id).join(Document) if key.scope is Scope.USER else Job.select(Job.job_id)
     elsewhere = Job.waits_for.is_null() | (Job.waits_for != str(key))
@@ -259,7 +247,7 @@ def group_by_budget(key: BudgetKey, free: Millicredits) -> None:
 
 
 BATCH_SIZE: Final = 1000
-"""How many one transaction changes."""
+"""Rows changed per transaction."""
 
 
 def _is_outside(key: BudgetKey) -> Any:
@@ -276,7 +264,7 @@ def _is_outside(key: BudgetKey) -> Any:
 
 
 def waiting_jobs() -> Any:
-    """A query of those that wait to be admitted, with their documents, in their order."""
+    """A query for the waiting jobs with their documents, in queue order."""
     query = Job.select(Job, Document).join(Document).where(Job.turn.is_null(False), Job.state.in_(WAITING))
     return query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id)
 
@@ -287,7 +275,7 @@ def _waiting() -> Any:
 
 _NEXT: Final[Prepared[Job]] = Prepared(_waiting)
 _ADMITTED: Final[Prepared[Any]] = Prepared(
-    # Who has failed is in nobody's way: the provider may never take it, and takes others.
+    # An attempt that has failed does not count: the provider may never accept it, while it accepts others.
     lambda: (
         Attempt.select(fn.COUNT(Attempt.attempt_id))
         .where(Attempt.state == AttemptState.OPEN, Attempt.provenance == Provenance.REAL, Attempt.tries == 0)
@@ -295,7 +283,7 @@ _ADMITTED: Final[Prepared[Any]] = Prepared(
     )
 )
 _FIRST_WAITING: Final[Prepared[Any]] = Prepared(
-    # In order, or PostgreSQL reads the finished ones from the start until it meets one that waits.
+    # Without ORDER BY, PostgreSQL scans finished jobs until it finds a waiting one.
     lambda: Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
 )
 _FIRST_UNREFUSED: Final[Prepared[Any]] = Prepared(
@@ -309,30 +297,26 @@ _FIRST_UNREFUSED: Final[Prepared[Any]] = Prepared(
 
 
 def has_waiting() -> bool:
-    """True if a document waits to be admitted."""
     with reading():
         return _FIRST_WAITING.first() is not None
 
 
 def clear_waits_for(job: Job) -> None:
-    """Note that no budget holds up a job any more: whoever makes way for the next one asks for such.
-
-    Call it in the admission step.
-    """
+    """Record that a job now waits only for sending capacity. Call it under the admission lock."""
     if job.waits_for is not None:
         Job.update(waits_for=None).where(Job.job_id == job.job_id, Job.turn.is_null(False)).execute()
 
 
 def has_waiting_for_capacity() -> bool:
-    """True if a document waits that no budget is known to have held up: too many others were on their way."""
+    """True if a job waits that no budget has refused, because too many others were waiting to be sent."""
     with reading():
         return _FIRST_UNREFUSED.first() is not None
 
 
 def has_waiting_for_budget(keys: Sequence[BudgetKey]) -> bool:
-    """True if a document waits that one of these budgets has held up.
+    """True if a job waits that one of these budgets refused.
 
-    Whoever is refused at this very moment is not seen; the clock looks at those who wait every minute.
+    A concurrent refusal may be missed; the scheduler checks the queue every minute.
     """
     with reading():
         return _first_refused_by(len(keys)).first(*map(str, keys)) is not None
@@ -340,20 +324,20 @@ def has_waiting_for_budget(keys: Sequence[BudgetKey]) -> bool:
 
 @cache
 def _first_refused_by(budgets: int) -> Prepared[Job]:
-    # In order, or PostgreSQL reads the finished ones from the start until it meets one that waits.
+    # Without ORDER BY, PostgreSQL scans finished jobs until it finds a waiting one.
     first = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.waits_for).limit(1)
     return Prepared(lambda *names: first.where(Job.waits_for.in_(names)), *[Job.waits_for] * budgets)
 
 
 def count_unsent() -> int:
-    """How many attempts for the provider were admitted and are about to be sent."""
+    """The number of billable attempts that are admitted and not yet sent."""
     with reading():
         [(count,)] = _ADMITTED.rows()
     return int(count)
 
 
 def queue_position(job: Job) -> int:
-    """How many documents are before a waiting one."""
+    """The number of jobs ahead of a waiting job."""
     ahead = (Job.priority > job.priority) | (
         (Job.priority == job.priority)
         & ((Job.turn < job.turn) | ((Job.turn == job.turn) & (Job.created_at < job.created_at)))
@@ -363,13 +347,13 @@ def queue_position(job: Job) -> int:
 
 
 def wake_deferred(now: datetime) -> int:
-    """Make every job that waits for a budget due now: a limit was raised. In pieces, since others need the rows too."""
+    """Make every deferred job due after a limit was raised. Works in batches to keep row locks short."""
     waits, woken, last = (Job.turn.is_null(False), Job.state == JobState.DEFERRED), 0, UUID(int=0)
     while True:
         with transaction():
             chunk: Any = Job.select(Job.job_id).where(*waits, Job.job_id > last).order_by(Job.job_id).limit(BATCH_SIZE)
             found = [job_id for (job_id,) in chunk.tuples()]
-            # The conditions once more: a row that was waited for may have changed meanwhile.
+            # Repeat the conditions: a row may have changed while the update waited for its lock.
             woken += int(Job.update(due_at=now).where(Job.job_id.in_(found), *waits).execute())
         if len(found) < BATCH_SIZE:
             return woken
@@ -377,9 +361,9 @@ def wake_deferred(now: datetime) -> int:
 
 
 def wake_next(now: datetime) -> None:
-    """Money became free where nobody admits: let the clock see that somebody waits, who is due at once.
+    """Make the first waiting job due, so that the scheduler starts an admission pass.
 
-    In a transaction of others' locks it waits for none: who is locked is being looked at.
+    The caller may hold other locks, so locked jobs are skipped; they are being processed anyway.
     """
     with transaction():
         for (job_id,) in _FIRST_NOT_LOCKED.rows():

@@ -1,4 +1,4 @@
-"""Where a job that has not started stands: how many are before it, and when it is expected to start."""
+"""Estimates a waiting job's queue position and start time."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from models.tables import Job
 
 @dataclass(frozen=True)
 class QueueEstimate:
-    """An expectation: others may be cancelled, a budget raised, a limit learned.
+    """An estimate, which cancellations and changed budgets or limits can invalidate.
 
     Args:
-        before: how many documents leave before it; None where there is no queue (any more).
-        starts_at: when its turn is expected to come; None where that is not known, or it has started.
+        jobs_ahead: None if the job is not queued.
+        starts_at: None if unknown, or if the job has started.
     """
 
     jobs_ahead: int | None = None
@@ -28,14 +28,7 @@ class QueueEstimate:
 
 
 def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
-    """Where a job stands.
-
-    Args:
-        limits: those of the settings; what was set while running is in force instead.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Estimate when a job starts. `limits` are the configured rate limits; runtime overrides take precedence."""
     if job.state not in {JobState.RECEIVED, JobState.DEFERRED, JobState.RESERVED}:
         return QueueEstimate()
     with reading():

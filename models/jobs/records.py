@@ -1,4 +1,4 @@
-"""Jobs: every change is a compare-and-set on the state, recorded with who, when and why."""
+"""Job records: lookups, locks and state changes."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from models.db.database import is_postgres, reading, transaction, writing
 from models.tables import Document, History, Job
 
 WAITING: Final = frozenset({JobState.RECEIVED, JobState.DEFERRED})
-"""States in which a job may have a turn in the queue for admission."""
+"""States in which a job may be in the admission queue."""
 
 
 @dataclass(frozen=True)
 class StoredFile:
-    """A document's bytes, once they are in our store."""
+    """The hash and size of a document's file in the store."""
 
     sha256: str
     size: int
@@ -30,7 +30,7 @@ class StoredFile:
 
 @dataclass(frozen=True)
 class Accepted:
-    """An order's job, and whether this order made it."""
+    """A submission's job, and whether this submission created it."""
 
     job: Job
     created: bool
@@ -47,19 +47,11 @@ def accept_submission(
     batch_id: UUID | None = None,
     token: str | None = None,
 ) -> Accepted:
-    """Make an order's document and job, or find them if it was ordered before.
+    """Create a submission's document and job, or return the job of an identical earlier submission.
 
-    Args:
-        order: checked for its form only; the job fails later if it can't be priced.
-        who: who orders, for the history.
-        content: the bytes' hash and size if they are in our store already; otherwise `order.source` is to be fetched.
-        user_metadata: what the sender wrote on the job.
-        batch_id: the batch that it is ordered in.
-        token: the name of the token that it is ordered with, whose budget holds it too; None for a message.
-
-    Raises:
-        OrderConflict: the same `document_id` was used with another order, or was deleted.
-        StoreUnavailable: the database is away.
+    `content` is given if the file is already in the store; otherwise the source is fetched later. `token` names the
+    submitter's API token, whose budget applies too. Raises `OrderConflict` if the `document_id` was used for a
+    different submission or was deleted.
     """
     fingerprint = submission.fingerprint(content.sha256 if content else None)
     with transaction():
@@ -103,7 +95,7 @@ def _open_job(
     batch_id: UUID | None,
     token: str | None,
 ) -> Job:
-    # What is the order's own is copied by `models.jobs.redo` too.
+    # A redo copies these columns too.
     job = create(
         Job,
         job_id=uuid4(),
@@ -173,20 +165,20 @@ _LATEST: Final[Prepared[Job]] = Prepared(_latest, Document.document_id)
 
 
 def first_job_id(document_id: UUID) -> UUID:
-    """The id of the job that a document was ordered with first."""
+    """The id of a document's first job."""
     with reading():
         return Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.created_at).scalar()  # type: ignore[no-any-return]
 
 
 def lock_document(document_id: UUID) -> Document:
-    """A document, whose jobs nobody adds to before the transaction ends. Taken before the lock of any of its jobs."""
+    """Lock a document, so that no job is added to it until the transaction ends. Take this lock before any job's."""
     [document] = _LOCKED_DOCUMENT.rows(document_id)
     return document
 
 
 def _lock_document(document_id: Any) -> Any:
     query = Document.select().where(Document.document_id == document_id)
-    # Not FOR UPDATE: who holds one of its jobs has that job's foreign key checked, and would wait for us in a circle.
+    # Not FOR UPDATE: a transaction that holds one of its jobs checks the foreign key, and would deadlock with this one.
     return query.for_update("FOR NO KEY UPDATE") if is_postgres() else query  # type: ignore[arg-type]
 
 
@@ -200,12 +192,9 @@ _WITHOUT_BYTES: Final = PreparedUpdate(
 
 @contextmanager
 def lock_job(job_id: UUID) -> Iterator[Job]:
-    """A transaction that holds the job's row: all that belongs to the job is changed under this lock, and after it.
+    """Open a transaction that holds the job's row lock, which guards everything that belongs to the job.
 
-    Locks are taken in one order (job, attempt, windows), so that nobody waits in a circle.
-
-    Raises:
-        NotFound: there is no such job.
+    The lock order is job, attempt, budget windows. Raises `NotFound` if there is no such job.
     """
     with transaction():
         if is_postgres():
@@ -327,11 +316,7 @@ _RECORD: Final[Prepared[Any]] = Prepared(
 
 
 def history(job_id: UUID, after: int = 0) -> Sequence[History]:
-    """A job's transitions, oldest first.
-
-    Args:
-        after: only those after this one's `history_id`.
-    """
+    """A job's transitions after the entry with the id `after`, oldest first."""
     with reading():
         query = History.select().where(History.job_id == job_id, History.history_id > after)
         return list(query.order_by(History.history_id))

@@ -1,4 +1,4 @@
-"""Doing again what the local parser stood in for, or what ended without a result."""
+"""Creates a new job for a document: a re-parse of a fallback result, or a retry of a job that ended without one."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from models.tables import Attempt, Document, Job
 
 _NEWEST: Final = (Job.created_at.desc(), Job.job_id.desc())
 WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
-"""How a job may end so that its document can be ordered again once more."""
+"""The final states from which a document can be retried."""
 
 
 def find_fallback_jobs(limit: int) -> Sequence[Job]:
-    """Completed jobs whose result the local parser made, and which were not ordered again, oldest first."""
+    """Completed jobs with a local result that have not been re-parsed, oldest first."""
     later: Any = Job.alias()
     may_be_paid = Attempt.select().where(Attempt.job == later.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)))
     redone = later.select().where(
@@ -48,9 +48,9 @@ def find_fallback_jobs(limit: int) -> Sequence[Job]:
 
 
 def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID | None:
-    """Order a job's document again, for real; None if that was done already, may still be paid for, or it is deleted.
+    """Create a job that re-parses the document with the provider, on the same token's budget.
 
-    The earlier job stays as it is; the new one is held in the budget of the same token.
+    Return None if the document is deleted, or a later job is running, has completed or may still be billed.
     """
     why = f"re-parse of job {job.job_id} with LlamaParse"
     with transaction():
@@ -63,17 +63,14 @@ def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID 
 
 
 def create_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at: datetime) -> Job:
-    """Order a job's document again after it ended without a result; who asks twice gets the same new job.
-
-    Whichever of its jobs is named: a document has one at a time.
+    """Create a job that retries a document, or return the later job that already does.
 
     Args:
-        token: the name of the one that asks, whose budget holds the new job; None for a message.
+        token: the name of the token whose budget the new job uses; None for a message.
 
     Raises:
-        OrderConflict: it has not ended, has a result, stands for a malformed order, its document was deleted, or its
-            last attempt is still open at the provider: then what that costs is not known yet, and paying once more
-            could be paying twice.
+        OrderConflict: the job is running, has a result or was malformed, its document was deleted, or its last
+            attempt is still open at the provider, so that a retry could be billed twice.
     """
     if job.state not in WITHOUT_RESULT:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
@@ -129,7 +126,7 @@ def _resubmit(
             reader_format=job.reader_format,
             token=token,
             due_at=due_at,
-            # A document's last job is told by its time, and a clock may go back.
+            # The latest job is identified by this time, and the clock may go backwards.
             created_at=max(now, last.created_at + timedelta(microseconds=1)),
             updated_at=now,
         ).execute()
@@ -138,13 +135,13 @@ def _resubmit(
 
 
 def job_with_result(job: Job) -> Job:
-    """The job, or the one that has done it again: its result is in the place of the earlier one."""
+    """The job whose result is stored for this document: `job`, or the later job that replaced it."""
     is_replaced = job.provenance == Provenance.MOCK or job.state in WITHOUT_RESULT
     return (find_replacement(job) or job) if is_replaced else job
 
 
 def find_replacement(job: Job) -> Job | None:
-    """The last job that did a job's document again and completed, with its document; None if there is none."""
+    """Find the latest completed re-parse or retry of the job's document."""
     with reading():
         found: Job | None = (
             Job.select(Job, Document)

@@ -1,4 +1,4 @@
-"""Repeats: a client that repeats a call by itself gets the job that the call has made, and pays once."""
+"""Deduplicates automatic SDK retries: a retry gets the job of the original call and is not billed again."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from models.db.database import is_postgres, reading, transaction
 from models.tables import MadeCall
 
 CALL_RETENTION: Final = timedelta(hours=24)
-"""How long after a call its repeat may come: the SDK gives up after minutes, but an upload may take hours."""
+"""The SDK stops retrying after minutes, but an upload may take hours."""
 _NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -25,25 +25,25 @@ def create_once(
     now: datetime,
     stale: UUID | None = None,
 ) -> tuple[UUID, bool]:
-    """The job of a call, and whether this one made it.
+    """Return the call's job id, and whether this call created the job.
 
-    A repeat gets what the call before it made. A first call makes a job, also if the same was called before: somebody
-    means it; but not if its own repeat, which came while it was still under way, was faster.
+    A retry gets the job of the previous identical call. A first attempt always creates a job, because the caller may
+    want a second one, unless its own retry overtook it.
 
     Args:
-        call_sha256: over who calls and the whole body.
-        make: makes the job, in this transaction.
-        is_repeat: the client says so (``x-stainless-retry-count`` above 0).
-        arrived_at: when this call's first byte came.
-        stale: a job that nobody is to get any more, if the call has made it.
+        call_sha256: hash of the caller and the whole body.
+        create: creates the job, in this transaction.
+        is_repeat: ``x-stainless-retry-count`` is above 0.
+        arrived_at: when the call's first byte arrived.
+        stale: a job that must no longer be returned.
     """
     with transaction():
         query, known = MadeCall.select().where(MadeCall.call_sha256 == call_sha256), None
-        while known is None:  # it may be forgotten at this very moment
+        while known is None:  # the row may expire concurrently
             MadeCall.insert(
                 call_sha256=call_sha256, job_id=None, was_repeat=False, made_at=_NEVER
             ).on_conflict_ignore().execute()
-            # Whoever comes at the same moment with the same call waits here.
+            # A concurrent identical call blocks here.
             known = (query.for_update() if is_postgres() else query).first()
         overtaken = known.was_repeat and known.made_at >= arrived_at
         if known.job_id not in (None, stale) and (overtaken or (is_repeat and known.made_at > now - CALL_RETENTION)):
@@ -56,7 +56,7 @@ def create_once(
 
 
 def find_call_job(call_sha256: str, now: datetime) -> UUID | None:
-    """The job that a repeat of this call would get."""
+    """Return the job that a retry of this call would get."""
     this_call = (MadeCall.call_sha256 == call_sha256) & MadeCall.job_id.is_null(False)
     with reading():
         found = MadeCall.select(MadeCall.job_id).where(this_call, MadeCall.made_at > now - CALL_RETENTION).first()
@@ -64,11 +64,7 @@ def find_call_job(call_sha256: str, now: datetime) -> UUID | None:
 
 
 def delete_expired_calls(now: datetime) -> int:
-    """Forget calls that nobody will repeat any more; answers how many. Quick when there are none.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Delete expired calls and return their number."""
     before = now - CALL_RETENTION
     with reading():
         if not _EXPIRED.rows(before):

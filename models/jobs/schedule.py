@@ -1,4 +1,4 @@
-"""The one clock: whatever is not finished says in `due_at` when it must be looked at again."""
+"""Finds and claims due work. Every unfinished row has a `due_at`: when it must be looked at again."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from models.tables import Attempt, Delivery, Document, Drift, Erasure, Job
 
 _TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure)
 _IS_WAITING: Final[Any] = Job.turn.is_null(False)
-"""A job that waits to be admitted."""
+"""The job waits for admission."""
 _IS_NOT_WAITING: Final[Any] = Job.turn.is_null()
 _IS_POLLED: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING]) & _IS_NOT_WAITING
-"""A job about which the provider is asked."""
+"""The job's next step is to poll the provider."""
 _WAITING_ENQUEUED: Final = "waiting_nudged"
 _POLLING_ENQUEUED: Final = "asking_nudged"
 _ROUND_CLAIMED: Final = "round_claimed"
@@ -31,23 +31,22 @@ _NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Searcher(StrEnum):
-    """For whom a long list is read. Each kind has a turn of its own: the others share no listing, and may be many."""
+    """The kinds of long search of the provider's job list. Each has its own lease, so neither starves the other."""
 
     AWAITED = "list_claimed"
     OTHER = "list_claimed_for_others"
-    """Attempts of jobs that have ended, or that were sent with another key."""
+    """Attempts of finished jobs, and attempts sent with another API key."""
 
 
 @dataclass(frozen=True)
 class Due:
-    """What a sweep claimed.
+    """The work that a sweep claimed.
 
-    Args:
-        jobs: (job id, state, whether its bytes are where the next step needs them: in our store, or, if it is
-            reserved, at the provider).
-        settlements: ids of jobs with an attempt whose cost is not known, or not explained.
-        deliveries: ids of deliveries.
-        erasures: ids of documents that were deleted, and of which something is left.
+    Attributes:
+        jobs: (job id, state, whether the file is where the next step needs it: in the store or, for a reserved job, at
+            the provider).
+        settlements: ids of jobs with an attempt whose cost is unknown or unexplained.
+        erasures: ids of deleted documents with data left to erase.
     """
 
     jobs: Sequence[tuple[UUID, str, bool]]
@@ -62,18 +61,13 @@ class Due:
 def claim_due(
     now: datetime, until: datetime, limit: int, *, ahead: timedelta = timedelta(), include_polls: bool = True
 ) -> Due:
-    """Claim at most `limit` of each kind that are due at `now`, oldest first; they are due again at `until`.
+    """Claim up to `limit` due rows of each kind, oldest first, and make them due again at `until`.
 
-    Those that wait to be admitted are not among them (`claim_waiting`). Jobs that are about to be sent are claimed
-    `ahead` of their time: their slot is waited for by who handles them.
+    Jobs that wait for admission are left to `claim_waiting`. Concurrent schedulers skip each other's locked rows.
 
     Args:
-        asking: False: those about which the provider is asked are not among them either (`claim_asking`).
-
-    Several clocks may claim at once: on PostgreSQL each takes what the others have not locked.
-
-    Raises:
-        StoreUnavailable: the database is away.
+        ahead: how early reserved jobs are claimed; the worker then waits for the permit.
+        include_polls: False leaves jobs that need polling to `claim_polls`.
     """
     tables = {table for table, first in _first_due().items() if first <= (now + ahead if table is Job else now)}
     if not tables:
@@ -90,121 +84,82 @@ def claim_due(
 
 
 def claim_waiting(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
-    """Claim at most `limit` of those that wait to be admitted and are to be looked at again; see `claim_due`.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Claim up to `limit` due jobs that wait for admission; see `claim_due`."""
     with transaction():
         return _claim(Job, until, _DUE_WAITING.rows(now, limit))
 
 
 def claim_waiting_message(now: datetime, lease: timedelta) -> bool:
-    """True if `claim_waiting` would find somebody, and nobody was nudged about that before who may still come.
+    """True if waiting jobs are due and the caller should enqueue the message that handles them.
 
-    Only one clock is told so, and while no worker takes the nudge, only once in a lease.
-
-    Raises:
-        StoreUnavailable: the database is away.
+    Only one scheduler gets True, and only once per lease until a worker receives the message.
     """
     first = next_waiting_due()
     return first is not None and first <= now and _claim_lease(_WAITING_ENQUEUED, now, lease)
 
 
 def next_waiting_due() -> datetime | None:
-    """When somebody is due next whom `claim_waiting` claims; None if nobody is.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return when the next job that waits for admission is due, or None."""
     with reading():
         [(first,)] = _FIRST_WAITING.rows()
     return first
 
 
 def release_waiting_message(now: datetime) -> None:
-    """The nudge was taken: the next one may be sent.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Record that the message arrived, so that the next one may be sent."""
     _release_lease(_WAITING_ENQUEUED, now)
 
 
 def has_due_polls(now: datetime, minimum: int) -> bool:
-    """True if the provider is to be asked about at least `enough` jobs now.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """True if at least `minimum` jobs are due for polling."""
     with reading():
         return len(_POLLS.rows(now, minimum)) >= minimum
 
 
 def claim_polls(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
-    """Claim at most `limit` of the jobs about which the provider is to be asked; see `claim_due`.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Claim up to `limit` jobs that are due for polling; see `claim_due`."""
     with transaction():
         return _claim(Job, until, _DUE_POLLS.rows(now, limit))
 
 
 def claim_poll_message(now: datetime, lease: timedelta) -> bool:
-    """True if nobody was nudged about `claim_asking` before who may still come; see `claim_waiting_nudge`.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """True if the caller should enqueue the message that polls in a batch; see `claim_waiting_message`."""
     return _claim_lease(_POLLING_ENQUEUED, now, lease)
 
 
 def release_poll_message(now: datetime) -> None:
-    """The nudge was taken: the next one may be sent.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Record that the message arrived, so that the next one may be sent."""
     _release_lease(_POLLING_ENQUEUED, now)
 
 
 def claim_round(now: datetime, lease: timedelta) -> bool:
-    """True if nobody else compares the provider's list with what is on record (`models.recovery.checkpoint`).
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Take the reconciliation lease. False if another worker holds it."""
     return _claim_lease(_ROUND_CLAIMED, now, lease)
 
 
 def renew_round(now: datetime) -> None:
-    """The lease of `claim_round` begins anew."""
+    """Renew the reconciliation lease."""
     _renew(_ROUND_CLAIMED, now)
 
 
 def release_round(now: datetime) -> None:
-    """The next comparison may begin."""
+    """Release the reconciliation lease."""
     _release_lease(_ROUND_CLAIMED, now)
 
 
 def claim_list(searcher: Searcher, now: datetime, lease: timedelta) -> bool:
-    """True if nobody else reads a long list of the provider's for this kind (`actors.recovery.search_lease`).
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
-    # Many ask at the same moment: the winner may have read the clock after us.
+    """Take the lease for a long search of the provider's job list. False if another worker holds it."""
+    # Many workers ask at once, and the winner may have read the clock after this one did.
     return _claim_lease(searcher.value, now, lease, ahead=lease)
 
 
 def renew_list(searcher: Searcher, now: datetime) -> None:
-    """The lease of `claim_list` begins anew."""
+    """Renew the search lease."""
     _renew(searcher.value, now)
 
 
 def release_list(searcher: Searcher, now: datetime) -> None:
-    """The next one may read the list."""
+    """Release the search lease."""
     _release_lease(searcher.value, now)
 
 
@@ -214,7 +169,7 @@ def _renew(name: str, now: datetime) -> None:
 
 
 def _claim_lease(name: str, now: datetime, lease: timedelta, ahead: timedelta = timedelta()) -> bool:
-    """A claim that is older than `lease` has run out; one further in the future than `ahead` is of a clock set back."""
+    """Take a lease that is older than `lease`, or further in the future than `ahead` (the clock was set back)."""
     with transaction():
         if not _FIND_LEASE.rows(name):
             Setting.insert(name=name, value={}, changed_at=_NEVER, changed_by="clock").on_conflict_ignore().execute()
@@ -249,7 +204,7 @@ def _claim(table: Any, until: datetime, rows: Sequence[tuple[Any]]) -> list[Any]
 
 
 def _padded(ids: Sequence[Any]) -> list[Any]:
-    """With the last one repeated up to a power of two, so that few statements serve all lengths."""
+    """Pad to a power of two by repeating the last id, so that a few compiled statements serve every length."""
     return [*ids, *[ids[-1]] * ((1 << (len(ids) - 1).bit_length()) - len(ids))]
 
 
@@ -260,14 +215,14 @@ def _by_keys(table: Any, count: int) -> PreparedUpdate:
 
 
 def _due(key: Any, *conditions: Any) -> Prepared[tuple[Any]]:
-    """What is due at a moment, so many at most; on PostgreSQL what nobody else has locked."""
+    """Build a query for due rows, given the time and a limit. On PostgreSQL it skips locked rows."""
     return Prepared(
         lambda now, limit: _oldest(key, limit, key.model.due_at <= now, *conditions), Job.due_at, IntegerField()
     )
 
 
 def _sendable(*conditions: Any) -> Prepared[tuple[Any]]:
-    """The same, with those about to be sent that are due at the first of two moments."""
+    """Like `_due` for jobs, with an extra first parameter: the later time by which reserved jobs count as due."""
 
     def build(ahead: Any, now: Any, limit: Any) -> Any:
         sooner = (Job.due_at <= now) | (Job.state == JobState.RESERVED)
@@ -283,7 +238,7 @@ def _oldest(key: Any, limit: Any, *conditions: Any) -> Any:
 
 def _polls_query(now: Any, minimum: Any) -> Any:
     found = Job.select(Job.job_id).where(_IS_POLLED, Job.due_at <= now).limit(minimum)
-    # Without an order PostgreSQL may hope to find so few at the table's beginning, and read it to its end.
+    # Without ORDER BY, PostgreSQL may expect early matches and scan the whole table.
     return found.order_by(Job.due_at) if is_postgres() else found
 
 
@@ -309,7 +264,7 @@ def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, str, bool]]:
 
 @cache
 def _states_of(count: int) -> Prepared[tuple[UUID, str, bool]]:
-    # Not in WHERE: SQLite would go through the open attempts of all jobs, for each one.
+    # Not in WHERE: SQLite would scan the open attempts of all jobs for each job.
     file_id = Case(None, [(Attempt.state == AttemptState.OPEN, Attempt.file_id)])
     uploaded = Attempt.select(fn.COUNT(file_id) > 0).where(Attempt.job == Job.job_id)
     fetched = Document.select(Document.raw_sha256.is_null(False)).where(Document.document_id == Job.document)
@@ -319,8 +274,8 @@ def _states_of(count: int) -> Prepared[tuple[UUID, str, bool]]:
 
 
 def _jobs_of(attempt_ids: Sequence[UUID], drift_ids: Sequence[Any]) -> list[UUID]:
-    """Whose these attempts and drifts are, each job once."""
-    # In two steps: with OR between them every attempt would be looked at.
+    """Return the distinct jobs of these attempts and drifts."""
+    # Two queries, because an OR would scan every attempt.
     drifts = Drift.select(Drift.attempt).where(Drift.drift_id.in_(drift_ids)) if drift_ids else ()
     ids = [*attempt_ids, *(drift.attempt_id for drift in drifts)]
     if not ids:
@@ -329,23 +284,19 @@ def _jobs_of(attempt_ids: Sequence[UUID], drift_ids: Sequence[Any]) -> list[UUID
 
 
 def next_due() -> datetime | None:
-    """When something is due next that `claim_due` claims; None if nothing is.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return when `claim_due` will next find something, or None."""
     return min(_first_due().values(), default=None)
 
 
 def _first_due() -> dict[Any, datetime]:
-    """The same for each table that has something, in one statement."""
+    """Return the earliest `due_at` of each table that has one, in one statement."""
     with reading():
         [row] = _FIRST_DUE.rows()
     return {table: Job.due_at.python_value(first) for table, first in zip(_TABLES, row, strict=True) if first}
 
 
 def _first(table: Any, *conditions: Any) -> Any:
-    # Without a parameter: with one, PostgreSQL plans it anew each time once the table is large.
+    # No parameters: with one, PostgreSQL replans on every run once the table is large.
     return table.select(fn.MIN(table.due_at)).where(table.due_at.is_null(False), *conditions)
 
 
@@ -355,14 +306,14 @@ _FIRST_DUE: Final[Prepared[tuple[Any, ...]]] = Prepared(
 
 
 def wake(job_id: UUID, by: datetime) -> bool:
-    """Make an unfinished job due at `by` at the latest; False if there is none that was due later."""
+    """Make an unfinished job due no later than `by`. False if nothing changed."""
     with transaction():
         woken = Job.update(due_at=by).where(Job.job_id == job_id, Job.due_at > by).execute()
     return bool(woken)
 
 
 def wake_all(now: datetime) -> int:
-    """Make all that is unfinished due now: for the only process when it starts, and for a clock that was set back."""
+    """Make all unfinished work due now: at embedded start-up, and after the clock was set back."""
     woken = 0
     for later in _LATER:
         with transaction():

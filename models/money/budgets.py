@@ -1,4 +1,4 @@
-"""Budgets as they are set, changed while running, and shown. A change is in force with its commit, everywhere."""
+"""Set, change and read budgets. A change takes effect in every process as soon as it commits."""
 
 from __future__ import annotations
 
@@ -25,22 +25,19 @@ from models.service_tables import Token
 from models.tables import Attempt, Budget, BudgetWindow, Document, Job, LedgerEntry
 
 CHANGED_BY_SETTING: Final = "setting"
-"""Who sets what the settings say."""
+"""The `changed_by` value of a limit that comes from the settings."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 
 @dataclass(frozen=True)
 class Balance:
-    """A budget's current window.
+    """A budget's current window. Amounts are in millicredits.
 
     Args:
-        amount: the limit of each window, in millicredits; None is unlimited.
-        usd: the limit as it was written, if that was in dollars.
-        extra: granted on top now; 0 once its time has passed.
-        reserved: held for what is under way.
-        spent: settled.
-        changed_by: who set the limit.
+        amount: the limit per window; None means unlimited.
+        usd: the limit as entered, if it was given in dollars.
+        extra: the temporary increase; 0 once it has expired.
     """
 
     key: BudgetKey
@@ -56,27 +53,26 @@ class Balance:
 
     @property
     def in_credits(self) -> bool:
-        """True if the limit was set in credits."""
         return self.amount is not None and self.usd is None
 
     @property
     def limit(self) -> Millicredits | None:
-        """The limit in force now, in millicredits; None is unlimited."""
+        """The effective limit, including any temporary increase. None means unlimited."""
         return None if self.amount is None else Millicredits(self.amount + self.extra)
 
     @property
     def remaining(self) -> Millicredits | None:
-        """What can still be reserved, never below 0; None is unlimited."""
+        """The amount that can still be reserved, never negative. None means unlimited."""
         return None if self.limit is None else Millicredits(max(0, self.limit - self.reserved - self.spent))
 
 
 def configure_daily_budget(
     amount: Millicredits | None, configured: str | None, *, now: datetime, zone: ZoneInfo, usd: Decimal | None = None
 ) -> None:
-    """Take the global daily limit from the settings, unless it was changed while running and the setting was not.
+    """Apply the global daily limit from the settings. A runtime change is kept until the setting itself changes.
 
     Args:
-        configured: the setting as it was written; None if it is unset: then `amount` holds only where none is set.
+        configured: the raw setting. If it is None, `amount` applies only when no limit exists yet.
         usd: see `set_budget`.
     """
     with transaction():
@@ -98,19 +94,19 @@ def set_budget(
     zone: ZoneInfo,
     usd: Decimal | None = None,
 ) -> None:
-    """Set a budget's limit, from now on and in the window that is open.
+    """Set a budget's limit for the current and all later windows.
 
-    A new budget starts with what its documents have spent and hold in its window already. A limit below that is
-    allowed: then nothing new starts.
+    A new budget starts with what its jobs have already spent and reserved in the current window. A limit below that
+    amount is allowed and blocks new jobs.
 
     Args:
-        usd: the dollars of which `amount` was made: another price of a credit makes another amount of them (`reprice`).
+        usd: the dollar amount that `amount` was converted from, kept for `reprice`.
     """
     usd_text = None if usd is None else f"{usd:f}"
     window = window_at(key.period, now, zone)
     with transaction():
         if not _is_set(key):
-            # What its documents hold is counted while nobody holds or closes anything.
+            # Block concurrent ledger postings while the existing reservations are counted.
             lock_exclusively()
         existing = Budget.get_or_none(Budget.budget == str(key))
         before = None if existing is None else _audit_value(existing.amount, existing.usd)
@@ -127,7 +123,6 @@ def set_budget(
 
 
 def _audit_value(amount: int | None, usd: str | None) -> dict[str, Any]:
-    """A limit for the audit log."""
     return {"credits": None if amount is None else float(to_credits(amount)), "usd": usd}
 
 
@@ -135,12 +130,9 @@ _USD_BUDGETS: Final[Prepared[Budget]] = Prepared(lambda: Budget.select().where(B
 
 
 def reprice(usd_per_credit: Decimal, *, now: datetime, zone: ZoneInfo) -> bool:
-    """Let limits that were written in dollars be as many credits as those buy now; true if any has changed.
+    """Convert dollar limits to credits at the current price. Return True if any limit changed.
 
-    A window that is open already gets no more by that: what was spent in it was bought at the old price.
-
-    Args:
-        usd_per_credit: dollars, the price in force at `now`.
+    An open window's limit is never raised, because its spending so far was bought at the old price.
     """
     with reading():
         rows = _USD_BUDGETS.rows()
@@ -152,7 +144,7 @@ def reprice(usd_per_credit: Decimal, *, now: datetime, zone: ZoneInfo) -> bool:
         key = parse_budget_key(row.budget)
         unchanged = (Budget.budget == row.budget) & (Budget.usd == row.usd) & (Budget.amount == row.amount)
         with transaction():
-            # Unless somebody has set another limit meanwhile.
+            # Skip the budget if its limit was changed concurrently.
             if Budget.update(amount=amount).where(unchanged).execute():
                 BudgetWindow.update(amount=amount).where(
                     BudgetWindow.budget == row.budget,
@@ -166,11 +158,11 @@ def reprice(usd_per_credit: Decimal, *, now: datetime, zone: ZoneInfo) -> bool:
 def grant_extra(
     key: BudgetKey, extra: Millicredits, until: datetime, *, who: str, now: datetime, zone: ZoneInfo
 ) -> None:
-    """Raise a budget's limit by `extra` until a moment; it replaces an earlier increase, and 0 takes it back.
+    """Raise a budget's limit by `extra` until the given time. This replaces an earlier increase, and 0 removes it.
 
     Raises:
         NotFound: the budget is not set.
-        OrderRefused: the moment has passed.
+        OrderRefused: `until` is in the past.
     """
     if until <= now:
         raise OrderRefused(f"The increase would end at {until:%Y-%m-%d %H:%M} UTC, which has passed. Use a later time.")
@@ -183,24 +175,20 @@ def grant_extra(
 
 
 def list_balances(now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
-    """Every budget with its current window, the global ones first."""
+    """Return every budget's current balance, global budgets first."""
     with reading():
         found = _load_balances(list(Budget.select().order_by(Budget.budget)), now, zone)
     return sorted(found, key=lambda balance: (balance.key.scope is not Scope.GLOBAL, str(balance.key)))
 
 
 def find_balances(keys: Sequence[BudgetKey], now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
-    """Those of `keys` that are set, with their current windows."""
+    """Return the current balances of those `keys` that have a budget."""
     with reading():
         return _load_balances(find_budgets(keys), now, zone)
 
 
 def get_balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
-    """One budget with its current window.
-
-    Raises:
-        NotFound: it is not set.
-    """
+    """Return a budget's current balance, or raise `NotFound` if the budget is not set."""
     with reading():
         row = Budget.get_or_none(Budget.budget == str(key))
         if row is None:
@@ -209,7 +197,7 @@ def get_balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
 
 
 def is_known_subject(key: BudgetKey) -> bool:
-    """True if somebody has a token or an order of whom the budget is; False may be a mistyped name."""
+    """Return whether any token or job belongs to the budget's subject. False suggests a mistyped name."""
     subject = key.subject
     queries: Sequence[Any]
     match key.scope:
@@ -230,10 +218,10 @@ def is_known_subject(key: BudgetKey) -> bool:
 
 def _update_budget(key: BudgetKey, window: Window, now: datetime, who: str, **changes: Any) -> None:
     with transaction():
-        # First the budget, then its window: `open_window` takes them in this order too.
+        # Lock the budget before its window, in the same order as `open_window`.
         Budget.update(**changes, changed_at=now, changed_by=who).where(Budget.budget == str(key)).execute()
         open_window(str(key), window.name)
-        # A later window is there if the clock has jumped back; what has passed keeps the limit that it had.
+        # Later windows exist if the clock has jumped back. Past windows keep their limit.
         BudgetWindow.update(**changes, exhausted_at=None).where(
             BudgetWindow.budget == str(key), BudgetWindow.window_name >= window.name
         ).execute()
@@ -244,7 +232,7 @@ def _is_set(key: BudgetKey) -> bool:
 
 
 def _backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
-    """Enter into a new budget what its documents hold and have spent in the window that is open, whatever its limit."""
+    """Post the window's existing reservations and spending to a new budget, even if they exceed its limit."""
     in_scope: Any = True
     if key.scope is Scope.TENANT:
         in_scope = Job.tenant == key.subject
@@ -252,7 +240,7 @@ def _backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
         in_scope = Document.user_id == UUID(key.subject)
     elif key.scope is Scope.TOKEN:
         in_scope = Job.token == key.subject
-    # An attempt holds the same in each of its budgets.
+    # An attempt reserves the same amount in each of its budgets.
     closing = LedgerEntry.alias("closing")
     is_closed = fn.EXISTS(closing.select(Value(1)).where(closing.closes == LedgerEntry.entry_id))
     reservations = LedgerEntry.select(LedgerEntry.attempt, fn.MAX(LedgerEntry.amount).alias("amount")).join(Attempt)
@@ -268,7 +256,7 @@ def _backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
 
 
 def _post_amounts(key: BudgetKey, window: Window, amounts: Any, kind: str, now: datetime) -> None:
-    """Post an amount for each attempt of `taken` to a window, as held (``reserve``) or as spent (``adjust``)."""
+    """Post each attempt's amount to a window, as reserved (``reserve``) or spent (``adjust``)."""
     is_window = (BudgetWindow.budget == str(key)) & (BudgetWindow.window_name == window.name)
     before: BudgetWindow = BudgetWindow.get(is_window)
     is_reservation, amount = kind == "reserve", amounts.c.amount
@@ -306,11 +294,10 @@ _WINDOW: Final[Prepared[BudgetWindow]] = Prepared(
 
 
 MAX_SINGLE_LOOKUPS: Final = 2
-"""For so many each window is asked for by itself, by a query that is made once."""
+"""Up to this many budgets, windows are fetched one by one with a precompiled query."""
 
 
 def _load_balances(rows: Sequence[Budget], now: datetime, zone: ZoneInfo) -> list[Balance]:
-    """The budgets of some rows, with their current windows."""
     windows = {period: window_at(period, now, zone) for period in Period}
     periods = {row.budget: parse_budget_key(row.budget).period for row in rows}
     if len(rows) <= MAX_SINGLE_LOOKUPS:

@@ -1,4 +1,4 @@
-"""Bills that are not what was priced. They stand until they are explained, and the provider is asked again."""
+"""Billing discrepancies (drifts). Each stays open until an operator or a later provider response explains it."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from models.db.database import reading, transaction
 from models.tables import Attempt, Document, Drift, Job
 
 RECHECK_DELAYS: Final = (timedelta(hours=1), timedelta(hours=6), timedelta(hours=24), timedelta(hours=72))
-"""How long after a bill that is missing or unbelievable the provider is asked again."""
+"""The delays between provider checks for a missing or implausible bill."""
 _RECHECKED_KINDS: Final = frozenset({DriftKind.UNEXPLAINED_ZERO, DriftKind.NEVER_TOLD})
 
 
 def record_drift(
     attempt: Attempt, kind: DriftKind, billed: Millicredits | None, *, now: datetime, explanation: str | None = None
 ) -> bool:
-    """Put a drift on record, once, with what is known about it; False if it is there already."""
+    """Record a drift. Return False if it was already recorded."""
     with transaction():
         inserted = (
             Drift.insert(
@@ -43,12 +43,12 @@ def record_drift(
 
 
 def is_manually_explained(drift: Drift) -> bool:
-    """True if what an assumed bill really was is known by a person's word alone, which may be taken back."""
+    """Return whether an assumed cost rests only on an operator's explanation, which can be revised."""
     return DriftKind(drift.kind) in _RECHECKED_KINDS and drift.explained_by is not None
 
 
 def find_pending_rechecks(job_id: UUID) -> Sequence[Drift]:
-    """A job's drifts about which the provider may still be asked."""
+    """Return the job's drifts that are still scheduled for a provider check."""
     with reading():
         return _PENDING_RECHECKS.rows(job_id)
 
@@ -64,12 +64,7 @@ _PENDING_RECHECKS: Final[Prepared[Drift]] = Prepared(
 def list_drifts(
     limit: int, *, include_explained: bool = False, tenant: str | None = None, user_id: UUID | None = None
 ) -> Sequence[Drift]:
-    """Drifts with their attempts and jobs, newest first: those that nobody has explained, or every one.
-
-    Args:
-        most: how many at most.
-        tenant, user_id: only this one's.
-    """
+    """Return drifts with their attempts and jobs, newest first, optionally for one tenant or user."""
     query = (
         _filter_by_owner(Drift.select(Drift, Attempt, Job), tenant, user_id)
         .order_by(Drift.drift_id.desc())
@@ -82,11 +77,7 @@ def list_drifts(
 
 
 def count_open(*, tenant: str | None = None, user_id: UUID | None = None) -> int:
-    """How many nobody has explained.
-
-    Args:
-        tenant, user_id: see `find`.
-    """
+    """Count the unexplained drifts, optionally for one tenant or user."""
     with reading():
         return int(_filter_by_owner(Drift.select(), tenant, user_id).where(Drift.explained_at.is_null()).count())
 
@@ -99,14 +90,7 @@ def _filter_by_owner(query: Any, tenant: str | None, user_id: UUID | None) -> An
 
 
 def get_drift(drift_id: int, *, tenant: str | None = None, user_id: UUID | None = None) -> Drift:
-    """A drift with its attempt and job.
-
-    Args:
-        tenant, user_id: see `find`.
-
-    Raises:
-        NotFound: there is none.
-    """
+    """Return a drift with its attempt and job, or raise `NotFound` if none matches the id, tenant and user."""
     query = _filter_by_owner(Drift.select(Drift, Attempt, Job), tenant, user_id)
     with reading():
         drift: Drift | None = query.where(Drift.drift_id == drift_id).get_or_none()
@@ -116,18 +100,18 @@ def get_drift(drift_id: int, *, tenant: str | None = None, user_id: UUID | None 
 
 
 def schedule_recheck(drift: Drift, *, now: datetime, answered: bool) -> None:
-    """Nothing new was learned; after the last time that the provider answered it is left to a person."""
+    """Schedule the next provider check. Only answered checks count; after the last, an operator must explain it."""
     tries = drift.tries + (1 if answered else 0)
     due_at = now + RECHECK_DELAYS[tries] if tries < len(RECHECK_DELAYS) else None
     with transaction():
-        # Somebody may have explained it meanwhile.
+        # The drift may have been explained concurrently.
         Drift.update(tries=tries, due_at=due_at).where(
             Drift.drift_id == drift.drift_id, Drift.explained_at.is_null()
         ).execute()
 
 
 def explain(drift: Drift, explanation: str, *, now: datetime, by: str | None = None) -> None:
-    """A drift is explained: by a person, or (`by` is None) by what the provider told later. The last word stands."""
+    """Store a drift's explanation, replacing any earlier one. `by` is None if it came from the provider."""
     with transaction():
         Drift.update(explained_at=now, explanation=explanation, explained_by=by, due_at=None).where(
             Drift.drift_id == drift.drift_id

@@ -1,4 +1,4 @@
-"""What is to be expected of the budgets: each window's spending at its end, and who waits already."""
+"""Spending forecasts for budgets, and the number of jobs waiting for admission."""
 
 from __future__ import annotations
 
@@ -16,11 +16,7 @@ from models.tables import Job
 
 
 def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo) -> Mapping[BudgetKey, Forecast]:
-    """The forecast for the current window of each budget, from what was settled in the last eight days.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Forecast each budget's current window from the settlements of the last eight days."""
     days = recent_days(now, WEEK_DAYS + 1, zone)
     spent = {
         scope: spent_by_day(days, scope, {balance.key.subject for balance in balances if balance.key.scope is scope})
@@ -42,10 +38,6 @@ def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo)
 
 
 def count_waiting() -> int:
-    """How many documents wait to be admitted: a new one comes after those of its priority.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Count the jobs waiting for admission."""
     with reading():
         return Job.select().where(Job.turn.is_null(False)).count()

@@ -1,11 +1,11 @@
-"""The ledger: what is held and spent in each budget, and why. Append-only; integer millicredits.
+"""The append-only ledger of reservations and charges per budget, in integer millicredits.
 
-A reservation is settled or released exactly once. Balances change only together with the entry that explains them, in
-one transaction, and the limit is part of the UPDATE that reserves: two processes can't both take the last credit.
+A reservation is settled or released exactly once. A balance changes in one transaction with the entry that explains it,
+and the limit is part of the UPDATE that reserves, so two processes cannot both take the last credit.
 
-Locks are taken in one order everywhere, so that nobody waits in a circle: job, attempt, then windows by name. Beside
-them stands one that all who post share, and who sets a new budget has alone, before it locks anything: that one counts
-what its documents hold, so nobody may be about to hold or close something without knowing of the new budget.
+The lock order is job, attempt, then budget windows by name. Every posting also takes an advisory lock in shared mode.
+Creating a budget takes it exclusively, before any other lock, because it counts existing reservations and must not miss
+a concurrent one.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from models.tables import Budget, BudgetWindow, LedgerEntry
 
 CLOSING: Final = ("settle", "release")
 _POSTING: Final = 0x6C656467
-"""The PostgreSQL advisory lock of all who post (an arbitrary constant)."""
+"""The key of PostgreSQL's advisory lock for postings (an arbitrary constant)."""
 
 
 class ClosedAttempt(ParsegateError):
@@ -41,13 +41,7 @@ class ClosedAttempt(ParsegateError):
 
 @dataclass(frozen=True)
 class Refusal:
-    """A budget that has no room.
-
-    Args:
-        limit: of the whole window, in millicredits, with what was granted on top.
-        free: what is left of it, never below 0.
-        window: when it is; from its end on there is room again.
-    """
+    """A budget window that has too little left. `limit` includes any temporary increase; `free` is never negative."""
 
     key: BudgetKey
     limit: Millicredits
@@ -57,7 +51,7 @@ class Refusal:
 
 @dataclass(frozen=True, kw_only=True)
 class _Posting:
-    """A change of one window's balances, as the entry that explains it says it."""
+    """A change to one window's balances, with the columns of its ledger entry."""
 
     attempt: UUID
     budget: str
@@ -73,9 +67,9 @@ class _Posting:
 
 
 def lock_exclusively() -> None:
-    """Until the open transaction ends nobody else posts, and all who did have ended. Call it before anything is locked.
+    """Wait for open postings and block new ones until the transaction ends. Call it before taking any other lock.
 
-    Those who post lock no row in a way that its foreign keys mind, so the holder of this waits for none of them.
+    Postings lock no row in a mode that blocks foreign key checks, so the holder of this lock never waits for them.
     """
     if is_postgres():
         database.run_sql("SELECT pg_advisory_xact_lock(%s)", (_POSTING,))

@@ -1,4 +1,4 @@
-"""The ledger recomputed: every balance from its entries, every hold from its attempt. What `parsegate doctor` runs."""
+"""The ledger consistency check that `parsegate doctor` runs."""
 
 from __future__ import annotations
 
@@ -64,11 +64,7 @@ _CHECKS: Final[tuple[tuple[str, str], ...]] = (
 
 
 def find_ledger_inconsistencies() -> list[str]:
-    """What does not add up, a sentence each; empty if everything does. The schema states the rest of the rules.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Describe each inconsistency in one sentence. Schema constraints enforce the remaining rules."""
     with reading():
         return [template.format(*row) for template, query in _CHECKS for row in _fetch_rows(query)]
 

@@ -1,4 +1,4 @@
-"""What was settled, by hour and by day, from sums that the database keeps with each settlement (decision 0039)."""
+"""Spending by hour and by day, read from totals that the database updates on each settlement (decision 0039)."""
 
 from __future__ import annotations
 
@@ -16,16 +16,12 @@ from models.db.database import reading
 from models.service_tables import SettledSum
 
 QUARTER_S: Final = 900
-"""Seconds that one sum covers: every time zone's hours begin with a quarter of UTC's."""
+"""The seconds that one total covers. In every time zone, hours start on a UTC quarter hour."""
 _CHUNK_SIZE: Final = 500
 
 
 def spent_by_day(days: Sequence[Window], scope: Scope, subjects: Collection[str]) -> Mapping[str, Sequence[int]]:
-    """Millicredits settled on each of these days, which follow each other, for each of a scope's `subjects`.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the millicredits settled per subject on each of the consecutive `days`."""
     stored = {UUID(subject).hex if scope is Scope.USER else subject: subject for subject in subjects}
     bounds = [*(day.starts_at for day in days), days[-1].ends_at]
     totals: dict[str, list[int]] = {}
@@ -37,14 +33,7 @@ def spent_by_day(days: Sequence[Window], scope: Scope, subjects: Collection[str]
 def spent_by_hour(
     day: Window, *, tenant: str | None = None, user_id: UUID | None = None
 ) -> Mapping[str, Sequence[int]]:
-    """Millicredits settled in each hour of a day (`hours_of`), by tenant.
-
-    Args:
-        tenant, user_id: that one's alone; None is everybody's.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the millicredits settled per tenant in each hour of a day, optionally for one tenant or user."""
     where = [SettledSum.scope == (Scope.TENANT if user_id is None else Scope.USER)]
     if user_id is not None:
         where.append(SettledSum.subject == user_id.hex)
@@ -54,7 +43,7 @@ def spent_by_hour(
 
 
 def _sum_between(key: Any, bounds: Sequence[datetime], *where: Any) -> dict[str, list[int]]:
-    """Millicredits between each two bounds, by `key`."""
+    """Sum millicredits between consecutive bounds, grouped by `key`."""
     quarters = [int(bound.timestamp()) // QUARTER_S for bound in bounds]
     query: Any = SettledSum.select(key, SettledSum.quarter, SettledSum.amount)
     query = query.where(SettledSum.quarter >= quarters[0], SettledSum.quarter < quarters[-1], *where)

@@ -1,4 +1,4 @@
-"""What was spent, from the attempts themselves."""
+"""Spending totals computed from attempts."""
 
 from __future__ import annotations
 
@@ -15,18 +15,14 @@ from models.tables import Attempt
 
 @dataclass(frozen=True)
 class Spending:
-    """Millicredits: billed, and estimated for what was sent and is not settled."""
+    """Millicredits billed, and millicredits estimated for attempts that were sent but are not settled."""
 
     billed: Millicredits
     open: Millicredits
 
 
 def spending_since(since: datetime) -> Spending:
-    """What attempts made since `moment` cost.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the cost of the attempts created since the given time."""
     recent = Attempt.created_at >= since
     unsettled = Attempt.settled_at.is_null() & (Attempt.state != AttemptState.OPEN)
     with reading():

@@ -1,4 +1,4 @@
-"""Budgets that fill up, told of once in each window."""
+"""Tracks which budget alerts were sent, so that each is sent once per window."""
 
 from __future__ import annotations
 
@@ -19,12 +19,7 @@ from models.tables import BudgetWindow
 
 @dataclass(frozen=True)
 class Crossed:
-    """A window whose share that is spent or held has reached thresholds which nobody was told of.
-
-    Args:
-        percents: those thresholds, rising.
-        limit, reserved, spent: in millicredits.
-    """
+    """A window that has reached thresholds (`percents`, ascending) not yet reported. Amounts are millicredits."""
 
     key: BudgetKey
     window_name: str
@@ -35,13 +30,13 @@ class Crossed:
 
 
 def is_any_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> bool:
-    """True if there is something to tell."""
+    """True if a threshold was reached and not yet reported."""
     with reading():
         return bool(thresholds) and bool(_crossed(thresholds, window_names, now))
 
 
 def claim_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> list[Crossed]:
-    """What is to be told, which nobody else gets. Call it in a transaction."""
+    """Claim the unreported thresholds, so that no other process reports them. Call it in a transaction."""
     claimed = []
     for row in _crossed(thresholds, window_names, now):
         passed = reached_thresholds(thresholds, row["reserved"] + row["spent"], row["limit"])
@@ -57,13 +52,13 @@ def claim_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: d
 
 
 def is_unreported(refusal: Refusal) -> bool:
-    """True if nobody was told yet that something does not fit in a window, or not since its limit was changed."""
+    """True if the window's exhaustion has not been reported since its limit last changed."""
     with reading():
         return bool(BudgetWindow.select().where(_unreported(refusal)).exists())
 
 
 def claim_exhausted(refusal: Refusal, now: datetime) -> bool:
-    """Take it on oneself to tell of that; False if somebody else has."""
+    """Claim the report of a window's exhaustion. Returns False if another process has claimed it."""
     with transaction():
         return bool(BudgetWindow.update(exhausted_at=now).where(_unreported(refusal)).execute())
 
@@ -79,7 +74,7 @@ def _crossed(thresholds: Sequence[int], window_names: Sequence[str], now: dateti
 
 @cache
 def _crossing(thresholds: tuple[int, ...], windows: int) -> Prepared[dict[str, Any]]:
-    """Windows with something to tell, given a moment and so many names of windows: it is asked after every document."""
+    """A query for windows with unreported thresholds, given a time and `windows` window names."""
 
     def make(now: Any, *window_names: Any) -> Any:
         limit = limit_at(now)

@@ -1,7 +1,7 @@
-"""What has been settled, by day, tenant, user, token, tag, tier or provenance.
+"""Usage reports: settled spending by day, tenant, user, token, tag, tier or provenance.
 
-The database makes the sums. Moments are sorted into days by the bounds of those days, so that a day is exactly the
-budget's day, whatever the clocks do at its ends.
+The database computes the sums. Settlements are bucketed by the budget's own day boundaries, so a report's day matches
+the budget's day even when the clocks change.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from models.tables import Attempt, Document, Job
 MAX_ROWS: Final = 10_000
 NO_TAG: Final = "(no tag)"
 NO_TOKEN: Final = "(no token)"
-"""What came as a message, or was ordered before migration 0018."""
+"""The key for jobs submitted as a message, or before migration 0018."""
 TOTAL: Final = "total"
 
 
@@ -47,13 +47,7 @@ class GroupBy(StrEnum):
 
 @dataclass(frozen=True)
 class UsageFilter:
-    """Which settlements count.
-
-    Args:
-        since, until: from the one, before the other; None is open.
-        tenant: that tenant's alone; None is everybody's.
-        user_id: that user's alone; None is everybody's.
-    """
+    """Selects the settlements in a report. `since` is inclusive, `until` exclusive, and None means no filter."""
 
     since: datetime | None = None
     until: datetime | None = None
@@ -63,11 +57,11 @@ class UsageFilter:
 
 @dataclass(frozen=True)
 class Calendar:
-    """How moments become days, and credits dollars.
+    """Maps times to days and credits to dollars.
 
     Args:
-        usd_per_credit: what a credit cost on a day.
-        dollar_days: the days on which another price of a credit begins, oldest first.
+        usd_per_credit: returns the price of a credit on a day.
+        dollar_days: the days on which that price changes, oldest first.
     """
 
     zone: ZoneInfo
@@ -77,13 +71,12 @@ class Calendar:
 
 @dataclass
 class UsageRow:
-    """What was settled for one key.
+    """The settled usage for one key.
 
     Args:
-        documents: different documents.
-        pages: of their results.
+        documents: the number of distinct documents.
         billed: millicredits.
-        usd: at the prices of the days on which it was settled.
+        usd: at the price of each settlement's day.
     """
 
     key: str
@@ -95,12 +88,12 @@ class UsageRow:
 
 @dataclass(frozen=True)
 class Usage:
-    """A report.
+    """A usage report.
 
     Args:
-        total: all that was settled; it counts a document once, however many rows it is in.
-        rows: days in their order; the others by what they cost, the dearest first.
-        left_off: how many rows there are beyond `MOST_ROWS`.
+        total: counts each document once, even if it appears in several rows.
+        rows: in date order for days, otherwise most expensive first.
+        omitted: the number of rows beyond `MAX_ROWS`.
     """
 
     total: UsageRow
@@ -110,7 +103,7 @@ class Usage:
 
 @dataclass(frozen=True)
 class _Buckets:
-    """Spans of time that follow each other; bucket 0 is all before the first of `days`."""
+    """Consecutive time ranges. Bucket 0 is everything before the first of `days`."""
 
     days: Sequence[date]
     bounds: Sequence[datetime]
@@ -119,11 +112,11 @@ class _Buckets:
         return self.days[bucket - 1] if bucket else date.min
 
 
-# What the provider had in its cache went there as a real attempt, and cost nothing.
+# A hit in the provider's cache is a real attempt that cost nothing.
 _WAS_CACHED: Final = (
     (Attempt.provenance == Provenance.REAL) & (Attempt.billed == 0) & (Job.provenance == Provenance.CACHED)
 )
-# A key of the report as SQL, and as text for people. A tag's key is the order's whole list of tags.
+# The SQL expression for each grouping. For tags, it is the job's whole tag list.
 _KEYS: Final[Mapping[GroupBy, Any]] = {
     GroupBy.TENANT: Job.tenant,
     GroupBy.USER: Document.user_id,
@@ -140,11 +133,7 @@ _PAGES: Final = Case(
 
 
 def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage:
-    """What was settled in a span. A document with several tags is in the row of each.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Build a usage report. A document with several tags counts in the row of each."""
     where = _conditions(filters)
     with reading():
         buckets = _days_with_usage(where, calendar.zone) if by is GroupBy.DAY else _price_buckets(calendar)
@@ -160,7 +149,7 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
             row.usd += to_usd(amount, calendar.usd_per_credit(buckets.day(bucket)))
     for raw, (documents, pages) in counts.items():
         for name in _row_keys(by, raw, buckets):
-            # What was settled between the two questions is in the second answer alone.
+            # A settlement that commits between the two queries appears only in the second.
             row = rows.setdefault(name, UsageRow(name))
             row.documents += documents
             row.pages += pages
@@ -173,7 +162,7 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
 
 
 def recent_days(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:
-    """The last `count` days, that of `now` included, oldest first."""
+    """Return the last `count` days, including today, oldest first."""
     days = [window_at(Period.DAY, now, zone)]
     while len(days) < count:
         days.append(window_at(Period.DAY, days[-1].starts_at - timedelta(microseconds=1), zone))
@@ -198,7 +187,7 @@ def _select_attempts(where: Sequence[Any], *columns: Any) -> Any:
 
 
 def _sum_billed(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple[Any, int], int]:
-    """Millicredits by key and bucket."""
+    """Return millicredits by key and bucket."""
     bucket = _bucket_expression(buckets)
     columns = (key.alias("report_key"), bucket.alias("bucket"))
     query = _select_attempts(where, *columns, fn.sum(Attempt.billed)).group_by(SQL("report_key"), SQL("bucket"))
@@ -206,7 +195,7 @@ def _sum_billed(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple
 
 
 def _count_documents(where: Sequence[Any], key: Any) -> dict[Any, tuple[int, int]]:
-    """Different documents, and the pages of their different jobs, by key."""
+    """Return the number of distinct documents, and the pages of their distinct jobs, by key."""
     columns = (key.alias("report_key"), Job.job_id, Job.document, _PAGES.alias("job_pages"))
     jobs = _select_attempts(where, *columns).distinct().alias("jobs")
     query: Any = (
@@ -234,20 +223,19 @@ def _price_buckets(calendar: Calendar) -> _Buckets:
 
 
 def _bucket_expression(buckets: _Buckets) -> Any:
-    """The number of the bucket that an attempt was settled in, as SQL."""
+    """Return the SQL expression for the number of the bucket in which an attempt was settled."""
     bounds = [format_utc(bound) for bound in buckets.bounds]
     if not bounds:
         return Value(0)
     if is_postgres():
         return fn.width_bucket(Attempt.settled_at, Value(bounds, unpack=False).cast("timestamptz[]"))
-    # Times are texts there that sort as time does. Each thread has a connection of its own, and so its own function.
+    # SQLite stores times as sortable text. Each thread has its own connection, and so its own function.
     connection: Any = database.connection()
     connection.create_function("bucket_of", 1, lambda text: bisect_right(bounds, text), deterministic=True)
     return fn.bucket_of(Attempt.settled_at)
 
 
 def _row_keys(by: GroupBy, raw: Any, buckets: _Buckets) -> Iterable[str]:
-    """The rows that a key belongs to."""
     match by:
         case GroupBy.DAY:
             return (buckets.day(int(raw)).isoformat(),)

@@ -1,4 +1,4 @@
-"""Events that must reach somebody: rows that are due until they are delivered."""
+"""The event outbox: one row per event and target, due until it is delivered."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from models.db.database import reading, transaction
 from models.tables import Delivery
 
 GIVE_UP_AFTER: Final = timedelta(days=3)
-"""How long a receiver is tried. Whatever was signed for it with an older key has arrived, or never will, after that."""
+"""How long a delivery is retried. An old signing key is no longer needed after this long."""
 EVENTS: Final = "events"
 """The target that stands for the events exchange."""
 
 
 def is_given_up(delivery: Delivery, now: datetime, *, refused: bool = False) -> bool:
-    """True if a receiver has failed for so long that nothing more is tried; our own exchange is only ever away.
+    """True if a delivery has failed for too long to retry. An outage of the events exchange never counts.
 
     Args:
-        refused: the exchange is there, and one of its listeners does not take it.
+        refused: the exchange is up, but a subscriber's queue rejected the event.
     """
     is_overdue = now - (delivery.retried_at or delivery.created_at) > GIVE_UP_AFTER
     return is_overdue and (refused or delivery.target != EVENTS)
@@ -33,9 +33,9 @@ def is_given_up(delivery: Delivery, now: datetime, *, refused: bool = False) -> 
 
 @dataclass(frozen=True)
 class EventSubject:
-    """What an event is about: a tenant's job or batch, or, with nothing said, the service.
+    """What an event is about: a tenant's job or batch or, if all fields are None, the service.
 
-    Of an event that is about no job whoever makes it sees to it that it is made once.
+    Only job events are deduplicated here. For other events that is the caller's task.
     """
 
     tenant: str | None = None
@@ -44,25 +44,21 @@ class EventSubject:
 
 
 def targets_of(callback_url: str | None, *, exchange: bool) -> Sequence[str]:
-    """Who hears of a job or a batch.
-
-    Args:
-        exchange: whether there is an events exchange.
-    """
+    """Return the targets of a job's or batch's events. `exchange` says whether there is an events exchange."""
     return [*([EVENTS] if exchange else []), *([] if callback_url is None else [callback_url])]
 
 
 def add_deliveries(
     subject: EventSubject, event_type: str, bodies: dict[str, str], now: datetime, *, due_at: datetime | None = None
 ) -> Sequence[UUID]:
-    """Make an event due for each target, once. Call it in the transaction that makes the event true.
+    """Add an event for each target, once. Call it in the transaction that makes the change the event reports.
 
     Args:
-        bodies: target to CloudEvents JSON.
-        due_at: when the clock sees to it; later than `now` where whoever makes it also nudges, so that it is sent once.
+        bodies: CloudEvents JSON by target.
+        due_at: when the scheduler sends it. Set it later than `now` if the caller sends it, to avoid a duplicate.
 
     Returns:
-        The ids of the deliveries that were made; none if the event was known already.
+        The new deliveries' ids; none if the event already exists.
     """
     created_ids = []
     with transaction():
@@ -86,7 +82,7 @@ def add_deliveries(
 
 
 def find_open(delivery_id: UUID) -> Delivery | None:
-    """The delivery, unless it was delivered or given up."""
+    """Return the delivery, unless it was delivered or given up."""
     with reading():
         return _OPEN.first(delivery_id)
 
@@ -110,7 +106,7 @@ class DeliveryState(StrEnum):
 
 @dataclass(frozen=True)
 class DeliveryFilter:
-    """Which deliveries to receivers; None is any. Those to the events exchange are nobody's."""
+    """Selects callback deliveries. None matches any value."""
 
     tenant: str | None = None
     state: DeliveryState | None = None
@@ -125,7 +121,7 @@ _TIMESTAMP_BY_STATE: Final[Mapping[DeliveryState, Any]] = {
 
 
 def list_deliveries(filters: DeliveryFilter, limit: int) -> Sequence[Delivery]:
-    """Deliveries to receivers, newest first."""
+    """Return callback deliveries, newest first."""
     query = Delivery.select().where(Delivery.target != EVENTS)
     if filters.state is not None:
         query = query.where(_TIMESTAMP_BY_STATE[filters.state].is_null(False))
@@ -138,20 +134,13 @@ def list_deliveries(filters: DeliveryFilter, limit: int) -> Sequence[Delivery]:
 
 
 def events_of_job(job_id: UUID) -> Sequence[Delivery]:
-    """Every event about a job, for every receiver, oldest first."""
+    """Return a job's deliveries to all targets, oldest first."""
     with reading():
         return list(Delivery.select().where(Delivery.job == job_id).order_by(Delivery.created_at, Delivery.delivery_id))
 
 
 def get_delivery(delivery_id: UUID, tenant: str | None) -> Delivery:
-    """A delivery to a receiver.
-
-    Args:
-        tenant: whose it must be; None is anybody's.
-
-    Raises:
-        NotFound: there is none.
-    """
+    """Return a callback delivery of `tenant` (None: of any tenant), or raise `NotFound`."""
     with reading():
         found: Delivery | None = Delivery.get_or_none(Delivery.delivery_id == delivery_id, Delivery.target != EVENTS)
         if found is None or tenant not in (None, found.tenant):
@@ -160,14 +149,13 @@ def get_delivery(delivery_id: UUID, tenant: str | None) -> Delivery:
 
 
 def resend(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) -> bool:
-    """Make a delivery due once more that was delivered or given up: the same event, with the same id.
+    """Reopen a finished delivery, with the same event and event id.
 
     Args:
-        due_at: when the clock sends it, unless whoever asks has done so: later than now, or both send it.
+        due_at: when the scheduler sends it. Set it later than `now` if the caller enqueues it, to avoid a duplicate.
 
     Returns:
-        False if its body is not kept any more, it is on its way, or was sent again less than a minute ago: nobody is to
-        use us to flood a receiver.
+        False if its body was erased, it is still open, or it was resent within the last minute (flood protection).
     """
     with transaction():
         updated = (
@@ -188,8 +176,8 @@ def resend(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) -> b
 
 
 def mark_delivered(delivery_id: UUID, now: datetime) -> None:
-    """It arrived."""
-    # Nothing else knows of it, and PostgreSQL may have been restarted meanwhile: this connects anew.
+    """Record a successful delivery."""
+    # A transaction reconnects if PostgreSQL restarted during the call; otherwise the event would be sent twice.
     with transaction():
         _MARK_DELIVERED.run(now, delivery_id)
 
@@ -203,7 +191,7 @@ _MARK_DELIVERED: Final[Prepared[Any]] = Prepared(
 
 
 def mark_failed(delivery_id: UUID, error: str, *, now: datetime, due_at: datetime | None) -> None:
-    """It did not arrive; it is due again at `due_at`, or given up if that is None."""
+    """Record a failed try. The delivery is retried at `due_at`, or given up if that is None."""
     with transaction():
         Delivery.update(
             tries=Delivery.tries + 1,
@@ -214,7 +202,7 @@ def mark_failed(delivery_id: UUID, error: str, *, now: datetime, due_at: datetim
 
 
 def postpone(delivery_id: UUID, due_at: datetime) -> None:
-    """It was not tried; it is due again at `due_at`."""
+    """Reschedule a delivery without counting a try."""
     with transaction():
         Delivery.update(due_at=due_at).where(
             Delivery.delivery_id == delivery_id, Delivery.due_at.is_null(False)
@@ -222,9 +210,9 @@ def postpone(delivery_id: UUID, due_at: datetime) -> None:
 
 
 def delete_old(before: datetime) -> int:
-    """Remove events about no single document that were sent, or given up, before a moment; answers how many.
+    """Delete finished events older than `before` that belong to no job, and return how many.
 
-    A document's go with it (`models.storage.erasures`).
+    A job's events are erased with its document.
     """
     old = Delivery.job.is_null() & (Delivery.created_at < before) & Delivery.due_at.is_null()
     with reading():

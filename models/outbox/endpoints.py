@@ -1,4 +1,4 @@
-"""Receivers of events: to one that has failed for days nothing is posted, until a person says so or it receives."""
+"""Failing callback endpoints. One that fails for days is disabled until it is enabled or a retry succeeds."""
 
 from __future__ import annotations
 
@@ -14,34 +14,34 @@ from models.db.database import reading, transaction
 from models.service_tables import Endpoint
 
 DISABLE_AFTER: Final = timedelta(days=3)
-"""How long a receiver has failed, without one success, before it is disabled."""
+"""How long an endpoint must fail, without a success, before it is disabled."""
 DISABLE_FAILURES: Final = 10
-"""And how often at least: who sends one event a week is no proof."""
+"""The minimum number of failures too: one failed event a week proves little."""
 MIN_RETENTION: Final = timedelta(days=30)
-"""How long what is held against a receiver is kept at least, though documents are deleted sooner."""
+"""Failure records are kept this long even if documents are deleted sooner."""
 _NAMESPACE: Final = UUID("7b0a3c52-7c0f-4a69-9f3a-5b8a2e0d8f11")
 
 
 def endpoint_id(tenant: str, url: str) -> UUID:
-    """A receiver's id: the same for ever."""
+    """Return an endpoint's stable id."""
     return uuid5(_NAMESPACE, f"{tenant} {url}")
 
 
 def find_failing(tenant: str, url: str) -> Endpoint | None:
-    """The receiver's row if it has not taken the last event for it."""
+    """Return the endpoint's failure record, if its last delivery failed."""
     with reading():
         found: Endpoint | None = Endpoint.get_or_none(Endpoint.endpoint_id == endpoint_id(tenant, url))
     return found
 
 
 def clear_failures(endpoint: Endpoint) -> None:
-    """It took an event: whatever was held against it is forgotten."""
+    """Delete an endpoint's failure record after a successful delivery."""
     with transaction():
         Endpoint.delete().where(Endpoint.endpoint_id == endpoint.endpoint_id).execute()
 
 
 def record_failure(tenant: str, url: str, error: str, now: datetime) -> Endpoint | None:
-    """It did not take an event. Call it in a transaction; answers its row if it is disabled by this, once."""
+    """Count a failed delivery, in a transaction. Return the endpoint if this failure disabled it."""
     message = error[:500]
     Endpoint.insert(
         endpoint_id=endpoint_id(tenant, url), tenant=tenant, url=url, failing_since=now, failures=1, last_error=message
@@ -58,11 +58,7 @@ def record_failure(tenant: str, url: str, error: str, now: datetime) -> Endpoint
 
 
 def list_endpoints(tenant: str | None, limit: int) -> Sequence[Endpoint]:
-    """Receivers that fail, those that are disabled first.
-
-    Args:
-        tenant: None is all.
-    """
+    """Return the failing endpoints of `tenant` (None: of all tenants), disabled ones first."""
     query = Endpoint.select()
     if tenant is not None:
         query = query.where(Endpoint.tenant == tenant)
@@ -71,14 +67,10 @@ def list_endpoints(tenant: str | None, limit: int) -> Sequence[Endpoint]:
 
 
 def enable(target_id: UUID, tenant: str | None, *, who: str, now: datetime) -> Endpoint:
-    """Post to a receiver again; answers what was held against it.
-
-    Args:
-        tenant: whose it must be; None is anybody's.
-        who: by whose word, for the audit log.
+    """Enable an endpoint of `tenant` (None: of any tenant) and return its deleted failure record.
 
     Raises:
-        NotFound: there is none of this id that fails.
+        NotFound: no failing endpoint has this id.
     """
     with transaction():
         found: Endpoint | None = Endpoint.get_or_none(Endpoint.endpoint_id == target_id)
@@ -90,9 +82,9 @@ def enable(target_id: UUID, tenant: str | None, *, who: str, now: datetime) -> E
 
 
 def delete_old(before: datetime) -> int:
-    """Remove what has been held against receivers since before a moment; answers how many.
+    """Delete failure records older than `before`, and return how many.
 
-    Their URLs may be a document's own. One that is still posted to begins anew, and is disabled again after days.
+    Their URLs may identify a document. An endpoint that still fails starts a new record.
     """
     with transaction():
         old = Endpoint.failing_since < before, Endpoint.disabled_at.is_null() | (Endpoint.disabled_at < before)

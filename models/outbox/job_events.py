@@ -1,4 +1,4 @@
-"""Events about a job: made due in the transaction that makes them true."""
+"""Outbox events about a job, written in the transaction that changes the job."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def announce(
 
 
 def event_data(job: Job) -> DocumentData:
-    """What an event says about a job."""
+    """The payload of an event about a job."""
     return {
         "job_id": str(job.job_id),
         "document_id": str(job.document_id),

@@ -1,4 +1,4 @@
-"""Webhooks that an order asked for, in LlamaCloud's form: each of a job's events is made due once, when it is true."""
+"""LlamaCloud-style webhooks requested with a submission, and their outbox events."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from models.outbox.deliveries import EventSubject, add_deliveries
 from models.tables import Job, JobWebhook, Result
 
 TARGET: Final = "webhook:"
-"""How the target of such a delivery begins; its webhook's id follows."""
+"""The prefix of a delivery target; the webhook's id follows."""
 PENDING: Final = "parse.pending"
 PARTIAL: Final = "parse.partial_success"
 _EVENTS: Final[Mapping[JobState, str]] = {
@@ -33,12 +33,10 @@ EVENTS: Final = (PENDING, "parse.running", "parse.success", "parse.error", PARTI
 
 @dataclass(frozen=True)
 class Webhook:
-    """One that was asked for.
+    """A requested webhook.
 
-    Args:
-        events: those it wants; None is all.
-        output_format: ``string`` (a JSON string that holds JSON) or ``json``.
-        sealed: `domain.wire.sealing` of ``{"secret": ..., "headers": {...}}``.
+    `events` is None for all events. `output_format` is ``json``, or ``string`` for JSON inside a JSON string. `sealed`
+    is the encrypted ``{"secret": ..., "headers": {...}}``.
     """
 
     url: str
@@ -48,7 +46,7 @@ class Webhook:
 
 
 def add_webhooks(job: Job, webhooks: Sequence[Webhook], now: datetime) -> None:
-    """Put them on record with their job, and tell them that it is pending. Call it in the order's transaction."""
+    """Store a job's webhooks and add their `parse.pending` event. Call it in the submission's transaction."""
     if not webhooks:
         return
     Job.update(has_webhooks=True).where(Job.job_id == job.job_id).execute()
@@ -65,7 +63,7 @@ def add_webhooks(job: Job, webhooks: Sequence[Webhook], now: datetime) -> None:
 
 
 def webhooks_of(job_id: UUID) -> Sequence[Webhook]:
-    """What a job's order asked for, to ask for it again."""
+    """A job's webhooks, to be copied to a redo."""
     return [
         Webhook(row.url, row.events, row.output_format, row.sealed)
         for row in JobWebhook.select().where(JobWebhook.job == job_id)
@@ -73,12 +71,9 @@ def webhooks_of(job_id: UUID) -> Sequence[Webhook]:
 
 
 def add_state_event(job: Job, now: datetime, *, due_at: datetime | None = None) -> Sequence[UUID]:
-    """Make the event of a job's present state due for each of its webhooks that wants it, once.
+    """Add the event for a job's current state to the outbox, once per subscribed webhook, and return the delivery ids.
 
-    Call it in the transaction that makes it true; answers the deliveries that were made.
-
-    Args:
-        due_at: see `models.outbox.deliveries.add_deliveries`.
+    Call it in the transaction that changes the state.
     """
     event = _EVENTS.get(JobState(job.state))
     if not job.has_webhooks or event is None:
@@ -99,7 +94,7 @@ def _add_event(job: Job, event: str, now: datetime, due_at: datetime | None = No
 
 
 def _body(webhook: JobWebhook, event: str, now: datetime) -> str:
-    """The event as LlamaCloud posts it; its id stays the same over every try."""
+    """The event in LlamaCloud's format. Its id is the same on every retry."""
     payload = {
         "event_id": str(uuid5(webhook.webhook_id, event)),
         "event_type": event,
@@ -111,11 +106,7 @@ def _body(webhook: JobWebhook, event: str, now: datetime) -> str:
 
 
 def webhook_of(target: str) -> JobWebhook:
-    """The webhook of a delivery's target.
-
-    Raises:
-        NotFound: there is none.
-    """
+    """The webhook that a delivery target names. Raises `NotFound`."""
     with reading():
         found: JobWebhook | None = JobWebhook.get_or_none(JobWebhook.webhook_id == UUID(target.removeprefix(TARGET)))
     if found is None:
@@ -124,7 +115,7 @@ def webhook_of(target: str) -> JobWebhook:
 
 
 def urls_of(targets: Iterable[str]) -> dict[str, str]:
-    """Where deliveries to targets go, by target; to nowhere if that was deleted with its document."""
+    """Map delivery targets to URLs. A webhook that was deleted with its document maps to an empty string."""
     webhook_ids = {target: UUID(target.removeprefix(TARGET)) for target in targets if target.startswith(TARGET)}
     with reading():
         rows = JobWebhook.select().where(JobWebhook.webhook_id.in_(list(webhook_ids.values()))) if webhook_ids else ()
@@ -133,13 +124,9 @@ def urls_of(targets: Iterable[str]) -> dict[str, str]:
 
 
 def reseal(secret_keys: Sequence[bytes]) -> int:
-    """Seal anew, with the newest key, what callers have given for webhooks; answers how many there were.
+    """Re-encrypt all webhook secrets with the newest key, and return how many there were.
 
-    Args:
-        secret_keys: every one in force, newest first.
-
-    Raises:
-        BadSetting: one can't be opened with any of them.
+    `secret_keys` are newest first. Raises `BadSetting` if no key opens one of the secrets.
     """
     with transaction():
         found = list(JobWebhook.select())

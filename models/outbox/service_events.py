@@ -1,4 +1,4 @@
-"""What people must hear of that is about no document: budgets that run out, a provider that goes and comes back."""
+"""Events about the service rather than a document, such as billing discrepancies and provider outages."""
 
 from __future__ import annotations
 
@@ -29,18 +29,16 @@ ROUTE_LABELS: Final = {Route.UPLOAD: "uploads", Route.CREATE: "parse requests", 
 
 @dataclass(frozen=True)
 class ServiceEvents:
-    """Makes such events due, and log lines of them. Each is called in the transaction that makes it true.
+    """Writes service events to the outbox and the log. Call each method in the transaction that makes the change.
 
-    Args:
-        instance: this installation's id.
-        exchange: whether there is an events exchange; nobody else gets these events.
+    `instance` is the installation's id. Events go only to the events exchange, if `exchange` is set.
     """
 
     instance: str
     exchange: bool
 
     def publish(self, event_type: EventType, subject: str, data: Mapping[str, Any], now: datetime) -> None:
-        """Make an event due for the events exchange; the clock sends it."""
+        """Add an event to the outbox, for the scheduler to send."""
         if self.exchange:
             event = cloud_event(event_type, subject, data, instance=self.instance, now=now)
             deliveries.add_deliveries(
@@ -56,13 +54,9 @@ class ServiceEvents:
         now: datetime,
         explanation: str | None = None,
     ) -> bool:
-        """Put on record, once, that a bill is not what was priced, with an alert in the log and an event.
+        """Record, log and publish a billing discrepancy. Return False if it is already recorded.
 
-        False if it is on record already.
-
-        Args:
-            billed: millicredits; None if the provider has not told.
-            explanation: what is known about it.
+        `billed` is None if the provider has not reported the cost.
         """
         if not drifts.record_drift(attempt, kind, billed, now=now, explanation=explanation):
             return False
@@ -80,7 +74,7 @@ class ServiceEvents:
         return True
 
     def endpoint_disabled(self, endpoint: Endpoint, now: datetime) -> None:
-        """A receiver of events has failed for so long that nothing is posted to it any more."""
+        """Report that a callback endpoint was disabled after failing for too long."""
         fields = {
             "endpoint_id": str(endpoint.endpoint_id),
             "tenant": endpoint.tenant,
@@ -93,7 +87,7 @@ class ServiceEvents:
         after_commit(_log_later(log.error, "callback endpoint disabled", fields))
 
     def breaker_changed(self, change: BreakerChange) -> None:
-        """An endpoint of the provider is not called any more, or again."""
+        """Report that calls to a provider endpoint were paused or resumed."""
         before, after = change.before, change.after
         if before.is_open == after.is_open and before.refused_key == after.refused_key:
             return

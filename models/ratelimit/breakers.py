@@ -1,4 +1,4 @@
-"""The circuit breakers as the database holds them, for every process. What changes one holds the limiter's lock."""
+"""Circuit breaker state, shared by all processes. Every change is made under the limiter's lock."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _COLUMNS = {
 
 @dataclass(frozen=True)
 class BreakerChange:
-    """A breaker opened, or closed."""
+    """A breaker opened or closed."""
 
     route: Route
     before: Breaker
@@ -44,18 +44,14 @@ class BreakerChange:
 
 @dataclass(frozen=True)
 class EndpointStatus:
-    """An endpoint's breaker, for people and for the router.
-
-    Args:
-        state: half open while a probe is under way.
-    """
+    """The circuit breaker of one route."""
 
     route: Route
     state: BreakerState
     breaker: Breaker
 
     def blocks_calls(self, now: datetime) -> bool:
-        """True if nothing can go there now: it is open, and no call may try yet, or one is trying."""
+        """True if the breaker is open and either no probe is due yet or one is in progress."""
         probe_at = self.breaker.probe_at
         return self.state is BreakerState.HALF_OPEN or (
             self.state is BreakerState.OPEN and probe_at is not None and now < probe_at
@@ -63,16 +59,11 @@ class EndpointStatus:
 
 
 def load_breaker(row: Pace) -> Breaker:
-    """What a route's row says of its breaker."""
     return Breaker(**{field: getattr(row, column) for field, column in _COLUMNS.items()})
 
 
 def list_breakers(now: datetime) -> list[EndpointStatus]:
-    """Every endpoint's breaker.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the breaker of every route."""
     with reading():
         rows = {row.name: row for row in _PACES.rows()}
         return [_status(route, rows[route], now) for route in Route]
@@ -87,7 +78,7 @@ def _status(route: Route, row: Pace, now: datetime) -> EndpointStatus:
 
 
 def next_probe(row: Pace, now: datetime) -> Opening | None:
-    """When a call may try an endpoint whose breaker is open; None if it is closed."""
+    """Return when the next probe may be sent, or None if the breaker is closed."""
     breaker = load_breaker(row)
     if breaker.probe_at is None:
         return None
@@ -97,19 +88,19 @@ def next_probe(row: Pace, now: datetime) -> Opening | None:
 
 
 def begin_probe(row: Pace, slot_id: int) -> None:
-    """This call tries whether the provider is back."""
+    """Record that this permit's call is the probe."""
     Pace.update(probe=slot_id).where(Pace.name == row.name).execute()
 
 
 def record_outcome(
     rows: Mapping[str, Pace], slot: Slot, outcome: Outcome, *, error: str, key_id: str, slow: timedelta, now: datetime
 ) -> list[BreakerChange]:
-    """What the end of a call changes.
+    """Update the breakers after a call has ended.
 
     Args:
-        said: why the credential was refused, if it was.
-        key_id: which key the call was made with.
-        slow: a call that took longer is slow.
+        error: the provider's message, if it rejected the API key.
+        key_id: identifies the API key that the call used.
+        slow: the duration above which a call counts as slow.
     """
     route = Route(slot.route)
     before = load_breaker(rows[route])
@@ -125,19 +116,19 @@ def record_outcome(
     if outcome is Outcome.FAILED:
         was_probe = slot.slot_id == rows[route].probe
         return list(_update(rows, [route], lambda breaker: breaker.opened(before.why, now), now)) if was_probe else []
-    # The same key opened all of them.
+    # A rejected key opens every breaker, so one good response closes them all.
     routes = [name for name in Route if name is route or rows[name].refused_key is not None]
     return close(rows, routes, now)
 
 
 def trip(rows: Mapping[str, Pace], route: Route, slow: timedelta, now: datetime) -> list[BreakerChange]:
-    """Open a closed breaker if the last calls say so."""
+    """Open a closed breaker if too many recent calls failed or were slow."""
     why = trip_reason(_recent_calls(route, rows[route], slow, now))
     return [] if why is None else list(_update(rows, [route], lambda breaker: breaker.opened(why, now), now))
 
 
 def close(rows: Mapping[str, Pace], routes: Sequence[Route], now: datetime) -> list[BreakerChange]:
-    """Close those that are open."""
+    """Close the open breakers of these routes."""
     still_open = [route for route in routes if rows[route].broken_at is not None]
     return list(_update(rows, still_open, lambda breaker: breaker.closed(now), now))
 
@@ -161,7 +152,7 @@ def _is_probed(row: Pace, now: datetime) -> bool:
 
 
 def _recent_calls(route: Route, row: Pace, slow: timedelta, now: datetime) -> list[CallSample]:
-    """The latest calls, and those that have been under way for too long."""
+    """The latest finished calls, plus unfinished calls that are already slow."""
     since = row.recovered_at or _EPOCH
     latest = _ENDED.rows(route, since, now - WINDOW)
     calls = [CallSample(outcome == Outcome.FAILED, done_at - used_at > slow) for outcome, used_at, done_at in latest]

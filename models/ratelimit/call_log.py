@@ -1,4 +1,4 @@
-"""The calls that were made for a job, which stay on its record when the limiter counts them no longer."""
+"""The log of a job's provider calls, which outlives the limiter's own records."""
 
 from __future__ import annotations
 
@@ -11,41 +11,33 @@ from models.db.database import reading, transaction
 from models.service_tables import PastCall, Slot
 
 LATE_WEBHOOK: Final = "webhook"
-"""The route of a `PastCall` that was the provider's, to us."""
+"""The route under which a late webhook from the provider is logged."""
 MAX_LATE_WEBHOOKS_PER_JOB: Final = 100
-"""Of one job."""
 
 
 def list_calls(job_id: UUID) -> list[Slot]:
-    """Every call for a job that was made, oldest first: what its story tells of them.
-
-    Late webhooks are among them; their route is `LATE`.
-    """
+    """Return a job's provider calls and late webhooks, oldest first."""
 
     def select_calls(table: Any) -> Any:
         used = table.select(table.route, table.used_at, table.done_at, table.outcome)
         return used.where(table.job_id == job_id, table.used_at.is_null(False))
 
     with reading():
-        # One statement: a call that is moved meanwhile is seen once.
+        # One statement, so that a call that is archived concurrently appears exactly once.
         return sorted(select_calls(Slot) + select_calls(PastCall), key=lambda call: call.used_at)
 
 
 def record_late_webhook(job_id: UUID, event_type: str, body_sha256: str, now: datetime) -> None:
-    """Put an event that told what was known already on its job's record: once, however often it comes.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Log a webhook that brought no news. Redeliveries of the same body are logged once."""
     call = {"job_id": job_id, "route": LATE_WEBHOOK, "used_at": now, "done_at": now, "outcome": event_type}
     with transaction():
-        # No slot has a negative number; and whoever signs event after event fills no page.
+        # Negative ids cannot collide with permits, and the modulus bounds the rows per job.
         number = -1 - int(body_sha256, 16) % MAX_LATE_WEBHOOKS_PER_JOB
         PastCall.insert(slot_id=number, **call).on_conflict_ignore().execute()
 
 
 def archive_calls(before: datetime) -> None:
-    """Take calls that ended until then out of the limiter's sight; those for a job stay on its record."""
+    """Delete the permits of calls that ended by `before`, and copy those that belong to a job to the log."""
     _COPY_TO_LOG.run(before)
     _DELETE_ENDED.run(before)
 

@@ -1,4 +1,4 @@
-"""Limits that were set while running, over those of the settings. They are read under the limiter's lock."""
+"""Rate limits set at run time, which override the settings."""
 
 from __future__ import annotations
 
@@ -20,21 +20,21 @@ NAMES: Final[Mapping[str, str]] = {
     "hourly": "hourly",
     "in_flight": "in_flight",
 }
-"""What people call a limit: its row in the table `pace`."""
+"""Maps a limit's public name to its row in the `pace` table."""
 DEFAULT: Final = "default"
 NONE: Final = "none"
 MAX_IN_FLIGHT: Final = 1_000_000
 
 
 def parse_override(name: str, value: object) -> str | None:
-    """A limit as it is stored; None if the settings are to hold again.
+    """Validate an override and return it in stored form, or None to restore the configured limit.
 
     Args:
-        said: ``50/10``, ``50/10,200/60``, a whole number for `in_flight`, ``default``, or, for `hourly` and
-            `in_flight`, ``none``.
+        value: ``50/10``, ``50/10,200/60``, an integer for `in_flight`, ``default``, or ``none`` for `hourly` and
+            `in_flight`.
 
     Raises:
-        OrderRefused: one sentence.
+        OrderRefused: the name or the value is invalid.
     """
     if name not in NAMES:
         raise OrderRefused(f"Unknown limit {name[:40]!r}. Use one of: {', '.join(NAMES)}.", reason="unknown_limit")
@@ -42,7 +42,7 @@ def parse_override(name: str, value: object) -> str | None:
         return None
     if name in {"hourly", "in_flight"} and value in (NONE, None):
         return NONE
-    # To JSON, 2.0 is a whole number too.
+    # JSON does not distinguish 2.0 from 2.
     number = int(value) if isinstance(value, float) and value.is_integer() else value
     text = str(number) if isinstance(number, int) and not isinstance(number, bool) else number
     try:
@@ -59,12 +59,12 @@ def _parse_in_flight(text: object) -> int:
 
 
 def format_rates(rates: tuple[Rate, ...]) -> str:
-    """``50/10,200/60``; ``none`` if there is none."""
+    """Format rates as ``50/10,200/60``, or ``none`` if there are none."""
     return ",".join(str(rate) for rate in rates) or NONE
 
 
 def effective_limits(limits: Limits, rows: Mapping[str, Pace]) -> Limits:
-    """The limits of the settings, with what was set while running in their place."""
+    """Return the configured limits with the overrides applied."""
     routes = {route: effective_rates(rows[route].override, windows) for route, windows in limits.routes.items()}
     in_flight = rows["in_flight"].override
     return replace(
@@ -77,17 +77,18 @@ def effective_limits(limits: Limits, rows: Mapping[str, Pace]) -> Limits:
 
 
 def effective_rates(override: str | None, configured: tuple[Rate, ...]) -> tuple[Rate, ...]:
-    """What was set while running, or the setting."""
     if override is None:
         return configured
     return () if override == NONE else parse_rates(override)
 
 
 def prepare_overrides(values: Mapping[str, object], who: str) -> Callable[[Mapping[str, Pace], datetime], None]:
-    """What sets these limits, for `Pacer.reset`. A person's word ends what was learned about a route.
+    """Validate overrides and return the function that stores them, for `RateLimiter.reconfigure`.
+
+    An override also discards what was learned about its route.
 
     Raises:
-        OrderRefused: one sentence; nothing is set.
+        OrderRefused: a name or a value is invalid. Nothing is changed.
     """
     checked = [(name, parse_override(name, value)) for name, value in values.items()]
 

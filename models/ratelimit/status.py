@@ -1,4 +1,4 @@
-"""The provider's pace for people: what is set, what was learned, what limits now, and who waits."""
+"""The state of the rate limits and the waiting jobs, for the API and the dashboard."""
 
 from __future__ import annotations
 
@@ -26,17 +26,15 @@ NEXT_PASS: Final = "Queued for the next admission pass."
 
 @dataclass(frozen=True)
 class LimitStatus:
-    """One limit.
+    """The state of one limit.
 
     Args:
-        name: what people call it.
-        in_force: as it would be written.
-        configured: what the settings say.
-        set_by: who set it while running, if somebody did.
-        used: how many calls each window holds now.
-        learned: what a 429 taught; None if none came, or it was left behind.
-        next_at: the time of the first slot that waits.
-        explanation: what limits now, in one sentence.
+        in_force: the effective limit, such as ``50/10``.
+        configured: the limit in the settings.
+        set_by: the author of the override, if there is one.
+        used: the number of calls in each window.
+        learned: the lower limit learned from a 429, while it applies.
+        next_at: when the first waiting permit is due.
     """
 
     name: str
@@ -54,13 +52,11 @@ class LimitStatus:
 
 @dataclass(frozen=True)
 class WaitingJob:
-    """A job that waits.
+    """A waiting job.
 
     Args:
-        limit: what it waits for: a slot of a limit, by the name that people call it; ``admission`` (its turn, or its
-            budget); ``twin`` (the job that does the same work); or ``retry``.
-        at: when it goes, or is looked at again.
-        why: a sentence.
+        limit: the name of a rate limit, ``admission`` (fair queue or budget), ``twin`` (a duplicate job) or ``retry``.
+        at: when the job is next due.
     """
 
     job_id: UUID
@@ -70,15 +66,8 @@ class WaitingJob:
 
 
 def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJob]:
-    """Each job that waits, and why: those that have a slot's time first, in its order, then those to be admitted, then
-    those that wait for their twin or to be tried again.
-
-    Args:
-        most: how many are told at most.
-        tenant: only this one's.
-
-    Raises:
-        StoreUnavailable: the database is away.
+    """List up to `limit` waiting jobs: first those waiting for a permit, then for admission, then for a duplicate or a
+    retry.
     """
     names = {NAMES[name]: name for name in _ROUTES}
     permits: Any = Slot.select(Slot.job_id, Slot.route, Slot.at, Slot.why).join(Job, on=(Slot.job_id == Job.job_id))
@@ -103,11 +92,7 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
 
 
 def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:
-    """Every limit as it stands.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the state of every limit."""
     with reading():
         rows = {row.name: row for row in Pace.select()}
         current = effective_limits(limits, rows)

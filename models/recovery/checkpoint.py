@@ -1,4 +1,4 @@
-"""When the provider's list was last compared with what is on record, and what a restored copy must wait for."""
+"""The reconciliation checkpoint, and the freeze on payments after a database restore."""
 
 from __future__ import annotations
 
@@ -17,39 +17,28 @@ from models.service_tables import Setting
 from models.tables import History
 
 SCAN_INTERVAL: Final = timedelta(hours=1)
-"""Between two comparisons."""
 FIRST_SCAN_PERIOD: Final = timedelta(hours=24)
-"""How far back the first one goes."""
 MARGIN: Final = timedelta(hours=1)
-"""How far before the last one, or before the copy was made, the list is asked for: clocks differ, and lists lag."""
+"""How long before the checkpoint or the backup a scan starts, to allow for clock skew and list lag."""
 _CHECKPOINT: Final = "round"
 _RESTORED: Final = "restored"
 
 
 @dataclass(frozen=True)
 class Restored:
-    """The database is an older copy: the provider may have made jobs that it does not know of.
-
-    Args:
-        copied_at: its newest entry.
-        at: when it was restored.
-    """
+    """A restore at `at` of a backup whose newest entry is from `copied_at`. Later provider jobs are unknown to it."""
 
     copied_at: datetime
     at: datetime
 
 
 def mark_restored(now: datetime) -> Restored:
-    """Say that the database is an older copy. Nothing is paid until the provider's list was compared with it.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Record a restore. Nothing is paid for until the provider's job list has been compared with the database."""
     with transaction():
         copied_at = History.select(fn.MAX(History.at)).scalar() or now
         earlier = read_restored()
         if earlier is not None:
-            # What that copy did not know of is not found yet: its own entries since then say nothing about it.
+            # The earlier restore's gap has not been searched yet, so keep covering it.
             copied_at = min(copied_at, earlier.copied_at)
         restored = Restored(min(copied_at, now), now)
         put_setting(_RESTORED, {"copied_at": format_utc(restored.copied_at)}, OPERATOR, now)
@@ -60,11 +49,7 @@ def mark_restored(now: datetime) -> Restored:
 
 
 def unmark_restored(now: datetime) -> bool:
-    """Say that the database is no older copy after all; False if nobody said that it was, or the search has ended.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Undo `mark_restored`. Return False if no restore is pending."""
     with transaction():
         row = find_setting(_RESTORED)
         if row is None:
@@ -75,11 +60,7 @@ def unmark_restored(now: datetime) -> bool:
 
 
 def read_restored() -> Restored | None:
-    """What a restored copy still waits for; None if this is none, or all was found.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Return the restore whose scan is still pending, or None."""
     with reading():
         row = find_setting(_RESTORED)
     return None if row is None else Restored(parse_utc(row.value["copied_at"]), row.changed_at)
@@ -87,12 +68,9 @@ def read_restored() -> Restored | None:
 
 @dataclass(frozen=True)
 class Scan:
-    """A comparison of the provider's list with what is on record.
+    """A comparison of the provider's jobs created after `since` with the database, due at `at`.
 
-    Args:
-        at: when it is time for it.
-        since: from when on the list is asked for.
-        restored_at: since when the database is an older copy, whose gap it must show; None if it is none.
+    `restored_at` is set if the scan must cover the gap left by a restore.
     """
 
     at: datetime
@@ -101,13 +79,9 @@ class Scan:
 
 
 def next_scan(now: datetime, doubt_period: timedelta) -> Scan | None:
-    """The next comparison; None if nobody can say yet when that is.
+    """Return the next scan, or None if none is needed yet.
 
-    Args:
-        doubt: how long a slow request may still land: a restored copy's processes may have sent some in the end.
-
-    Raises:
-        StoreUnavailable: the database is away.
+    After a restore it waits for `doubt_period`, because requests sent just before may still arrive.
     """
     restored = read_restored()
     if restored is not None:
@@ -122,11 +96,7 @@ def next_scan(now: datetime, doubt_period: timedelta) -> Scan | None:
 
 
 def finish_scan(began: datetime, *, all_cancelled: bool) -> None:
-    """A complete list that was begun at `began` has been compared.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Record a complete scan that started at `began`, and lift the freeze of any restore before then."""
     with transaction():
         if all_cancelled:
             put_setting(_CHECKPOINT, {}, "reconciler", began)

@@ -1,4 +1,4 @@
-"""What was sent to the provider, and when: what its list is compared with."""
+"""Queries over the attempts that were sent to the provider."""
 
 from __future__ import annotations
 
@@ -14,13 +14,12 @@ from models.tables import Attempt, Job
 
 
 def count_sent_since(moment: datetime) -> int:
-    """How many were sent to the provider since a moment."""
     with reading():
         return int(Attempt.select().where(Attempt.submitted_at >= moment).count())
 
 
 def last_sent_at() -> datetime | None:
-    """When the latest paid call began; None if there was none."""
+    """Return when the latest create request began, or None."""
     with reading():
         [(last,)] = _LAST.rows()
     return last
@@ -30,7 +29,6 @@ _LAST: Final[Prepared[tuple[datetime | None]]] = Prepared(lambda: Attempt.select
 
 
 def last_sent_before(before: datetime) -> Attempt | None:
-    """The one that was sent to the provider last, until a moment."""
     with reading():
         query = Attempt.select().where(Attempt.submitted_at < before)
         found: Attempt | None = query.order_by(Attempt.submitted_at.desc()).first()
@@ -38,14 +36,14 @@ def last_sent_before(before: datetime) -> Attempt | None:
 
 
 def any_created_between(since: datetime, until: datetime) -> bool:
-    """True if the provider has made a job of any that was sent between two moments."""
+    """Return True if any attempt sent in this period has a provider job."""
     created = Attempt.select().where(Attempt.submitted_at.between(since, until), Attempt.provider_job_id.is_null(False))
     with reading():
         return bool(created.exists())
 
 
 def failed_since_last_accepted(reason: str, now: datetime) -> int:
-    """How many jobs failed for a reason since the provider last accepted one, within the last day."""
+    """Count the jobs that failed for `reason` since the provider last accepted one, within the last day."""
     since = now - timedelta(days=1)
     accepted = Attempt.select(Attempt.submitted_at).where(
         Attempt.submitted_at > since, Attempt.provider_job_id.is_null(False)
@@ -79,6 +77,6 @@ def last_progress_before(attempt: Attempt, *, since: datetime, now: datetime) ->
 
 
 def count_sent() -> int:
-    """How many are at the provider, not ended."""
+    """Count the attempts that are running at the provider."""
     with reading():
         return int(Attempt.select().where(Attempt.state == AttemptState.SENT).count())

@@ -1,7 +1,7 @@
-"""Jobs that a signed event has named, and that no attempt is known to have made.
+"""Store provider job ids that are known only from a webhook.
 
-The provider tells only once. Where the answer to the paid call was lost and the list lags, that is all there is: so the
-id is kept by whoever is the last to hold the event, be that its actor or not. `actors.recovery.webhook_hints` asks for it.
+The provider sends each webhook once. If the create response was lost and the job list lags, the webhook is the only
+evidence, so the last holder of its message must store the id.
 """
 
 from __future__ import annotations
@@ -17,14 +17,7 @@ from models.tables import Attempt
 
 
 def record_hint(job_attempts: Sequence[Attempt], provider_job_id: str | None) -> None:
-    """Keep the job that an event names with the latest attempt that may have made it, also one that was given up.
-
-    Args:
-        known: all attempts of the job that the event is signed for, in their order.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Store the id on the job's latest unanswered attempt, even an abandoned one. `job_attempts` is oldest first."""
     if not provider_job_id or not provider_job_id.isprintable():
         return
     if any(provider_job_id in (attempt.provider_job_id, attempt.told_of) for attempt in job_attempts):
@@ -38,11 +31,7 @@ def record_hint(job_attempts: Sequence[Attempt], provider_job_id: str | None) ->
 
 
 def persist_event(job_id: UUID, provider_job_id: str | None, due_at: datetime) -> None:
-    """Commit what must be left of an event whose message may be lost: what it names, and that its job is looked at.
-
-    Raises:
-        StoreUnavailable: the database is away.
-    """
+    """Store a webhook's hint and make its job due, so that losing the message loses nothing."""
     with transaction():
         wake(job_id, due_at)
         record_hint(for_job(job_id), provider_job_id)

@@ -1,7 +1,7 @@
-"""Deleting documents: what is on record of them is blanked at once, the rest is removed thing by thing, each recorded.
+"""Document deletion: personal data is blanked at once, then each file is removed and its removal recorded.
 
-The money stays: an attempt keeps its hold, and is asked about at the provider, until it is settled. The document's row
-stays as a tombstone, so that no late message orders it again.
+Attempts keep their reservations until they are settled. The document's row stays as a tombstone, so that a late message
+cannot submit it again.
 """
 
 from __future__ import annotations
@@ -28,14 +28,11 @@ from models.tables import Delivery, Document, ErasedThing, Erasure, History, Job
 
 DELETED_MESSAGE: Final = "its document was deleted"
 FIRST_RETRY: Final = timedelta(seconds=60)
-"""When the clock looks at an erasure if the nudge got lost."""
+"""When the scheduler picks up an erasure whose message was lost."""
 DELETED_FILENAME: Final = "deleted"
-"""In the place of the file's name."""
 
 
 class ResourceKind(StrEnum):
-    """What of a document is removed."""
-
     RAW_FILE = "raw_file"
     RESULT = "result"
     PROVIDER_FILE = "provider_file"
@@ -44,7 +41,7 @@ class ResourceKind(StrEnum):
 
 
 class Removal(StrEnum):
-    """How that ended."""
+    """The outcome of removing one resource."""
 
     REMOVED = "removed"
     ABSENT = "absent"
@@ -53,12 +50,10 @@ class Removal(StrEnum):
 
 @dataclass(frozen=True)
 class ProviderResource:
-    """A file or a job at the provider, or the files of uploads whose answer never came.
+    """A file or job at the provider.
 
-    Args:
-        base_url: where it went to.
-        thing_id: the provider's id, or, if it is sought, the id of ours that it was uploaded under.
-        may_still_come: an upload began, and its answer is not there.
+    With `by_external_id`, `resource_id` is our id for an upload, and its files must be looked up. `may_be_uploading`
+    means that the upload has not been answered.
     """
 
     kind: ResourceKind
@@ -69,7 +64,6 @@ class ProviderResource:
 
     @property
     def url(self) -> str:
-        """Its URL."""
         if self.by_external_id:
             return f"{self.base_url}/api/v1/beta/files?external_file_id={self.resource_id}"
         path = "api/v1/beta/files" if self.kind is ResourceKind.PROVIDER_FILE else "api/v2/parse"
@@ -77,12 +71,7 @@ class ProviderResource:
 
 
 def open_erasure(document_id: UUID, *, who: str, why: str, now: datetime, instance: str, exchange: bool) -> None:
-    """Delete a document: jobs that have not ended are cancelled, and nobody sees it any more. Asked twice, it is one.
-
-    Args:
-        who: by whose word.
-        instance, exchange: see `models.outbox.job_events.announce`.
-    """
+    """Delete a document: cancel its unfinished jobs and hide it. Idempotent."""
     with transaction():
         if lock_document(document_id).deleted_at is None:
             for job in _lock_unfinished_jobs(document_id):
@@ -92,13 +81,13 @@ def open_erasure(document_id: UUID, *, who: str, why: str, now: datetime, instan
 
 
 def _lock_unfinished_jobs(document_id: UUID) -> Sequence[Job]:
-    """The jobs that have not ended, locked: who ends one at this moment is waited for, and it is not among them."""
+    """Lock the unfinished jobs. A job that is ending concurrently is waited for and left out."""
     query = Job.select().where(Job.document == document_id, Job.state.not_in(FINAL)).order_by(Job.job_id)
     return list(query.for_update() if is_postgres() else query)
 
 
 def open_expired_erasure(document_id: UUID, until: datetime, *, why: str, now: datetime) -> bool:
-    """Delete a document all of whose jobs had ended by `until`; False if that is not so (any more)."""
+    """Delete a document if all its jobs had ended by `until`. Return False otherwise."""
     with transaction():
         if lock_document(document_id).deleted_at is not None:
             return False
@@ -114,7 +103,7 @@ def open_expired_erasure(document_id: UUID, until: datetime, *, why: str, now: d
 
 def _delete(document_id: UUID, *, who: str, why: str, now: datetime) -> None:
     _blank(document_id, now)
-    # Whoever asks for it nudges, and may remove the files itself: two at once would tell each other's as absent.
+    # Not due yet: the caller enqueues the erasure or runs it, and concurrent runs would misreport files as absent.
     Erasure.create(document=document_id, asked_at=now, asked_by=who, why=why, due_at=now + FIRST_RETRY)
 
 
@@ -137,7 +126,7 @@ def _blank_texts(document_id: UUID) -> None:
 
 
 def find_expired(until: datetime, limit: int) -> Sequence[UUID]:
-    """Documents that are kept still, all of whose jobs had ended by `until`, oldest first."""
+    """Return undeleted documents whose jobs had all ended by `until`, oldest first."""
     other: Any = Job.alias()
     younger = other.select().where(
         other.document == Job.document, other.finished_at.is_null() | (other.finished_at > until)
@@ -148,14 +137,14 @@ def find_expired(until: datetime, limit: int) -> Sequence[UUID]:
 
 
 def count_due(until: datetime, limit: int) -> int:
-    """How many documents are to be removed by then; `most` if there are more."""
+    """Count the erasures due by `until`, up to `limit`."""
     query = Erasure.select(Erasure.document).where(Erasure.due_at <= until).limit(limit)
     with reading():
         return int(query.count())
 
 
 def get_erasure(document_id: UUID) -> Erasure | None:
-    """The erasure of a document, with the document; None if it was not deleted."""
+    """Return a document's erasure joined with the document, or None if it was not deleted."""
     with reading():
         found: Erasure | None = (
             Erasure.select(Erasure, Document).join(Document).where(Erasure.document == document_id).get_or_none()
@@ -164,13 +153,13 @@ def get_erasure(document_id: UUID) -> Erasure | None:
 
 
 def list_removals(document_id: UUID) -> Sequence[ErasedThing]:
-    """What was removed, in the order in which that happened."""
+    """Return the recorded removals, oldest first."""
     with reading():
         return list(ErasedThing.select().where(ErasedThing.document == document_id).order_by(ErasedThing.thing_id))
 
 
 def record_removal(document_id: UUID, what: ResourceKind, place: str, outcome: Removal, now: datetime) -> None:
-    """Put on record what was removed; the first word about a thing stays."""
+    """Record a removal. The first outcome for a resource is kept."""
     with transaction():
         ErasedThing.insert(
             document=document_id, what=what, place=place, outcome=outcome, at=now
@@ -178,14 +167,10 @@ def record_removal(document_id: UUID, what: ResourceKind, place: str, outcome: R
 
 
 def remove_stored(store: Store, document: Document, now: datetime) -> None:
-    """Remove a deleted document's bytes and results from our own store, and put that on record.
-
-    Raises:
-        StoreUnavailable: the store or the database can't be used now.
-    """
+    """Remove a deleted document's file and results from our store, and record each removal."""
     user_id, document_id = document.user_id, document.document_id
     for job_id in _job_ids(document_id):
-        # What was cut off on its way to its place.
+        # Files left by interrupted writes.
         store.delete_staged(f"{job_id}.")
     places = {
         document.raw_path: ResourceKind.RAW_FILE,
@@ -207,9 +192,9 @@ def _job_ids(document_id: UUID) -> Sequence[UUID]:
 
 
 def remaining_at_provider(document_id: UUID) -> Sequence[ProviderResource]:
-    """What the document's attempts have left at the provider and was not removed, jobs before the files they are of.
+    """Return the document's resources still at the provider, jobs before their files.
 
-    A process that ended during an upload has left a file whose id nobody knows: it is looked for.
+    A crash during an upload leaves a file with an unknown id, so uploads are also looked up by external id.
     """
     known = {(resource.what, resource.place) for resource in list_removals(document_id)}
     jobs, files, uploads = [], [], []
@@ -235,13 +220,13 @@ def remaining_at_provider(document_id: UUID) -> Sequence[ProviderResource]:
 
 
 def _orphan_resources(document_id: UUID) -> Iterator[ProviderResource]:
-    """What attempts have left of which a restored copy of the database knows nothing."""
+    """Yield the resources of attempts that a database restore lost."""
     orphans = find_orphans(document_id)
     job_ids = {str(job_id) for job_id in _job_ids(document_id)} if orphans else set()
     for provider_job_id, metadata in orphans.items():
         if _is_adopted(metadata):
-            continue  # it goes with the document whose attempt it is now
-        # Not by the document's id alone: that of a lost document may have been given to another one.
+            continue  # erased with the document that adopted it
+        # The document id is not enough: a lost document's id may have been reused.
         if metadata.get("parsegate_job") in job_ids and metadata.get("base_url"):
             yield ProviderResource(ResourceKind.PROVIDER_JOB, metadata["base_url"], provider_job_id)
             if metadata.get("parsegate_attempt"):
@@ -258,22 +243,22 @@ def _is_adopted(metadata: Mapping[str, str]) -> bool:
 
 
 def has_unsettled_attempts(document_id: UUID) -> bool:
-    """True while an attempt is not settled: the provider's job is needed there to tell what it did and cost.
+    """Return True while an attempt needs its provider job to learn the cost.
 
-    What was settled at its estimate is not waited for: who wants a document gone is not to wait for a correction.
+    An attempt settled at its estimate does not count: a deletion does not wait for a correction.
     """
     return any(attempt.settled_at is None for attempt in attempts.for_document(document_id))
 
 
 def blank_deliveries(document_id: UUID) -> bool:
-    """Blank the events about a document that need not be sent any more; False while some are on their way."""
+    """Blank the document's finished deliveries. Return False while any are pending."""
     with transaction():
         job_ids = Job.select(Job.job_id).where(Job.document == document_id)
         closed = Delivery.select(Delivery.delivery_id, Delivery.target).where(
             Delivery.job.in_(job_ids), Delivery.due_at.is_null(), Delivery.body != ""
         )
         for delivery in list(closed):
-            # A receiver's URL may hold secrets of its own; what stands in its place is no other delivery's.
+            # A receiver's URL may contain secrets. The placeholder must be unique per delivery.
             target = EVENTS if delivery.target == EVENTS else f"deleted:{delivery.delivery_id}"
             Delivery.update(body="", last_error=None, target=target).where(
                 Delivery.delivery_id == delivery.delivery_id
@@ -285,15 +270,15 @@ def blank_deliveries(document_id: UUID) -> bool:
 
 
 def finish_erasure(document_id: UUID, now: datetime) -> bool:
-    """Nothing is left; False if something has come after all: whoever reopens it changes the row that is held here."""
+    """Mark the erasure finished. Return False if more has appeared; the row lock excludes a concurrent reopening."""
     with transaction():
         if is_postgres():
-            # Jobs first, as whoever reopens it: in the other order each would wait for the other.
+            # Lock the jobs first, as callers of `reopen_erasure` do, to avoid a deadlock.
             list(Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.job_id).for_update())
             Erasure.select().where(Erasure.document == document_id).for_update().get()
         if remaining_at_provider(document_id) or has_unsettled_attempts(document_id):
             return False
-        # Until now an attempt that was not settled needed them.
+        # Unsettled attempts needed the options until now.
         Job.update(options={}).where(Job.document == document_id).execute()
         # Again: a call that was in flight at the deletion may have recorded an error since.
         _blank_texts(document_id)
@@ -304,7 +289,6 @@ def finish_erasure(document_id: UUID, now: datetime) -> bool:
 
 
 def postpone_erasure(document_id: UUID, due_at: datetime, *, why: str) -> None:
-    """Something can't be removed yet."""
     with transaction():
         Erasure.update(due_at=due_at, last_error=why[:500], tries=Erasure.tries + 1).where(
             Erasure.document == document_id, Erasure.due_at.is_null(False)
@@ -312,6 +296,6 @@ def postpone_erasure(document_id: UUID, due_at: datetime, *, why: str) -> None:
 
 
 def reopen_erasure(document_id: UUID, now: datetime) -> None:
-    """Something came after all, such as the answer to an upload that was under way. Quick where nothing was deleted."""
+    """Make an erasure due again, for example after a late upload response. Does nothing for an undeleted document."""
     with transaction():
         Erasure.update(due_at=now, finished_at=None).where(Erasure.document == document_id).execute()

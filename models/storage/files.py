@@ -1,4 +1,4 @@
-"""Files that wait for an order by their id (LlamaCloud's interface)."""
+"""Files uploaded through the LlamaCloud-compatible API, which a later parse request names by id."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SORT_KEYS: Final = ("created_at", "name", "id")
 
 @dataclass(frozen=True)
 class FileFilter:
-    """Which files of a tenant; None is any."""
+    """Conditions on a tenant's files. None matches any value."""
 
     tenant: str
     external_file_id: str | None = None
@@ -26,18 +26,14 @@ class FileFilter:
 
 
 def add_file(file: UploadFile, store_content: Callable[[], None]) -> None:
-    """Put a file on record and its bytes in their place, or do neither."""
+    """Insert the file's row and store its content, or do neither."""
     with transaction():
         file.save(force_insert=True)
         store_content()
 
 
 def get_file(file_id: UUID | None, tenant: str) -> UploadFile:
-    """A tenant's file.
-
-    Raises:
-        NotFound: there is none.
-    """
+    """Return a tenant's file, or raise `NotFound`."""
     with reading():
         found: UploadFile | None = UploadFile.get_or_none(UploadFile.file_id == file_id, UploadFile.tenant == tenant)
     if found is None:
@@ -46,11 +42,7 @@ def get_file(file_id: UUID | None, tenant: str) -> UploadFile:
 
 
 def get_file_of_any_tenant(file_id: UUID) -> UploadFile:
-    """A file, whosever it is.
-
-    Raises:
-        NotFound: there is none.
-    """
+    """Return a file, or raise `NotFound`."""
     with reading():
         found: UploadFile | None = UploadFile.get_or_none(UploadFile.file_id == file_id)
     if found is None:
@@ -59,13 +51,13 @@ def get_file_of_any_tenant(file_id: UUID) -> UploadFile:
 
 
 def delete_file(file: UploadFile) -> None:
-    """Take a file off the record; its bytes are the caller's to remove. Documents made of it have their own."""
+    """Delete a file's row. The caller deletes its content; documents created from it have their own copies."""
     with transaction():
         UploadFile.delete().where(UploadFile.file_id == file.file_id).execute()
 
 
 def find_expired(until: datetime, limit: int) -> Sequence[UploadFile]:
-    """Files that were uploaded before a moment, oldest first."""
+    """Files uploaded by `until`, oldest first."""
     query = UploadFile.select().where(UploadFile.created_at <= until)
     with reading():
         return list(query.order_by(UploadFile.created_at).limit(limit))
@@ -74,11 +66,11 @@ def find_expired(until: datetime, limit: int) -> Sequence[UploadFile]:
 def list_files(
     filters: FileFilter, order_by: str, limit: int, after: tuple[Any, UUID] | None = None
 ) -> Sequence[UploadFile]:
-    """At most so many files: the newest first, or by name or id.
+    """List up to `limit` files: newest first, or by name or id.
 
     Args:
-        order_by: one of `ORDERS`.
-        after: the key and the id of the last one of the page before, which may be gone.
+        order_by: one of `SORT_KEYS`.
+        after: the sort key and id of the previous page's last file, which may have been deleted.
     """
     key: Any = {"created_at": UploadFile.created_at, "name": UploadFile.name, "id": UploadFile.file_id}[order_by]
     newest_first, query = order_by == "created_at", UploadFile.select().where(*_conditions(filters))

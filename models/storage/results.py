@@ -1,4 +1,4 @@
-"""Reading a completed job's result from the store. A file that is damaged counts as lost."""
+"""Reads a completed job's result from the store. A damaged file counts as lost."""
 
 from __future__ import annotations
 
@@ -19,12 +19,7 @@ from models.tables import Job
 
 
 def read_markdown(store: Store, job: Job) -> bytes:
-    """The whole text, in UTF-8.
-
-    Raises:
-        ResultLost: the store has it no more, or not with its checksum.
-        StoreUnavailable: it can't be read now.
-    """
+    """Read the result's Markdown as UTF-8. Raises `ResultLost` if it is missing or damaged."""
     with _as_result_lost(job.job_id):
         content = store.read(str(job.parsed_path))
         _verify_checksum(job, content)
@@ -32,26 +27,17 @@ def read_markdown(store: Store, job: Job) -> bytes:
 
 
 def read_pages(store: Store, job: Job) -> dict[str, Any]:
-    """The result page by page, as `domain.job.results.encode_pages` wrote it.
-
-    Raises:
-        ResultLost: the store has it no more, or its pages' Markdown has not its checksum.
-        StoreUnavailable: it can't be read now.
-    """
+    """Read the result's pages as `encode_pages` wrote them. Raises `ResultLost` if they are missing or damaged."""
     with _as_result_lost(job.job_id):
         stored: dict[str, Any] = json.loads(store.read(pages_path(job.document.user_id, job.document_id)))
         parsed = pages_of(stored)
-        if job.parsed_pages is not None:  # what came in one piece has the checksum of that piece
+        if job.parsed_pages is not None:  # the checksum of an unpaged result is that of the original text
             _verify_checksum(job, parsed.markdown.encode())
         return stored
 
 
 def is_intact(store: Store, job: Job) -> bool:
-    """True if the Markdown, the pages and the archive can all be read.
-
-    Raises:
-        StoreUnavailable: nobody can say now.
-    """
+    """Whether the Markdown, the pages and the archive can all be read."""
     try:
         read_markdown(store, job)
         read_pages(store, job)
@@ -64,7 +50,7 @@ def is_intact(store: Store, job: Job) -> bool:
 
 
 def _verify_checksum(job: Job, markdown: bytes) -> None:
-    # `jobs redo` replaces what the local parser made, and a moment before its own job says so.
+    # `jobs redo` replaces a local result just before the new job is marked as completed.
     if job.provenance != Provenance.MOCK and sha256(markdown).hexdigest() != job.parsed_sha256:
         raise ValueError("The stored result does not match its checksum.")
 

@@ -1,4 +1,4 @@
-"""The store of raw files and results: any fsspec URL, a local folder by default. Every write is atomic."""
+"""The file store for documents and results: any fsspec URL, a local folder by default. Writes are atomic."""
 
 from __future__ import annotations
 
@@ -21,29 +21,21 @@ from models.db.database import allow_long_idle
 from models.jobs.records import StoredFile
 
 CHUNK_BYTES: Final = 256 * 1024
-"""Bytes moved at a time."""
 STAGING: Final = "staging"
-"""Where files lie until they are whole."""
+"""The folder for files that are incomplete or not yet committed to a job."""
 FILES: Final = "files"
-"""Where `domain.job.submission.raw_path` and its like begin."""
+"""The folder for documents and results."""
 MAX_STAGED_AGE_S: Final = 24 * 3600.0
 
 
 def staged_path(job_id: UUID) -> str:
-    """Where a file of a job waits until its job says that it counts: a new place, known by the job's id."""
+    """A unique staging path that starts with the job id, so that erasure can find it."""
     return f"{STAGING}/{job_id}.{uuid4().hex}"
 
 
 @contextmanager
 def store_errors(action: str, *, is_local: bool) -> Iterator[None]:
-    """Around what is asked of the store.
-
-    Args:
-        done: what can't be done if it fails, such as ``"read"``.
-
-    Raises:
-        StoreUnavailable: the disk is full, or the service away.
-    """
+    """Convert a storage backend's errors to `StoreUnavailable`. `action` completes "could not be ..."."""
     try:
         yield
     except ParsegateError:
@@ -51,14 +43,14 @@ def store_errors(action: str, *, is_local: bool) -> Iterator[None]:
     except OSError as error:
         raise StoreUnavailable(f"The file store could not be {action}: {error.strerror or error}") from error
     except Exception as error:
-        # The libraries of remote stores have errors of their own for a service that can't be reached.
+        # Remote backends raise their own exception types when the service is unreachable.
         if is_local:
             raise
         raise StoreUnavailable(f"The file store could not be {action}: {type(error).__name__}: {error}") from error
 
 
 class Store:
-    """Files by path below one URL.
+    """The files below one URL. Methods raise `StoreUnavailable` if the disk is full or the service is down.
 
     Raises:
         BadSetting: the URL's scheme is unknown, or its library is not installed.
@@ -77,30 +69,25 @@ class Store:
 
     @property
     def folder(self) -> Path | None:
-        """Where it lies on this disk; None if it lies elsewhere."""
+        """The store's local folder; None for a remote store."""
         return Path(self._root) if self._local else None
 
     def write(self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None) -> StoredFile:
-        """Write a file as a whole or not at all, and answer its hash and size.
-
-        Raises:
-            OrderRefused: nothing in it, or more than `max_bytes`.
-            StoreUnavailable: it can't be written now (disk full, service away).
-        """
+        """Write a file atomically and return its hash and size. Raises `OrderRefused` if it is empty or too large."""
         with self.writing(path, max_bytes=max_bytes) as writer:
             for chunk in chunks:
                 writer.write(chunk)
         return writer.content
 
     def write_bytes(self, path: str, data: bytes) -> StoredFile:
-        """Write a whole file at once; it may be empty."""
+        """Write a file atomically. It may be empty."""
         with self.writing(path, allow_empty=True) as writer:
             writer.write(data)
         return writer.content
 
     @contextmanager
     def writing(self, path: str, *, max_bytes: int | None = None, allow_empty: bool = False) -> Iterator[Writer]:
-        """A writer whose file appears at `path` when the block ends well, and never otherwise."""
+        """A writer whose file appears at `path` only if the block succeeds."""
         writer = self.new_writer(path, max_bytes=max_bytes, allow_empty=allow_empty)
         try:
             yield writer
@@ -109,22 +96,18 @@ class Store:
             writer.discard()
 
     def new_writer(self, path: str, *, max_bytes: int | None = None, allow_empty: bool = False) -> Writer:
-        """A writer that the caller ends with `commit` and then `discard`, or `discard` alone."""
+        """A writer that the caller must always `discard`, after `commit` if the file is to be kept."""
         part = f"{self._root}/{STAGING}/{uuid4().hex}.part" if self._local else None
         return Writer(self._files, f"{self._root}/{path}", part, max_bytes, allow_empty)
 
     def delete_stale_staged(self, now: datetime) -> int:
-        """Remove what writes and uploads that were cut off have left in `staging`, once it is a day old.
-
-        Raises:
-            StoreUnavailable: it can't be removed now.
-        """
+        """Delete the files that interrupted writes left in `staging` over a day ago. Return their number."""
         folder, removed = f"{self._root}/{STAGING}", 0
         if not self._local or not os.path.isdir(folder):
             return 0
         with self._store_errors("cleaned up"), os.scandir(folder) as entries:
             for entry in entries:
-                # Whoever writes it may put it in its place now.
+                # Its writer may have just moved it.
                 with suppress(FileNotFoundError):
                     if now.timestamp() - entry.stat().st_mtime > MAX_STAGED_AGE_S:
                         os.unlink(entry.path)
@@ -132,11 +115,7 @@ class Store:
         return removed
 
     def delete_staged(self, prefix: str) -> None:
-        """Remove what lies in `staging` under names that begin so: what was cut off before it had its place.
-
-        Raises:
-            StoreUnavailable: it can't be removed now.
-        """
+        """Delete the files in `staging` whose names start with `prefix`."""
         with self._store_errors("read"):
             found = self._files.glob(f"{glob.escape(self._root)}/{STAGING}/{prefix}*")
         for path in found:
@@ -144,54 +123,36 @@ class Store:
 
     @contextmanager
     def open(self, path: str) -> Iterator[BinaryIO]:
-        """A file to read, seekable.
-
-        Raises:
-            NotFound: there is none.
-            StoreUnavailable: it can't be opened now.
-        """
+        """Open a seekable file for reading. Raises `NotFound` if it is missing."""
         with self._store_errors("read"), _must_exist(path):
             opened = self._files.open(f"{self._root}/{path}", "rb")
         with opened:
             yield cast(BinaryIO, opened)
 
     def read(self, path: str) -> bytes:
-        """A whole file.
-
-        Raises:
-            NotFound, StoreUnavailable: see `open`.
-        """
+        """Read a whole file. Raises `NotFound` if it is missing."""
         with self._store_errors("read"), self.open(path) as opened:
             return opened.read()
 
     def link(self, source: str, target: str) -> None:
-        """Let a file's bytes appear under another path too; on a local disk they are there once.
+        """Copy a file, as a hard link on a local disk. Raises `NotFound` if `source` is missing.
 
-        No file is ever changed in its place, so neither sees what becomes of the other.
-
-        Raises:
-            NotFound: there is no `source`.
-            StoreUnavailable: it can't be written now.
+        Sharing the bytes is safe because files are never modified in place.
         """
         old, new = f"{self._root}/{source}", f"{self._root}/{target}"
         with self._store_errors("written"), _must_exist(source):
             if self._local:
                 os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
                 os.link(old, new)
-                # What is staged is a leftover once it is a day old.
+                # Staged files are deleted by age.
                 os.utime(new)
             else:
                 self._files.cp_file(old, new)
 
     def move(self, source: str, target: str) -> None:
-        """Let a file appear under another path, over what is there. Atomic on a local disk.
-
-        Raises:
-            NotFound: there is no `source`.
-            StoreUnavailable: it can't be moved now.
-        """
+        """Move a file, replacing `target`. Atomic on a local disk. Raises `NotFound` if `source` is missing."""
         old, new = f"{self._root}/{source}", f"{self._root}/{target}"
-        # Elsewhere it is copied, however large it is.
+        # A remote move is a copy, which can take long.
         with nullcontext() if self._local else allow_long_idle(), self._store_errors("written"), _must_exist(source):
             if self._local:
                 os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
@@ -202,20 +163,11 @@ class Store:
                 self._files.mv(old, new)
 
     def delete(self, path: str) -> None:
-        """Remove a file; if there is none, nothing happens.
-
-        Raises:
-            StoreUnavailable: it can't be removed now.
-        """
+        """Delete a file if it exists."""
         with self._store_errors("written"), suppress(FileNotFoundError):
             self._files.rm_file(f"{self._root}/{path}")
 
     def exists(self, path: str) -> bool:
-        """True if there is such a file.
-
-        Raises:
-            StoreUnavailable: nobody can say now.
-        """
         with self._store_errors("read"):
             return bool(self._files.exists(f"{self._root}/{path}"))
 
@@ -232,7 +184,7 @@ def _must_exist(path: str) -> Iterator[None]:
 
 
 class Writer:
-    """A file being written; nobody sees it before `commit`."""
+    """A file being written. It is not visible before `commit`."""
 
     def __init__(self, files: Any, path: str, part: str | None, max_bytes: int | None, allow_empty: bool) -> None:
         self._files, self._path, self._part = files, path, part
@@ -243,7 +195,7 @@ class Writer:
         with self._store_errors("written"):
             if part is None:
                 files.makedirs(os.path.dirname(path), exist_ok=True)
-                # Elsewhere than on a local disk a file appears when it is closed, as a whole.
+                # A remote file appears atomically when it is committed.
                 self._file = files.open(path, "wb", autocommit=False)
             else:
                 for folder in (os.path.dirname(path), os.path.dirname(part)):
@@ -255,16 +207,11 @@ class Writer:
 
     @property
     def content(self) -> StoredFile:
-        """Hash and size of what was written."""
+        """The hash and size of the bytes written so far."""
         return StoredFile(self._hash.hexdigest(), self._size)
 
     def write(self, chunk: bytes) -> None:
-        """Add to the file.
-
-        Raises:
-            OrderRefused: it would be larger than allowed.
-            StoreUnavailable: the disk is full, or the service away.
-        """
+        """Append to the file. Raises `OrderRefused` if it would exceed the size limit."""
         self._size += len(chunk)
         if self._max_bytes is not None and self._size > self._max_bytes:
             raise OrderRefused(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
@@ -273,12 +220,7 @@ class Writer:
             self._file.write(chunk)
 
     def commit(self) -> StoredFile:
-        """Let the file appear, safe on the disk.
-
-        Raises:
-            OrderRefused: it is empty.
-            StoreUnavailable: it can't be written now.
-        """
+        """Make the file durable and visible. Raises `OrderRefused` if it is empty."""
         if not self._size and not self._allow_empty:
             raise OrderRefused("The file is empty.", reason="file_empty")
         with self._store_errors("written"):
@@ -295,7 +237,7 @@ class Writer:
         return self.content
 
     def discard(self) -> None:
-        """Forget what was not committed; after a commit it does nothing."""
+        """Delete the file unless it was committed."""
         if self._file.closed and self._part is None:
             return
         with self._store_errors("cleaned up"):
@@ -303,7 +245,7 @@ class Writer:
                 self._file.close()
                 self._file.discard()
             else:
-                # Closing writes what is buffered, which a full disk refuses; the part goes all the same.
+                # Closing flushes the buffer, which fails on a full disk. Delete the file anyway.
                 with suppress(OSError):
                     self._file.close()
                 os.unlink(self._part)

@@ -1,4 +1,4 @@
-"""The data folder of an embedded installation: its secret key, its admin token, and where it listens."""
+"""The data directory of an embedded installation: its secret key, admin token, lock and URL."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from domain.settings import Settings
 
 
 def with_secret_key(settings: Settings) -> Settings:
-    """The settings with a secret key: the one that is set, or the data folder's, made on its first start."""
+    """Return settings with a secret key: the configured one, or the data directory's, created on first start."""
     if settings.secret_key:
         return settings
     path = settings.data_dir / SECRET_KEY_FILE
@@ -31,11 +31,7 @@ def with_secret_key(settings: Settings) -> Settings:
 
 
 def read_secret_keys(path: Path) -> tuple[str, ...]:
-    """The secret keys that a file has, 64 hex digits each, comma-separated, newest first.
-
-    Raises:
-        BadSetting: it has something else, or can't be read.
-    """
+    """Read comma-separated keys of 64 hex digits, newest first. Raises `BadSetting` if the file is unusable."""
     try:
         keys = [key.strip().lower() for key in path.read_text().split(",")]
     except OSError as error:
@@ -51,7 +47,7 @@ def read_secret_keys(path: Path) -> tuple[str, ...]:
 
 
 def database_exists(url: str) -> bool:
-    """False for a SQLite database that nobody has made."""
+    """False for a SQLite database whose file does not exist."""
     return not url.startswith("sqlite:") or _sqlite_path(url).exists()
 
 
@@ -60,11 +56,7 @@ def _sqlite_path(url: str) -> Path:
 
 
 def check_database_file(url: str) -> None:
-    """Refuse to look into a SQLite database that is not there, since opening it would make it.
-
-    Raises:
-        BadSetting: there is none; says how to get one.
-    """
+    """Raise `BadSetting` for a missing SQLite database, which opening would create."""
     if not database_exists(url):
         path = _sqlite_path(url)
         raise BadSetting(
@@ -74,7 +66,7 @@ def check_database_file(url: str) -> None:
 
 
 def read_line(path: Path) -> str | None:
-    """What a small file of the data folder says; None if it can't be read."""
+    """Return a small file's stripped text, or None if it cannot be read."""
     try:
         return path.read_text().strip()
     except (OSError, UnicodeDecodeError):
@@ -83,10 +75,10 @@ def read_line(path: Path) -> str | None:
 
 @contextlib.contextmanager
 def lock_data_dir(data_dir: Path) -> Iterator[TextIO]:
-    """Hold the data folder: an embedded installation is one process. Who comes second is told the URL written here.
+    """Lock the data directory for this process. A URL written to the yielded file is shown to a second process.
 
     Raises:
-        StoreUnavailable: another process holds it, or it can't be written.
+        StoreUnavailable: another process holds the lock, or the directory is not writable.
     """
     with contextlib.ExitStack() as stack:
         try:
@@ -104,11 +96,7 @@ def lock_data_dir(data_dir: Path) -> Iterator[TextIO]:
 
 
 def write_private(path: Path, text: str) -> None:
-    """Write a file that only its owner may read, as a whole or not at all.
-
-    Raises:
-        StoreUnavailable: it can't be written.
-    """
+    """Atomically write a file with mode 0600. Raises `StoreUnavailable` on failure."""
     temporary = path.with_name(f"{path.name}.{secrets.token_hex(4)}.part")
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

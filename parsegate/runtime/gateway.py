@@ -1,4 +1,4 @@
-"""The gateway as a part of a process: its HTTP server, its threads, and its way to the queues."""
+"""Runs the gateway within a process: HTTP server, thread pool and publisher."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ POOL_THREADS: Final = 8
 
 @contextlib.contextmanager
 def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[RunningServer]:
-    """The gateway over RabbitMQ, which is waited for. The database is open.
+    """Run the gateway over RabbitMQ, waiting for the broker. The database must be open.
 
     Raises:
-        StoreUnavailable: RabbitMQ did not come in time.
-        Misconfigured: it refuses us.
+        StoreUnavailable: RabbitMQ did not become available in time.
+        Misconfigured: RabbitMQ rejects the connection.
     """
     configure_budget(settings, DatabaseClock()())
     url = settings.amqp_url_with_vhost()
@@ -45,7 +45,7 @@ def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[Ru
 def serving(
     settings: Settings, publisher: Publisher, pool: ThreadPoolExecutor, listening: socket.socket
 ) -> Iterator[RunningServer]:
-    """The HTTP server alone, over any publisher. The database is open."""
+    """Run only the HTTP server, over any publisher. The database must be open."""
     with _background_clock() as (clock, ticking):
         dependencies = Dependencies(
             settings=settings,
@@ -73,7 +73,7 @@ def serving(
 
 @contextlib.contextmanager
 def _background_clock() -> Iterator[tuple[Clock, Component]]:
-    """The database's time for an event loop: a thread asks the database, the loop never waits for it."""
+    """Provide the database's time, refreshed by a thread so that the event loop never blocks on it."""
     clock = DatabaseClock()
     clock.refresh()
 
@@ -87,7 +87,7 @@ def _background_clock() -> Iterator[tuple[Clock, Component]]:
 
 @contextlib.contextmanager
 def thread_pool() -> Iterator[ThreadPoolExecutor]:
-    """Threads for what blocks; each closes its database connection at the end."""
+    """Provide threads for blocking calls. Each closes its database connection at the end."""
     pool = ThreadPoolExecutor(POOL_THREADS, thread_name_prefix="gateway-pool")
     try:
         yield pool
@@ -99,6 +99,6 @@ def thread_pool() -> Iterator[ThreadPoolExecutor]:
 
 
 def _close_thread_connection(barrier: threading.Barrier) -> None:
-    # Each thread comes here once: none may take two of these calls while another has not closed its connection.
+    # The barrier makes every thread take exactly one of these calls.
     barrier.wait()
     close_connection()

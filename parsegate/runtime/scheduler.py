@@ -1,4 +1,4 @@
-"""The clock as a part of a process."""
+"""Runs the scheduler in background threads."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from parsegate.runtime.supervisor import Component, running_thread
 
 @contextlib.contextmanager
 def running_scheduler(context: Context) -> Iterator[tuple[Component, ...]]:
-    """The clock in a thread, and beside it who looks at the dead letters."""
+    """Run the scheduler and the dead-letter monitor, each in its own thread."""
     with (
         running_thread("the dead-letter monitor", DeadLetterMonitor(context).watch) as monitor,
         running_thread("the scheduler", lambda stop: run_scheduler(context, stop)) as scheduler,

@@ -1,4 +1,4 @@
-"""The provider's stand-in beside the rest: for demos, laptops and tests. Only who asks for it loads it."""
+"""Runs the provider simulator in this process, for demos and tests. Imported only on request."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ SIMULATOR_BUDGET_USD: Final = Decimal(10)
 
 @contextlib.contextmanager
 def running_simulator(settings: Settings, listener: socket.socket) -> Iterator[Settings]:
-    """Run it on its usual port if that is free; answers the settings that use it in the provider's place."""
+    """Run the simulator, on its usual port if that is free, and yield settings that use it."""
     try:
-        # Taken, not looked at first: another process may be starting just now.
+        # Bind without checking first: another process may be starting at the same time.
         simulator = serve(SimulatorSettings(), port=SIMULATOR_PORT)
     except OSError:
         simulator = serve(SimulatorSettings())
@@ -37,7 +37,7 @@ def _settings_for(settings: Settings, simulator: RunningSimulator, listener: soc
     changes: dict[str, object] = {
         "base_url": simulator.base_url,
         "api_key": SecretStr(SIMULATOR_KEY),
-        # Whatever address the provider is told: the simulator is here.
+        # The simulator is local, whatever public URL is configured.
         "public_url": f"http://{address}:{port}",
     }
     if not settings.budget_is_set:

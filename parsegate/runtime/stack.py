@@ -1,4 +1,4 @@
-"""Wiring: which parts run in a process, and in which order they start and stop."""
+"""Starts and stops the components of a process in the right order."""
 
 from __future__ import annotations
 
@@ -39,23 +39,20 @@ STOP_MS: Final = 10_000
 ADMIN_NAME: Final = "admin of the data folder"
 
 ProviderOverride = Callable[[Settings, socket.socket], contextlib.AbstractContextManager[Settings]]
-"""Given the settings and where the gateway listens, it answers the settings that use it."""
+"""Starts a stand-in for the provider, given the settings and the gateway's socket, and yields settings that use it."""
 
 
 @contextlib.contextmanager
 def running_up(
     settings: Settings, host: str, port: int, provider: ProviderOverride | None = None
 ) -> Iterator[RunningServer]:
-    """Gateway, workers and clock in this process, over RabbitMQ and PostgreSQL if they are set, else embedded.
-
-    Args:
-        provider: what stands in for the real one (`parsegate.runtime.simulator`); it runs as long.
+    """Run the gateway, workers and scheduler in this process: embedded, unless RabbitMQ is configured.
 
     Raises:
-        Misconfigured, StoreUnavailable: with one sentence that says what to do.
+        Misconfigured, StoreUnavailable: the message says how to fix it.
     """
     with contextlib.ExitStack() as stack:
-        # Before the port: who starts it twice is told of the one that runs, not to choose another port.
+        # Lock before binding, so that a second start reports the running process instead of a busy port.
         lock = stack.enter_context(lock_data_dir(settings.data_dir)) if settings.amqp_url is None else None
         listener = bind(host, port)
         stack.callback(listener.close)
@@ -98,7 +95,7 @@ def _migrate(settings: Settings) -> None:
 
 @contextlib.contextmanager
 def _embedded(settings: Settings, listener: socket.socket) -> Iterator[RunningServer]:
-    """SQLite and the in-process broker."""
+    """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
         context = build_context(settings, send=broker.send, emit=None)
@@ -120,7 +117,7 @@ def _embedded(settings: Settings, listener: socket.socket) -> Iterator[RunningSe
 
 @contextlib.contextmanager
 def running_worker(settings: Settings) -> Iterator[tuple[Component, ...]]:
-    """Worker threads and a clock in this process, over RabbitMQ."""
+    """Run worker threads and a scheduler in this process, over RabbitMQ."""
     context = actors.boot.start(actors.broker, settings)
     store_configured_mode(context)
     worker = dramatiq.Worker(actors.broker, worker_threads=WORKER_THREADS)
@@ -134,14 +131,14 @@ def running_worker(settings: Settings) -> Iterator[tuple[Component, ...]]:
 
 
 def _ensure_admin_token(data_dir: Path, now: datetime) -> None:
-    """Make the data folder's admin token, unless one that is in force is there (mode 0600)."""
+    """Create the data directory's admin token (mode 0600), unless a valid one is there."""
     path = data_dir / TOKEN_FILE
     if path.exists() and find_bearer(read_line(path) or "", now) is not None:
         return
     try:
         token = create_token(ADMIN_NAME, Scope.ADMIN, now=now)
     except OrderRefused:
-        # The database knows one that the folder lost: it is taken out of use.
+        # The token file was lost, so revoke the token that the database still has.
         token = create_token(f"{ADMIN_NAME}, {now:%Y-%m-%d %H:%M:%S.%f}", Scope.ADMIN, now=now)
         revoke_token(ADMIN_NAME, now)
     write_private(path, token)

@@ -1,4 +1,4 @@
-"""The parts of a process that must go on for as long as it does, and the wait until somebody ends it."""
+"""Supervises a process's long-running components until it receives a signal."""
 
 from __future__ import annotations
 
@@ -17,16 +17,12 @@ from models.db.database import close_connection
 
 CHECK_INTERVAL_S: Final = 1.0
 DUPLICATE_SIGNAL_S: Final = 1.0
-"""A terminal and `timeout` tell both a process and its group, so that one wish comes twice."""
+"""Terminals and `timeout` signal both the process and its group, so one request can arrive twice."""
 
 
 @dataclass(frozen=True)
 class Component:
-    """Something that must not end by itself.
-
-    Args:
-        name: for people, such as ``the clock``.
-    """
+    """A component that must run for the life of the process. `name` appears in messages, as in ``the scheduler``."""
 
     name: str
     is_running: Callable[[], bool]
@@ -34,11 +30,7 @@ class Component:
 
 @dataclass(frozen=True)
 class RunningServer:
-    """A process that serves.
-
-    Args:
-        url: where it listens.
-    """
+    """A process that serves at `url`."""
 
     url: str
     components: tuple[Component, ...]
@@ -46,7 +38,7 @@ class RunningServer:
 
 @contextlib.contextmanager
 def running_thread(name: str, run: Callable[[threading.Event], None]) -> Iterator[Component]:
-    """A thread that works until the event is set; its database connection is closed at its end."""
+    """Call `run` in a thread. On exit, set its stop event and wait for it."""
     stop = threading.Event()
 
     def work() -> None:
@@ -65,13 +57,10 @@ def running_thread(name: str, run: Callable[[threading.Event], None]) -> Iterato
 
 
 def wait_for_signal(components: Sequence[Component], monotonic: Callable[[], float] = time.monotonic) -> None:
-    """Until SIGTERM or SIGINT. Whoever asks again after more than a second ends the process at once.
-
-    Args:
-        monotonic: seconds, by which two signals are told from one wish.
+    """Block until SIGTERM or SIGINT. A second signal, more than a second later, kills the process.
 
     Raises:
-        ParsegateError: a part has ended before.
+        ParsegateError: a component stopped first.
     """
     stop, first_signal_at = threading.Event(), math.inf
 
@@ -80,7 +69,7 @@ def wait_for_signal(components: Sequence[Component], monotonic: Callable[[], flo
         now = monotonic()
         first_signal_at = min(first_signal_at, now)
         if now - first_signal_at > DUPLICATE_SIGNAL_S:
-            # Not an exception: what is being closed would catch it, and threads would be waited for.
+            # An exception would be caught by the shutdown code, which would then wait for threads.
             signal.signal(number, signal.SIG_DFL)
             signal.raise_signal(number)
         stop.set()

@@ -89,7 +89,7 @@ def _grounded_items(result: ReaderResult) -> Mapping[int, list[Json]]:
             try:
                 pages = by_page({"pages": [json.loads(row) for row in rows if row.strip()]})
             except ValueError:
-                break  # The file itself stays available as an artifact; it must not cost the reader the result.
+                break  # The file is still available as an artifact, so do not fail the whole result.
             return {number: page.get("items") or [] for number, page in pages.items()}
     return {}
 

@@ -35,14 +35,14 @@ class Combined:
 
 @dataclass(frozen=True)
 class Formatting:
-    """Parsegate applies it when it serves the result: it is the field of the same name in `ReaderFormat`."""
+    """An option that Parsegate applies when serving the result: the `ReaderFormat` field of the same name."""
 
     convert: Converter = values.template
 
 
 @dataclass(frozen=True)
 class Accepted:
-    """It needs no translation."""
+    """An option that needs no translation."""
 
     why: str
     convert: Converter = values.flag
@@ -50,7 +50,7 @@ class Accepted:
 
 @dataclass(frozen=True)
 class Refused:
-    """It is answered with 422, unless it is empty or false."""
+    """An option that is rejected with 422, unless it is empty or false."""
 
     why: str
     convert: Converter = str

@@ -35,7 +35,7 @@ Json = dict[str, Any]
 Values = Mapping[str, Any]
 """Converted values by v1 option name."""
 Setting = tuple[str, str, Any]
-"""The v1 option that it comes from, the dotted v2 path, and the value."""
+"""The source v1 option, the dotted v2 path, and the value."""
 
 DEFAULT_LANGUAGES: Final = ["en"]
 """The reader sends this for every document unless its caller chose a language."""
@@ -113,7 +113,7 @@ def _settings(values: Values, tier: str) -> Iterator[Setting]:
     if (languages := values.get("language")) and languages != DEFAULT_LANGUAGES:
         yield "language", LANGUAGES, languages
     if url := values.get("webhook_url"):
-        # A v1 receiver takes every request for a result, so it is not told about anything else.
+        # A v1 receiver treats every request as a result, so subscribe it to no other events.
         events = ["parse.success", "parse.partial_success"]
         webhook = {"webhook_url": url, "webhook_events": events, "webhook_output_format": "json"}
         yield "webhook_url", "webhook_configurations", [webhook]

@@ -21,21 +21,18 @@ _RANGE: Final = re.compile(r"([0-9]{1,7})(?:\s*-\s*([0-9]{1,7}))?")
 
 
 def flag(text: str) -> bool:
-    """A boolean."""
     if text.lower() not in _FLAGS:
         raise ValueError("Use true or false.")
     return _FLAGS[text.lower()]
 
 
 def count(text: str) -> int:
-    """A whole number from 0."""
     if not re.fullmatch(r"[0-9]{1,9}", text):
         raise ValueError("Use a whole number from 0 to 999999999.")
     return int(text)
 
 
 def ratio(text: str) -> float:
-    """A number from 0 to 1."""
     return _number(text, 1, "Use a number from 0 to 1.")
 
 

@@ -1,4 +1,4 @@
-"""``GET /v1/audit``: who changed what about the service."""
+"""``GET /v1/audit``: the audit log of administrative changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``/v1/dead-letters``: messages that were refused, or failed, until somebody sends them again or drops them."""
+"""``/v1/dead-letters``: list, replay and delete rejected or failed messages."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ class DeadLettersResponse(TypedDict):
 
 @dataclass(frozen=True)
 class LetterSummary:
-    """What is kept of a dead letter after it was given back; a body may have a megabyte."""
+    """A dead letter without its body, which can be a megabyte long."""
 
     letter_id: str
     queue: str
@@ -83,18 +83,12 @@ class LetterSummary:
 
     @classmethod
     def from_letter(cls, letter: DeadLetter) -> LetterSummary:
-        """What is kept of one."""
         return cls(letter.letter_id, letter.queue, letter.reason, letter.at, letter.message(), letter.placeholder_id)
 
 
 @dataclass(frozen=True)
 class ReplayEstimate:
-    """What a message is about, and what it can cost if it is sent again.
-
-    Args:
-        most: None if that is not known yet.
-        words: why.
-    """
+    """The document and job that a message refers to, and the maximum cost of replaying it (None if not known yet)."""
 
     max_cost: Millicredits | None
     explanation: str
@@ -103,13 +97,16 @@ class ReplayEstimate:
 
 
 class DeadLetterService:
-    """Where dead letters are looked at and dealt with; all of it blocks."""
+    """Dead-letter operations for both the API and the dashboard. Every method blocks."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._settings, self._clock = dependencies.settings, dependencies.clock
 
     def list(self, limit: int) -> DeadLettersResponse:
-        """Those of every queue, at most so many of each: the first that lie there, for each look takes them out."""
+        """List up to `limit` dead letters from the front of each queue.
+
+        RabbitMQ cannot browse further without consuming.
+        """
         if self._settings.amqp_url is None:
             return {"counts": {}, "items": []}
         counts, summaries = dict[str, int](), list[LetterSummary]()
@@ -123,14 +120,14 @@ class DeadLetterService:
         return {"counts": counts, "items": [self._serialize(summary) for summary in summaries]}
 
     def show(self, letter_id: str) -> DeadLetterDetailResponse:
-        """One, with its body."""
+        """Return one dead letter with its body."""
         with open_dead_letters(self._url) as letters:
             letter = letters.find(letter_id).letter
         response = self._serialize(LetterSummary.from_letter(letter))
         return {**response, "body": letter.redacted_body(), "body_bytes": len(letter.body)}
 
     def replay(self, letter_id: str, bearer: Bearer) -> DeadLetterResponse:
-        """Send one again; who dies on the way has sent it twice, which does no harm, and lost nothing."""
+        """Republish a dead letter, then remove it. A crash in between causes a harmless duplicate and loses nothing."""
         with open_dead_letters(self._url) as letters:
             delivery = letters.find(letter_id)
             response = self._serialize(LetterSummary.from_letter(delivery.letter))
@@ -140,7 +137,7 @@ class DeadLetterService:
         return response
 
     def drop(self, letter_id: str, bearer: Bearer) -> DeadLetterResponse:
-        """Remove one for good."""
+        """Delete a dead letter permanently."""
         with open_dead_letters(self._url) as letters:
             delivery = letters.find(letter_id)
             response = self._serialize(LetterSummary.from_letter(delivery.letter))
@@ -177,7 +174,7 @@ class DeadLetterService:
 
 
 def estimate_replay(summary: LetterSummary) -> ReplayEstimate:
-    """What a dead letter is about, and what it can cost if it is sent again now."""
+    """Estimate the maximum cost of replaying a dead letter now."""
     message = summary.message
     if message is None:
         failed = latest_job(summary.stand_in_id)

@@ -1,4 +1,4 @@
-"""``/v1/deliveries`` and ``/v1/endpoints``: events for callback URLs and webhooks, and receivers that fail."""
+"""``/v1/deliveries`` and ``/v1/endpoints``: outgoing events and failing receivers."""
 
 from __future__ import annotations
 

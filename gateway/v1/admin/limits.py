@@ -1,4 +1,4 @@
-"""``/v1/limits``: the provider's pace, in force on every process with its commit."""
+"""``/v1/limits``: the rate limits for provider calls. A change takes effect in every process as soon as it commits."""
 
 from __future__ import annotations
 
@@ -148,10 +148,10 @@ class LimitsResource:
         resp.media = await run_in(self._pool, self.apply, body, bearer_of(req))
 
     def apply(self, body: Mapping[str, object], bearer: Bearer) -> LimitsResponse:
-        """Set limits, and answer all; it blocks.
+        """Set limits and return all of them. Blocks.
 
         Raises:
-            OrderRefused: as for `on_put`.
+            OrderRefused: a limit is unknown or malformed.
         """
         self._limiter.reconfigure(prepare_overrides(body, bearer.name))
         return self._list_limits(bearer, WAITING.default)

@@ -1,4 +1,4 @@
-"""``GET /metrics``: the installation in numbers, as Prometheus reads them."""
+"""``GET /metrics``: Prometheus metrics for the whole installation."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Metrics:
         While the database is unavailable, only the metrics of this process are returned.
         """
         if self._pending_scrape is None or self._pending_scrape.done():
-            # Anybody may ask: who does meanwhile gets the same numbers, not a thread each.
+            # The route needs no token, so concurrent scrapes share one read instead of taking a thread each.
             self._pending_scrape = asyncio.ensure_future(run_in(self._pool, self._read))
         resp.data = await asyncio.shield(self._pending_scrape)
         resp.content_type = CONTENT_TYPE_LATEST
@@ -61,7 +61,7 @@ class Metrics:
 
 
 def gauge_collector(gauges: Gauges) -> Collector:
-    """What `gauges` say, for a registry."""
+    """Return a Prometheus collector for one reading of the gauges."""
     return _GaugeCollector(gauges)
 
 
@@ -70,7 +70,6 @@ class _GaugeCollector(Collector):
         self._gauges = gauges
 
     def collect(self) -> Iterator[Metric]:
-        """Every metric."""
         gauges = self._gauges
         jobs = GaugeMetricFamily("parsegate_unfinished_jobs", "Number of unfinished jobs.", labels=["state"])
         for state, count in gauges.unfinished.items():
@@ -101,7 +100,6 @@ class _GaugeCollector(Collector):
         yield from self._collect_activity()
 
     def _collect_activity(self) -> Iterator[Metric]:
-        """Whether things move, and how calls end."""
         yield GaugeMetricFamily(
             "parsegate_overdue_seconds",
             "Age of the oldest overdue work. Grows when no scheduler or no worker is running.",

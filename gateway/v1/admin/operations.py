@@ -1,4 +1,4 @@
-"""Is it alive, does it accept work, and who parses."""
+"""Liveness, readiness and the parsing mode."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ class ModeResponse(TypedDict):
 
 
 class Healthz:
-    """``GET /healthz``: the process answers. It asks nobody else."""
+    """``GET /healthz``. Checks no dependencies."""
 
     scopes: Mapping[str, Scope] | None = None
     operations: Mapping[str, Operation] = {"GET": Operation("getHealth", {200: json_response(Health)})}
@@ -94,7 +94,7 @@ class Healthz:
 
 
 class Readyz:
-    """``GET /readyz``: whether work is accepted."""
+    """``GET /readyz``."""
 
     scopes: Mapping[str, Scope] | None = None
     operations: Mapping[str, Operation] = {
@@ -117,7 +117,7 @@ class Readyz:
 
 
 async def check_readiness(dependencies: Dependencies) -> list[str]:
-    """What keeps us from accepting work, a sentence each; empty if nothing does."""
+    """Return the reasons why the gateway cannot accept work, or an empty list if it can."""
     missing = []
     try:
         async with asyncio.timeout(DATABASE_TIMEOUT_S):
@@ -132,7 +132,7 @@ async def check_readiness(dependencies: Dependencies) -> list[str]:
 
 
 class ModeResource:
-    """``GET|PUT /v1/mode``: who parses, in force on every process within a second."""
+    """``GET|PUT /v1/mode``. A change reaches every process within a second."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
@@ -164,14 +164,14 @@ class ModeResource:
         resp.media = await run_in(self._pool, self.switch, mode, bearer_of(req).name)
 
     def switch(self, mode: Mode, who: str) -> ModeResponse:
-        """A person has looked at it: what kept us from sending is forgotten, and tried anew."""
+        """Set the mode. The operator is assumed to have fixed any outage, so breakers and exhausted credits are reset."""
         now = self._clock()
         set_mode(mode, self._configured, who=who, now=now)
         if mode is not Mode.MOCK:
             self._limiter(now).close_breakers()
             if clear_exhausted():
                 wake_deferred(now)
-        wake_next(now)  # here documents cost nothing
+        wake_next(now)  # in mock mode, deferred jobs need no budget
         return self.show()
 
     def _limiter(self, now: datetime) -> RateLimiter:
@@ -179,7 +179,7 @@ class ModeResource:
         return RateLimiter(configured_limits(self._settings), server_now, on_change=events.breaker_changed)
 
     def show(self) -> ModeResponse:
-        """Who parses, and how the provider is; it blocks."""
+        """Return the mode and the provider's status. Blocks."""
         mode, account = effective_mode(self._configured, self._settings.mode_source), read_exhausted()
         exhausted_until = account.until if account is not None and account.until > self._clock() else None
         return {
@@ -192,7 +192,7 @@ class ModeResource:
 
 
 def check_mode(mode: Mode, settings: Settings) -> None:
-    """What a start in this mode needs, a switch to it needs too, and an order that asks for it.
+    """Check that the settings required by a mode are present.
 
     Raises:
         Problem: 422.

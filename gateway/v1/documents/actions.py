@@ -53,7 +53,7 @@ class JobCancel:
         resp.media = job_view(job, self._settings, await run_in(self._pool, completeness_of, job))
 
     def cancel(self, job_id: UUID, bearer: Bearer) -> Job:
-        """The same; it blocks."""
+        """Cancel a job. Blocks on the database."""
         changeable_job(job_id, bearer)
         now, has_exchange = self._clock(), self._settings.amqp_url is not None
         return cancel_job(job_id, who=bearer.name, now=now, instance=instance_id(now), exchange=has_exchange)
@@ -93,7 +93,7 @@ class JobRetry:
         resp.media = response
 
     async def retry(self, job_id: UUID, bearer: Bearer) -> Job:
-        """The new job, on its way."""
+        """Create and enqueue the new job."""
         job = await run_in(self._pool, self._create_retry, job_id, bearer)
         actor = "fetch_source" if job.document.raw_sha256 is None else "check_budget"
         await self._enqueue(actor, job)

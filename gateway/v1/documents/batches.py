@@ -1,4 +1,4 @@
-"""``/v1/batches``: many documents ordered together, with one quote, one progress, and one event at the end."""
+"""``/v1/batches``: documents submitted together, with one quote, one progress view and one final event."""
 
 from __future__ import annotations
 
@@ -45,12 +45,11 @@ from models.tables import Batch, Job
 
 MAX_JSON: Final = 2 * 1024 * 1024
 MAX_DOCUMENTS: Final = 1000
-"""Documents of one batch."""
 MAX_SHARED_BYTES: Final = 8_000_000
-"""Bytes of what is said once, times the documents that it is kept for."""
+"""The size of the shared fields, multiplied by the number of documents that store a copy."""
 USAGE: Final = 'Send a JSON body, such as {"documents": ["https://..."], "tier": "cost_effective"}.'
 SHARED_FIELDS: Final = FIELDS - {"document_id", "filename", "callback_url"}
-"""What may be said once for all of its documents."""
+"""Fields that may be set once for all documents."""
 _BATCH_FIELDS: Final = frozenset({"documents", "batch_id", "callback_url"})
 
 _Documents = Annotated[list[JsonOrder | HttpUrl], Field(min_length=1, max_length=MAX_DOCUMENTS)]
@@ -226,10 +225,10 @@ class BatchCancel:
 
 
 def visible_batch(batch_id: UUID, bearer: Bearer) -> Batch:
-    """A batch, if it is of the token's tenant; an admin sees all.
+    """Return a batch of the token's tenant. An admin sees every tenant's batches.
 
     Raises:
-        NotFound: the same words whether there is none or it is another tenant's.
+        NotFound: identical for a missing batch and another tenant's.
     """
     batch = find_batch(batch_id)
     if batch is None or bearer.visible_tenant not in (None, batch.tenant):
@@ -238,10 +237,10 @@ def visible_batch(batch_id: UUID, bearer: Bearer) -> Batch:
 
 
 def _parse_batch(req: falcon.asgi.Request, body: Mapping[str, Any], validator: SubmissionValidator) -> BatchSubmission:
-    """The batch that a body asks for.
+    """Validate a batch request.
 
     Raises:
-        OrderRefused: unknown, malformed or refused fields; it says of which document.
+        OrderRefused: a field is unknown or invalid. The message names the document.
         Problem: 403.
     """
     given = {name: value for name, value in body.items() if value is not None}
@@ -264,7 +263,7 @@ def _parse_batch(req: falcon.asgi.Request, body: Mapping[str, Any], validator: S
     submissions = [
         _parse_document(req, validator, batch_id, number, document, shared) for number, document in enumerate(documents)
     ]
-    # One more, of the batch itself: its callback is checked as every order's is.
+    # Validate the batch's own fields, such as its callback, like any other submission's.
     url = {} if given.get("callback_url") is None else {"callback_url": given["callback_url"]}
     whole = validator.validate(req, shared | url | {"document_id": str(batch_id)})
     text = json.dumps([str(bearer_of(req).token_id), given], sort_keys=True)
@@ -303,13 +302,10 @@ def _parse_document(
 
 
 class _BatchSerializer:
-    """Batches as JSON."""
-
     def __init__(self, dependencies: Dependencies) -> None:
         self._settings, self._clock = dependencies.settings, dependencies.clock
 
     def serialize(self, batch: Batch) -> BatchResponse:
-        """A batch as it stands."""
         totals, now = batch_totals(batch.batch_id), self._clock()
         return {
             "batch_id": str(batch.batch_id),

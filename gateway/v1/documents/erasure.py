@@ -1,4 +1,4 @@
-"""Deleting a job's document, and the record of what was removed where and when."""
+"""Deletes a job's document, and reports what was removed."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class ErasureResponse(TypedDict):
 
 
 class Eraser:
-    """Deletes documents by their jobs: our own files at once, what the provider has as soon as that is possible."""
+    """Deletes documents: stored files immediately, and the provider's copies as soon as possible."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
@@ -53,11 +53,11 @@ class Eraser:
         self._has_exchange = dependencies.settings.amqp_url is not None
 
     async def delete(self, req: falcon.asgi.Request, job_id: UUID) -> ErasureResponse:
-        """Delete a job's document; answers the record of the erasure. Asked again, the same.
+        """Delete a job's document and return the deletion record. Idempotent.
 
         Raises:
-            NotFound: there is no job that the token may see.
-            StoreUnavailable: 503; what is left is removed later all the same.
+            NotFound: the token cannot see such a job.
+            StoreUnavailable: the remaining files are removed later.
         """
         job, erasure = await run_in(self._pool, self._delete, job_id, bearer_of(req))
         if erasure.due_at is not None:
@@ -115,7 +115,6 @@ def _erasure_of(job: Job) -> Erasure:
 
 
 def erasure_view(job: Job, erasure: Erasure) -> ErasureResponse:
-    """An erasure as JSON."""
     return {
         "job_id": str(job.job_id),
         "document_id": str(job.document_id),

@@ -1,4 +1,4 @@
-"""What ``GET /v1/documents`` is asked for: filters, and the place that a cursor stands for."""
+"""The filters and pagination cursor of ``GET /v1/documents``."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from models.tables import Job
 
 MAX_TEXT_LENGTH: Final = 200
 MAX_CONCURRENT_SEARCHES: Final = 2
-"""How many look for a text at once: it is compared with every name, and the others must not wait."""
+"""A text search scans every file name, and must not starve other requests."""
 LIMIT: Final = IntParameter("limit", 50, 1, 1000, "Maximum number of jobs per page.")
 Text = Annotated[str, Field(min_length=1, max_length=MAX_TEXT_LENGTH)]
 _STATE: Final = f"({'|'.join(JobState)})"
@@ -42,10 +42,10 @@ PARAMETER_NAMES: Final = frozenset(parameter.name for parameter in LIST_PARAMETE
 
 
 def parse_filters(req: falcon.asgi.Request) -> JobFilter:
-    """The jobs that a request asks for; a token that is not an admin's sees its tenant's.
+    """Parse the request's filters. Without the admin scope, they are limited to the token's tenant.
 
     Raises:
-        Problem: 400 an unknown or malformed parameter, 403 another tenant.
+        Problem: 400 unknown or invalid parameter, 403 another tenant.
     """
     unknown = sorted(set(req.params) - PARAMETER_NAMES)
     if unknown:
@@ -68,20 +68,11 @@ def parse_filters(req: falcon.asgi.Request) -> JobFilter:
 
 
 def parse_limit(req: falcon.asgi.Request) -> int:
-    """How many jobs a page has.
-
-    Raises:
-        Problem: 400.
-    """
     return LIMIT.parse(req)
 
 
 def parse_cursor(req: falcon.asgi.Request) -> JobCursor | None:
-    """The place after which the page begins; None for the first one.
-
-    Raises:
-        Problem: 400, the cursor is none of ours.
-    """
+    """Return the position after which the page starts, or None. Raise a 400 `Problem` for an invalid cursor."""
     cursor = _text(req, "cursor")
     if cursor is None:
         return None
@@ -92,7 +83,7 @@ def parse_cursor(req: falcon.asgi.Request) -> JobCursor | None:
 
 
 def decode_cursor(cursor: str) -> JobCursor | None:
-    """The place that a cursor stands for; None if it is none of ours."""
+    """Return the position that a cursor encodes, or None if it is invalid."""
     try:
         created_at, _, job_id = urlsafe_b64decode(cursor.encode() + b"==").decode().partition(" ")
         return JobCursor(parse_utc(created_at), UUID(job_id))
@@ -101,7 +92,7 @@ def decode_cursor(cursor: str) -> JobCursor | None:
 
 
 def encode_cursor(job: Job) -> str:
-    """The cursor of what follows a job: opaque, and the same for ever."""
+    """Return the opaque, stable cursor of the page that follows a job."""
     return urlsafe_b64encode(f"{job.created_at.isoformat()} {job.job_id}".encode()).decode().rstrip("=")
 
 

@@ -1,7 +1,7 @@
 """``GET /v1/documents/{job_id}/events``: a job's progress as server-sent events (HTML Standard, 9.2).
 
-Each is a transition, by its number in the history: who reconnects with `Last-Event-ID` misses none. The last one is
-`end`, with the whole job; who comes again after that is answered 204, which tells a browser to stop.
+Each event is a transition with its history id, so a client that reconnects with `Last-Event-ID` misses none. The last
+event, `end`, carries the job. Reconnecting after it returns 204, which tells a browser to stop.
 """
 
 from __future__ import annotations
@@ -33,16 +33,14 @@ from models.storage.completeness import completeness_of
 from models.tables import History, Job
 
 POLL_INTERVAL_S: Final = 0.5
-"""Seconds between two looks."""
 KEEP_ALIVE_S: Final = 2.0
-"""After so long without news a comment goes out, which shows whether somebody listens still."""
+"""An idle stream sends a comment this often, to detect a disconnected client."""
 TOKEN_CHECK_S: Final = 2.0
-"""Seconds between two looks at the token: it may have been revoked, or expired, meanwhile."""
+"""The token may be revoked or expire while the stream is open."""
 MAX_DURATION_S: Final = 600.0
-"""Then the stream ends, and the sender comes again."""
+"""The stream then ends, and the client reconnects."""
 MAX_STREAMS: Final = 200
 MAX_STREAMS_PER_TOKEN: Final = 50
-"""So that no tenant's streams keep another one's out."""
 
 
 class JobEventResponse(TypedDict):
@@ -57,7 +55,7 @@ class JobEventResponse(TypedDict):
 
 
 class JobEvents:
-    """Follows a job."""
+    """Streams a job's state changes."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
     operations: Mapping[str, Operation] = {
@@ -116,7 +114,7 @@ class JobEvents:
                 has_ended = job is not None and job.state in FINAL
                 for step in steps:
                     after, last_sent = step.history_id, now
-                    # Whoever is cut off before the end comes back for it: its id is that of the last step.
+                    # The last step's id goes on `end`, so a client that disconnects before `end` still gets it.
                     event_id = None if has_ended and step is steps[-1] else str(after)
                     yield SSEvent(event="step", event_id=event_id, json=history_view(step))
                 if job is not None and has_ended:
@@ -133,7 +131,7 @@ class JobEvents:
 
 
 def _poll(job_id: UUID, after: int) -> tuple[Job, Sequence[History]]:
-    # The history is read last, so that it is never behind the state; and the state again if it was behind.
+    # Read the history last, so that it is never older than the state. Reload the job if it ended in between.
     job, steps = get_job(job_id), history(job_id, after)
     has_ended = any(step.attempt_id is None and step.after in FINAL for step in steps)
     return (get_job(job_id) if has_ended and job.state not in FINAL else job), steps

@@ -1,4 +1,4 @@
-"""``POST /v1/redo``: order again, for real, what the local parser stood in for."""
+"""``POST /v1/redo``: re-parse fallback results with LlamaParse."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from models.tables import Job
 
 MAX_JSON: Final = 64 * 1024
 MAX_JOBS: Final = 1000
-"""Jobs in one call; call it again for the rest."""
+"""Per request. Repeat the request for the rest."""
 USAGE: Final = 'Send JSON such as {"provenance": "mock"}. Add "dry_run": true to get only the price.'
 
 
@@ -136,7 +136,7 @@ class Redo:
 
 
 def _plan(job: Job, prices: Prices) -> PagePlan | None:
-    """What a job costs at most now; None if it can't be priced any more: then it fails, and costs nothing."""
+    """Price a job at current rates. Return None if that is impossible: the new job then fails at no cost."""
     try:
         return replan_pages(job.pages or 1, job.page_count, job.tier, job.options, prices)
     except OrderRefused:

@@ -1,4 +1,4 @@
-"""``/v1/documents``: order a document, look at its job."""
+"""``/v1/documents``: submit documents, and list, get and delete jobs."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ from models.storage.store import Store
 from models.tables import History, Job
 
 FIRST_CHECK_DELAY: Final = timedelta(seconds=60)
-"""When the clock looks at a new job if the nudge got lost."""
+"""When the scheduler picks up a new job whose message was lost."""
 MAX_JSON: Final = 1024 * 1024
 
 LOCATION: Final = "The URL of the job."
@@ -170,7 +170,7 @@ class Documents:
         """
         filters, limit, position = parse_filters(req), parse_limit(req), parse_cursor(req)
         async with nullcontext() if filters.text is None else self._searches:
-            # One more than is shown: whether there is a next page.
+            # One extra row shows whether there is a next page.
             found = await run_in(self._pool, lambda: list_jobs(filters, limit + 1, position))
         page = found[:limit]
         completeness = await run_in(self._pool, completeness_by_job, page)
@@ -204,7 +204,7 @@ class Documents:
             ) from None
         document_id, job_id, state = accepted.job.document_id, accepted.job.job_id, JobState(accepted.job.state)
         if not accepted.created and raw_headers(req, b"idempotency-key"):
-            # A key has the answer that it had the first time, whatever has become of the document since.
+            # Replay the key's first response, whatever has happened to the document since.
             job_id, state = await run_in(self._pool, first_job_id, document_id), JobState.RECEIVED
         resp.status = falcon.HTTP_202
         resp.location = f"/v1/documents/{job_id}"
@@ -284,7 +284,7 @@ class DocumentJob:
         resp.media = await self._eraser.delete(req, job_id)
 
     def _view(self, job_id: UUID, bearer: Bearer) -> JobDetailResponse:
-        # The history is read last, so that it is never behind the state.
+        # Read the history last, so that it is never older than the state.
         job = visible_job(job_id, bearer)
         position = estimate_start(job, self._limits, self._clock())
         return {
@@ -304,18 +304,15 @@ def accept_upload(
     now: datetime,
     user_metadata: Mapping[str, str] | None = None,
 ) -> Accepted:
-    """Accept an order whose bytes were uploaded, and put them in their place, or do neither.
+    """Accept a submission and move its staged file into place, or do neither. `who` is the token's name.
 
-    The file is moved inside the transaction, between the insert that only one order of a `document_id` survives and
-    its commit: so an order that was here before keeps its bytes, and there is never a job whose bytes are missing. On
-    a local disk that is one rename; elsewhere it is a copy on the server's side.
-
-    Args:
-        who: the name of the token that it is ordered with.
+    The move happens between the insert, which only one submission per `document_id` survives, and the commit. An
+    earlier submission therefore keeps its file, and no job exists without one. The move is a rename on a local disk,
+    and a server-side copy in an object store.
 
     Raises:
-        OrderConflict: the same `document_id` was used with another order.
-        StoreUnavailable: the database or the store is away.
+        OrderConflict: the `document_id` was used for a different submission.
+        StoreUnavailable: the database or the store is unavailable.
     """
     with transaction():
         accepted = accept_submission(
@@ -333,7 +330,7 @@ def accept_upload(
 
 
 def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobResponse:
-    """A job as JSON. Credits and dollars (at the price of its last day) are numbers, times RFC 3339 in UTC."""
+    """Serialize a job. Dollars use the price on the day that it finished or was last updated."""
     prices = settings.prices_at(job.finished_at or job.updated_at)
     return {
         "job_id": str(job.job_id),
@@ -371,7 +368,7 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobRes
 
 
 def history_view(step: History) -> HistoryEntryResponse:
-    """Who changed a job, or an attempt of it, when, from what to what, and why."""
+    """Serialize a state change of a job or attempt."""
     return {
         "at": time_text(step.at),
         "attempt_id": None if step.attempt_id is None else str(step.attempt_id),
@@ -383,6 +380,6 @@ def history_view(step: History) -> HistoryEntryResponse:
 
 
 def uploaded_fields(upload: Upload) -> dict[str, Any]:
-    """What the form of an upload orders; its file names itself, unless a field does."""
+    """Return an upload's submission fields. A `filename` field overrides the file's own name."""
     named = {} if upload.filename is None else {"filename": upload.filename}
     return named | form_values(upload.fields)

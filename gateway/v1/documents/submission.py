@@ -1,4 +1,4 @@
-"""An order out of a request's fields, checked as far as that is possible before the document is looked at."""
+"""Builds and validates a submission from a request's fields, without reading the document."""
 
 from __future__ import annotations
 
@@ -26,25 +26,25 @@ from llamaparse.egress.address_guard import AddressGuard
 from models.admin.tokens import Scope
 
 FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
-"""What an order may say, by form or JSON; the document itself is the file or `source_url`."""
+"""The fields of a submission, besides the file or `source_url`."""
 
 
 HttpUrl = Annotated[UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://"})]
 CallbackUrl = Annotated[HttpUrl, Field(max_length=MAX_CALLBACK_BYTES)]
 FILE = Annotated[str, Field(min_length=1, json_schema_extra={"contentMediaType": "application/octet-stream"})]
 _Options = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/json"})]
-# A form's numbers are read as JSON, and null counts as left out there.
+# A form's numbers are parsed as JSON, where null means omitted.
 _Priority = Annotated[int, *Submission.model_fields["priority"].metadata] | Literal["null"]
 _Tags = Annotated[str, Field(description="Comma-separated, or repeated.")]
 
 
 def json_fields() -> dict[str, Any]:
-    """The fields of an order in JSON, for `create_model`. What is null counts as left out."""
+    """Return a JSON submission's fields for `create_model`. Null means omitted."""
     return _fields(None, {"callback_url": CallbackUrl})
 
 
 def form_fields() -> dict[str, Any]:
-    """The fields of an order in a form, for `create_model`. What is empty counts as left out."""
+    """Return a form submission's fields for `create_model`. Empty means omitted."""
     return _fields(
         Literal[""], {"callback_url": CallbackUrl, "options": _Options, "priority": _Priority, "tags": _Tags}
     )
@@ -62,12 +62,11 @@ def _fields(alternative: Any, overrides: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _constraints(field: FieldInfo) -> list[Any]:
-    """What a field's values must be. `FailFast` says when to stop looking, and can't stand in a union."""
+    """Return a field's constraints, without `FailFast`, which is not allowed in a union."""
     return [rule for rule in field.metadata if not isinstance(rule, FailFast)]
 
 
 def _without_none(kind: Any) -> Any:
-    """What a field is if it is given."""
     choices = [choice for choice in get_args(kind) if choice is not NoneType]
     return choices[0] if NoneType in get_args(kind) else kind
 
@@ -89,24 +88,17 @@ FormOrder: Final[type[BaseModel]] = create_model(
 
 
 class SubmissionValidator:
-    """Makes orders out of fields.
-
-    Args:
-        settings: `private_hosts` says which URLs may be named.
-    """
+    """Builds submissions. The `private_hosts` setting decides which URLs they may name."""
 
     def __init__(self, settings: Settings) -> None:
         self._guard, self._settings = AddressGuard(settings.private_hosts), settings
 
     def validate(self, req: falcon.asgi.Request, fields: Mapping[str, Any]) -> Submission:
-        """The order that a request's fields make.
-
-        Args:
-            fields: JSON values by name; None counts as left out.
+        """Build a submission from JSON values. None means omitted.
 
         Raises:
-            OrderRefused: unknown, malformed or refused fields.
-            Problem: 403 for a tenant that is not the token's, or a mode that it may not choose.
+            OrderRefused: a field is unknown or invalid.
+            Problem: 403, the token may not use this tenant, user or mode.
         """
         values = {name: value for name, value in fields.items() if value is not None}
         unknown = sorted(set(values) - FIELDS - {"source_url"})
@@ -134,17 +126,14 @@ class SubmissionValidator:
 
 
 def text_size(fields: Mapping[str, Sequence[str]]) -> int:
-    """Characters in a form's text fields."""
+    """Return the total number of characters in a form's text fields."""
     return sum(len(text) for texts in fields.values() for text in texts)
 
 
 def form_values(fields: Mapping[str, Sequence[str]]) -> dict[str, Any]:
-    """A form's text fields as JSON values: `options` is JSON, `tags` a comma list or repeated, `priority` a number.
+    """Convert form fields to JSON values: `options` and `priority` are JSON, and `tags` is a list.
 
-    An empty field counts as left out, since a web form sends those.
-
-    Raises:
-        OrderRefused: a field comes twice, or can't be read.
+    Empty fields count as omitted, because browsers send them. Raise `OrderRefused` for a repeated or invalid field.
     """
     values: dict[str, Any] = {}
     for name, texts in fields.items():
@@ -156,11 +145,11 @@ def form_values(fields: Mapping[str, Sequence[str]]) -> dict[str, Any]:
 
 
 def json_submission_fields(body: bytes) -> dict[str, Any]:
-    """The fields of an order in JSON, which must name its document by `source_url`.
+    """Parse a JSON submission.
 
     Raises:
-        Problem: 400, it is not JSON.
-        OrderRefused: not an object, or no `source_url`.
+        Problem: 400, the body is not JSON.
+        OrderRefused: it is not an object with `source_url`.
     """
     fields = parse_json_body(body)
     if not isinstance(fields, dict):

@@ -1,4 +1,4 @@
-"""``/v1/budget``: what may be spent, what is, and what is to be expected."""
+"""``/v1/budget``: budget limits, spending and forecasts."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class ForecastResponse(TypedDict):
 
 
 class BudgetSummary(TypedDict):
-    """What the global daily budget says of itself."""
+    """The fields of the global daily budget that are repeated at the top level of the response."""
 
     spent_usd: float
     reserved_usd: float
@@ -93,7 +93,7 @@ class BudgetsResponse(BudgetSummary):
 
 
 class BudgetResource:
-    """``GET|PUT /v1/budget``. A change is in force with its commit, on every process."""
+    """``GET|PUT /v1/budget``. A change takes effect in every process as soon as it commits."""
 
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
@@ -147,7 +147,7 @@ class BudgetResource:
         return {"daily_limit_usd": daily["limit_usd"], **_summary(daily), "budgets": budgets}
 
     def _change(self, body: object, who: str) -> tuple[BudgetKey, UUID | None]:
-        """Change a budget, and answer which; if that makes room, wake who waits, and answer the first of them."""
+        """Apply a change. Return the budget's key and, if raising it resumed deferred jobs, the first of those jobs."""
         now = self._clock()
         change = parse_budget_change(body, self._settings.prices_at(now).usd_per_credit)
         with transaction():
@@ -156,7 +156,7 @@ class BudgetResource:
             after = get_balance(change.key, now, self._zone)
         if not _was_raised(before, after):
             return change.key, None
-        # In a transaction of its own: whoever locks a job and a window locks the job first.
+        # Outside the transaction above, because the lock order is job first, then budget window.
         clear_exhausted()
         first = next_waiting(Blocked()) if wake_deferred(now) else None
         return change.key, None if first is None else first.job_id
@@ -208,13 +208,12 @@ def _summary(daily: BudgetResponse) -> BudgetSummary:
 
 @dataclass(frozen=True)
 class _BudgetSerializer:
-    """Budgets as JSON, at a price of a credit."""
+    """Serializes budgets at a given price per credit."""
 
     now: datetime
     usd_per_credit: Decimal
 
     def budget(self, balance: Balance, forecast: Forecast) -> BudgetResponse:
-        """A budget with its window."""
         return {
             "budget": str(balance.key),
             "name": balance.key.description,
@@ -237,7 +236,6 @@ class _BudgetSerializer:
         }
 
     def window(self, window: Window) -> WindowResponse:
-        """A window."""
         return {
             "name": window.name,
             "starts_at": time_text(window.starts_at),
@@ -263,7 +261,7 @@ class _BudgetSerializer:
         )
         status = f"{used} is spent or reserved, and the limit is {limit}." if committed else f"The limit is {limit}."
         if not balance.amount:
-            # The next window has no room either.
+            # With a limit of zero, the next window admits nothing either.
             return f"{status} No new jobs start until the limit is raised."
         ends = f"{balance.window.ends_at:%Y-%m-%d %H:%M} UTC"
         return f"{status} No new jobs start before {ends} unless the limit is raised."
@@ -279,13 +277,16 @@ class _BudgetSerializer:
 
 
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
-    """True for an admin's token, for what is everybody's, and for the token's own, its tenant's and its user's."""
+    """An admin token sees every budget. Other tokens see the global ones, their own, their tenant's and their user's."""
     own = {Whose.GLOBAL: "", Whose.TENANT: bearer.tenant, Whose.USER: str(bearer.user_id), Whose.TOKEN: bearer.name}
     return bearer.has_scope(Scope.ADMIN) or entry.key.subject == own[entry.key.scope]
 
 
 def _was_raised(before: Balance | None, after: Balance) -> bool:
-    """True if somebody who waits may go now. Without a daily budget nobody may; any other new one only narrows."""
+    """True if deferred jobs may now fit.
+
+    Nothing runs without a global daily budget; any other new budget only restricts.
+    """
     if before is None:
         return after.key == GLOBAL_DAY
     if before.limit is None:

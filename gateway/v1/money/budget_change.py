@@ -1,4 +1,4 @@
-"""A change of a budget out of a request's JSON: every number is checked, and said plainly if it is none."""
+"""Parses and validates the body of ``PUT /v1/budget``."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ BudgetName = Annotated[
 
 
 class _BudgetSelector(TypedDict):
-    """Of which budget; of the global daily one if none is named."""
+    """Names the budget to change. The default is the global daily budget."""
 
     __pydantic_config__ = _FORBID_EXTRA  # type: ignore[misc]
 
@@ -98,17 +98,17 @@ class NoExtraCredits(_BudgetSelector):
 
 
 BudgetChangeBody = DailyLimitUsd | LimitUsd | LimitCredits | ExtraUsd | ExtraCredits | NoExtraUsd | NoExtraCredits
-"""What `read_change` takes: one limit, or one increase."""
+"""A request sets exactly one limit or one increase."""
 
 
 @dataclass(frozen=True)
 class BudgetChange:
-    """What is to become of a budget.
+    """A validated change to a budget.
 
     Args:
-        amount: its limit, or what is granted on top if `is_extra`; None is unlimited.
-        usd: the dollars of which the limit was made; None if it was written otherwise.
-        until: when what is granted on top ends; None for a limit, or where it is taken back.
+        amount: the new limit, or the temporary increase if `is_extra`. None means unlimited.
+        usd: the limit in dollars, if it was given in dollars.
+        until: when the increase expires. None for a limit, or when an increase is removed.
     """
 
     key: BudgetKey
@@ -119,10 +119,10 @@ class BudgetChange:
 
 
 def parse_budget_change(body: object, usd_per_credit: Decimal) -> BudgetChange:
-    """The change that a request's JSON asks for.
+    """Parse a request body.
 
     Raises:
-        OrderRefused: with one sentence.
+        OrderRefused: the body is invalid.
     """
     if not isinstance(body, dict):
         raise OrderRefused(f"The request body must be a JSON object. {USAGE}")

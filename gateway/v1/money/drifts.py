@@ -1,4 +1,4 @@
-"""``/v1/drifts``: bills that are not what was priced, and a person's word on them."""
+"""``/v1/drifts``: billing discrepancies and operators' explanations of them."""
 
 from __future__ import annotations
 
@@ -139,10 +139,10 @@ class DriftExplanation:
 
 @dataclass(frozen=True)
 class OperatorNote:
-    """A person's word on a drift.
+    """An operator's explanation of a billing discrepancy.
 
     Args:
-        billed: what the provider billed, if it never told and the person knows.
+        billed: the amount billed, if the provider never reported it and the operator knows it.
     """
 
     explanation: str
@@ -150,17 +150,17 @@ class OperatorNote:
 
 
 class DriftService:
-    """Where a person's word on a drift is taken, whichever way it came."""
+    """Records explanations for both the API and the dashboard."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._clock, self._has_exchange = dependencies.clock, dependencies.settings.amqp_url is not None
 
     def explain(self, drift_id: int, note: OperatorNote, bearer: Bearer) -> Drift:
-        """Put it on record; what was assumed is corrected if it says what was billed.
+        """Record an explanation. If it gives the amount billed, correct the assumed cost in the ledger.
 
         Raises:
             NotFound: there is no such drift.
-            OrderConflict: what this cost is known.
+            OrderConflict: the cost is confirmed and cannot be corrected.
         """
         drift, now = drifts.get_drift(drift_id), self._clock()
         with records.lock_job(drift.attempt.job_id):
@@ -169,7 +169,7 @@ class DriftService:
                 why, again = f"{bearer.name}: {note.explanation}", drifts.is_manually_explained(drift)
                 if not attempts.correct(attempt, note.billed, now=now, why=why, again=again):
                     raise OrderConflict("This cost is confirmed. Only an assumed cost can be corrected.")
-                wake_next(now)  # it may have cost less
+                wake_next(now)  # a lower cost frees budget
                 if note.billed > attempt.estimate:
                     events = ServiceEvents(instance_id(now), exchange=self._has_exchange)
                     events.report_drift(attempt, DriftKind.OVER_RESERVATION, note.billed, now=now)
@@ -178,13 +178,10 @@ class DriftService:
 
 
 def parse_note(explanation: object, billed: object) -> OperatorNote:
-    """What a person said.
-
-    Args:
-        billed: credits, as a number of whatever kind, or None.
+    """Validate an explanation and the optional amount billed, in credits.
 
     Raises:
-        OrderRefused: one of them is missing, too long or no amount.
+        OrderRefused: the explanation is missing or too long, or the amount is invalid.
     """
     if not isinstance(explanation, str) or not explanation.strip() or len(explanation) > MAX_EXPLANATION_LENGTH:
         raise OrderRefused(f"explanation must be a string of 1 to {MAX_EXPLANATION_LENGTH} characters.")

@@ -1,4 +1,4 @@
-"""Documents that come as ``multipart/form-data`` to be counted: each is read, its pages counted, and it is gone."""
+"""Counts the pages of uploaded documents without storing them."""
 
 from __future__ import annotations
 
@@ -34,21 +34,19 @@ from models.storage.store import Store
 MAX_FILES: Final = 100
 MAX_CONCURRENT: Final = 64
 MAX_PER_TOKEN: Final = 32
-"""Forms of one token that may be under way at once: each has a copy of a file on the disk."""
+"""Concurrent forms. Each has one temporary file on disk."""
 MAX_DOCUMENTS: Final = 10_000
 MAX_PAGES: Final = 1_000_000
 MAX_COUNTS_PER_TENANT: Final = MOST_CHILDREN
-"""How many documents of a tenant are counted at once; one more is for the others, whatever those take.
-
-More would only wait for a child (`gateway.dependencies`), each in a thread that others need."""
+"""Documents counted at once. More would only block pool threads while they wait for a parser process."""
 WAIT_S: Final = 5.0
-"""How long a document waits for a place."""
+"""How long a document waits for a permit."""
 COUNT_TIMEOUT_S: Final = 6.0
-"""How long one document may be counted; then its pages are guessed."""
+"""After this long a document's page count is estimated instead."""
 FORM_TIMEOUT_S: Final = 9.0
-"""How long a form's documents may wait and be counted, all together: nobody waits ten seconds for an answer."""
+"""Total waiting and counting time per form, so that a response takes less than ten seconds."""
 UNPRICEABLE: Final = frozenset({"not_priced", "file_empty"})
-"""Reasons that concern one file of a form: the others are still counted."""
+"""Reasons that affect only one file of a form. The other files are still counted."""
 
 _INVALID_DOCUMENT: Final = (
     "Each item of documents must be an object with pages and, optionally, the other fields of a quoted file."
@@ -99,7 +97,7 @@ FormFiles: Final[type[BaseModel]] = create_model(
 
 @dataclass(frozen=True)
 class Counted:
-    """A document, by its name and pages."""
+    """A document's name and page count."""
 
     filename: str
     pages: PageCount
@@ -107,7 +105,7 @@ class Counted:
 
 @dataclass(frozen=True)
 class Unpriced:
-    """A document that has no price, and why."""
+    """A document that cannot be priced, and why."""
 
     filename: str
     error: OrderRefused
@@ -115,12 +113,7 @@ class Unpriced:
 
 @dataclass
 class CountedForm:
-    """A form that was read to its end: its text fields, and its documents in their order.
-
-    Args:
-        tenant: whose it is.
-        left_s: how long its other documents may wait and be counted.
-    """
+    """A form's text fields and counted documents. `remaining_s` is the counting time that it has left."""
 
     tenant: str
     fields: dict[str, list[str]] = field(default_factory=dict)
@@ -129,14 +122,10 @@ class CountedForm:
 
 
 class PageCounter:
-    """Counts the pages of what is sent, and keeps nothing of it.
+    """Counts the pages of uploaded files.
 
-    A document waits for a place before it takes a thread, so that slow ones leave the other threads to everybody else.
-    One token may take all places of its tenant: it often stands for a whole service.
-
-    Args:
-        max_bytes: of a file.
-        wait_s, form_s: see `WAIT_S`, `FORM_S`.
+    A document waits for a permit before it takes a thread, so slow documents cannot exhaust the pool. One token may use
+    all permits of its tenant, because it often represents a whole service.
     """
 
     def __init__(
@@ -157,13 +146,13 @@ class PageCounter:
         self._handler = MultipartFormHandler(options)
 
     async def count(self, req: falcon.asgi.Request) -> CountedForm:
-        """The request's form, counted.
+        """Read the request's form and count the pages of each file.
 
         Raises:
-            Problem: 400 for a malformed form, 503 if too many others are under way; 401, see `check_token_again`.
-            OrderRefused: no file, too many, an empty or too large one, an unknown field, or they take too long.
-            StoreUnavailable: there is no room to read one.
-            Waiting: the process stops.
+            Problem: 400 malformed form, 503 too busy, 401 token no longer valid.
+            OrderRefused: no file, too many, an empty or oversized one, an unknown field, or a timeout.
+            StoreUnavailable: a file cannot be spooled.
+            Waiting: the process is stopping.
         """
         bearer = bearer_of(req)
         self._forms.check(bearer)
@@ -190,11 +179,11 @@ class PageCounter:
         return counts
 
     async def count_stored(self, store: Store, path: str, filename: str, tenant: str) -> Counted:
-        """A tenant's document in the store, counted.
+        """Count the pages of a document in the store.
 
         Raises:
-            Problem: 503 if others are being counted.
-            NotFound, StoreUnavailable: it can't be read.
+            Problem: 503, too busy.
+            NotFound, StoreUnavailable: the document cannot be read.
         """
         counts = CountedForm(tenant, remaining_s=self._form_s)
         async with self._permit(counts) as limit_s:
@@ -222,7 +211,7 @@ class PageCounter:
 
     @asynccontextmanager
     async def _permit(self, counts: CountedForm) -> AsyncIterator[float]:
-        """A place to count a document of this form, for so many seconds; what it takes is taken off the form's time."""
+        """Acquire a permit and yield the time limit in seconds. The time spent is deducted from the form's."""
         started, left_s = time.monotonic(), counts.remaining_s
         detail = "Too many documents are being counted. Try again later, or send page counts instead of files."
         busy = Problem(503, "counting_busy", detail, headers={"Retry-After": str(RETRY_AFTER_S)})
@@ -239,11 +228,7 @@ class PageCounter:
 
 
 def declared_counts(body: Mapping[str, object]) -> Sequence[Counted]:
-    """Documents whose pages the sender has counted: ``{"pages": 3}``, or ``{"documents": [{"pages": 3}, ...]}``.
-
-    Raises:
-        OrderRefused: with one sentence.
-    """
+    """Read page counts from ``{"pages": 3}`` or ``{"documents": [{"pages": 3}, ...]}``, or raise `OrderRefused`."""
     if ("pages" in body) == ("documents" in body):
         raise OrderRefused(
             'Send either "pages", as in {"pages": 3}, or "documents", or multipart/form-data with files.'
@@ -255,7 +240,7 @@ def declared_counts(body: Mapping[str, object]) -> Sequence[Counted]:
 
 
 def _declared_count(document: object) -> Counted:
-    # Before Pydantic makes a list of all that it does not know.
+    # Checked first, because Pydantic would build an error for every unknown field.
     if not isinstance(document, dict) or not document.keys() <= CountedDocument.model_fields.keys():
         raise OrderRefused(_INVALID_DOCUMENT)
     try:

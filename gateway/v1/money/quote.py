@@ -1,4 +1,4 @@
-"""``POST /v1/quote``: what documents would cost, and when they could start. Nothing is stored or paid."""
+"""``POST /v1/quote``: what documents would cost, and when they could start. Nothing is stored or billed."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ from models.money.forecasts import count_waiting
 MAX_JSON: Final = 2 * 1024 * 1024
 NEVER: Final[Literal["never"]] = "never"
 Start = Time | Literal["never"] | None
-"""Null for what can start now."""
+"""Null means now."""
 _OWN_FIELDS: Final = ("pages", "documents")
 
 
@@ -180,10 +180,7 @@ class Quotes:
 def check_fits(
     settings: Settings, keys: Sequence[BudgetKey], amounts: Sequence[Millicredits], now: datetime
 ) -> list[Fit]:
-    """Whether amounts fit those of these budgets that are set, one after the other.
-
-    The provider's account is a budget too, once it has no credits left.
-    """
+    """Check whether successive amounts fit the given budgets, and the provider account if it has no credits left."""
     return _check_capacities(settings, _capacities(settings, keys, now), amounts, now)
 
 
@@ -216,7 +213,7 @@ def _delay_until_refill(account: Exhausted, fit: Fit) -> Fit:
 
 
 def starts_at(fits: Sequence[Fit]) -> Start:
-    """When the last of them could start; null for now."""
+    """Return when the last document could start, or None if all can start now."""
     return None if all(fit.fits for fit in fits) else _latest([fit.starts_at for fit in fits])
 
 
@@ -230,7 +227,7 @@ def _plan(terms: Terms, document: Counted | Unpriced) -> PagePlan | OrderRefused
 
 
 def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], now: datetime) -> int:
-    """The highest limit that admission could give a document: now if it fits, otherwise in an empty window."""
+    """Return the highest page limit that admission could grant: now if the document fits, else in an empty window."""
     remaining = [capacity.limit_at(now) - (capacity.used if fit.fits else 0) for capacity in capacities]
     return (plan.limit_within(min(remaining)) or plan.minimum) if remaining else plan.wanted
 

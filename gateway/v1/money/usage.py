@@ -1,4 +1,4 @@
-"""``GET /v1/usage``: what has been settled, as JSON or CSV."""
+"""``GET /v1/usage``: settled usage as JSON or CSV."""
 
 from __future__ import annotations
 
@@ -27,18 +27,18 @@ from models.admin.tokens import Bearer, Scope
 from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, usage_report
 
 MAX_CONCURRENT_REPORTS: Final = 2
-"""At once: each may sum up years, in one of the threads that take orders."""
+"""A report may aggregate years of data, on the same thread pool that accepts submissions."""
 COLUMNS: Final = ("key", "documents", "pages", "credits", "usd")
 PARAMETERS: Final = ("by", "since", "until", "tenant", "format")
 FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")
-"""What a spreadsheet may take for the beginning of a formula (OWASP, CSV injection)."""
+"""Characters that can start a spreadsheet formula (OWASP, CSV injection)."""
 
 CSV: Final = "text/csv; charset=utf-8"
 Day = Annotated[str, Field(json_schema_extra={"format": "date"})]
 
 
 class UsageSums(TypedDict):
-    """What was settled, in numbers."""
+    """Totals of settled usage."""
 
     documents: int
     pages: int
@@ -111,7 +111,7 @@ class UsageResource:
 
 
 def to_csv(report: Usage, by: GroupBy) -> str:
-    """The rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula is led by an apostrophe."""
+    """Format the rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula gets a leading apostrophe."""
     text = io.StringIO()
     writer = csv.writer(text)
     writer.writerow([by.value, *COLUMNS[1:]])
@@ -176,13 +176,13 @@ def _parse_span(params: Mapping[str, str], bearer: Bearer, zone: ZoneInfo) -> Us
 
 
 def _parse_bound(params: Mapping[str, str], name: str, zone: ZoneInfo) -> datetime | None:
-    """A day, from its beginning on (`since`) or to its end (`until`), or a moment with an offset."""
+    """Parse a time with an offset, or a date: the start of that day for `since`, its end for `until`."""
     text = params.get(name)
     if text is None:
         return None
     try:
         if len(text) > 10:
-            # A plus sign in a query is a space to whoever did not escape it.
+            # An unescaped plus sign in a query string arrives as a space.
             return parse_utc(text.replace(" ", "+"))
         day = date.fromisoformat(text)
         window = window_at(Period.DAY, datetime(day.year, day.month, day.day, 12, tzinfo=zone), zone)

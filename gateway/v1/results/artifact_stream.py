@@ -1,4 +1,4 @@
-"""Streaming a result's artifact as a response, in constant memory and without blocking the event loop."""
+"""Streams an artifact as a response, in constant memory and without blocking the event loop."""
 
 from __future__ import annotations
 
@@ -93,7 +93,6 @@ class _Stream:
         return chunk
 
     async def close(self) -> None:
-        """Close the archive."""
         # After a cancellation a thread may still be reading; the generator then closes when that thread drops it.
         if not self._rest.gi_running:  # type: ignore[attr-defined]
             await run_in(self._dependencies.pool, self._rest.close)

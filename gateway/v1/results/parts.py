@@ -1,4 +1,4 @@
-"""The parts of a completed job's result, such as ``items``: as the provider sent them, or else rebuilt."""
+"""Reads the parts of a result, such as ``items``, from the provider's response, or rebuilds them from the pages."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from models.storage.store import Store
 from models.tables import Job
 
 OPTIONAL_ON_FAST_TIER: Final = {"markdown": "markdown", "markdown_full": "markdown", "items": "items"}
-"""Parts that the tier ``fast`` may lack, each with the part that shows whether it has them."""
+"""Parts that the ``fast`` tier may omit, each mapped to the stored part whose presence shows that it was delivered."""
 
 
 class ResultParts:
-    """Reads parts from the store when they are asked for. Reading raises `ResultLost` or `StoreUnavailable`."""
+    """Reads parts from the store on demand. Reading raises `ResultLost` or `StoreUnavailable`."""
 
     def __init__(self, store: Store, job: Job, archive: ResultArchive | None) -> None:
         self._store, self.job, self.archive = store, job, archive
@@ -31,7 +31,7 @@ class ResultParts:
         return read_pages(self._store, self.job)
 
     def read_json(self, name: str) -> bytes | None:
-        """A part as JSON text; None if the result has no such part. A stored part is never decoded."""
+        """Return a part as JSON, or None if the result has no such part. A stored part is never decoded."""
         stored = None if self.archive is None else self.archive.read_part(name)
         if stored is not None or name not in PART_BUILDERS or is_missing_on_fast_tier(self.job, self.archive, name):
             return stored
@@ -40,7 +40,7 @@ class ResultParts:
 
 @contextmanager
 def open_parts(store: Store, job: Job) -> Iterator[ResultParts]:
-    """The parts of a completed job's result. Raises as `open_archive` does."""
+    """Open the parts of a completed job's result. Raises the same errors as `open_archive`."""
     with open_archive(store, job) as archive:
         yield ResultParts(store, job, archive)
 

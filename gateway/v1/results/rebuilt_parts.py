@@ -1,6 +1,6 @@
-"""Parts of a result rebuilt from its pages, for results that have no copy of the provider's response.
+"""Rebuilds the parts of a result from its pages when no copy of the provider's response is stored.
 
-Those are the local engine's, the "003" pipeline's, and results stored by release 0.1.
+That applies to results from the local parser, the "003" pipeline and release 0.1.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ Json = dict[str, Any]
 
 PAGE_SEPARATOR: Final = "\n\n"
 UNKNOWN_SIZE: Final = 0.0
-"""A page's size when it is not known; the SDK requires a number."""
+"""The SDK requires a number even if a page's size is unknown."""
 
 
 def _markdown(result: Json) -> Json:
@@ -66,11 +66,11 @@ PART_BUILDERS: Final[Mapping[str, Callable[[Json], Any]]] = {
     "markdown_full": _markdown_full,
     "text_full": _text_full,
 }
-"""By the part's name. Each takes the pages as `models.storage.results.read_pages` returns them."""
+"""Builders by part name. Each takes the pages as `models.results.read_pages` returns them."""
 
 
 def _split_items(markdown: str) -> list[Json]:
-    """Headings, tables and paragraphs, as the page's Markdown tells them apart."""
+    """Split a page's Markdown into headings, tables and paragraphs."""
     blocks = (block.strip("\n") for block in re.split(r"\n{2,}", markdown))
     return [_item(block) for block in blocks if block]
 

@@ -41,7 +41,6 @@ MEDIA_TYPES: Final[Mapping[str, str]] = {
     "metadata": JSON,
     "forms": JSON,
 }
-"""By format."""
 _FORMAT_HELP: Final = (
     "`markdown` (the default) or `text`: the whole document. `json`: Markdown, text, header and footer per page. "
     "`items`: headings, tables with rows, boxes and page sizes. `metadata`: confidence, printed page numbers and "
@@ -105,8 +104,6 @@ _CONTENT: Final[Mapping[str, object]] = {
 
 
 class Result:
-    """A finished job's result."""
-
     scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
@@ -157,12 +154,12 @@ class Result:
         resp.etag = etag
         resp.set_headers(completeness_headers(completeness))
         resp.set_header("Parsegate-Provenance", str(job.provenance))
-        # Whoever keeps it asks first whether it is still the same, which costs an ETag.
+        # Caches may store the result but must revalidate it with the ETag.
         resp.set_header("Cache-Control", "private, no-cache")
 
 
 def _send(req: falcon.asgi.Request, resp: falcon.asgi.Response, content: bytes, etag: str) -> None:
-    """The content, or the range of it that was asked for, unless that was asked of an older one (`If-Range`)."""
+    """Send the content, or the requested byte range unless `If-Range` names another version."""
     resp.set_header("Accept-Ranges", "bytes")
     condition = header_text(req, "If-Range")
     is_current = condition is None or condition == f'"{etag}"'
@@ -177,7 +174,7 @@ def _send(req: falcon.asgi.Request, resp: falcon.asgi.Response, content: bytes, 
 
 
 def get_completed_job(job_id: UUID, bearer: Bearer) -> Job:
-    """The job whose result answers for `job_id`, if the token may see it.
+    """Return the completed job that holds the result for `job_id`, if the token may see it.
 
     Raises:
         NotFound: there is no such job.
@@ -189,12 +186,12 @@ def get_completed_job(job_id: UUID, bearer: Bearer) -> Job:
 
 
 def render(job: Job, format_name: str, store: Store) -> bytes:
-    """A completed job's result in one of `MEDIA_TYPES`.
+    """Render a completed job's result in one of the `MEDIA_TYPES` formats.
 
     Raises:
         Problem: 404, the result has no such part.
-        ResultLost: the store has it no more, or damaged.
-        StoreUnavailable: it can't be read now.
+        ResultLost: the stored result is missing or damaged.
+        StoreUnavailable: the store cannot be read.
     """
     if format_name == "markdown":
         return read_markdown(store, job)
@@ -225,7 +222,7 @@ def _render_pages(parts: ResultParts, job_fields: Mapping[str, Any]) -> bytes:
 
 
 def _render_part(parts: ResultParts, name: str, job_fields: Mapping[str, Any]) -> bytes:
-    """The provider's object with the job's own fields added. As Python objects, items take ten times their size."""
+    """Append the job's fields to the provider's JSON without decoding it, which would take ten times the memory."""
     encoded = parts.read_json(name) or b""
     if not _JSON_OBJECT_START.match(encoded):
         raise Problem(404, "not_in_result", f"This result has no {name}. {_MISSING_PART_HINTS[name]}")
@@ -233,11 +230,11 @@ def _render_part(parts: ResultParts, name: str, job_fields: Mapping[str, Any]) -
 
 
 def _etag(job: Job, format_name: str, completeness: Completeness) -> str:
-    # One hash, several representations: a strong ETag tells them apart (RFC 9110, 8.8.3).
+    # Each format needs its own strong ETag (RFC 9110, 8.8.3).
     etag = str(job.parsed_sha256) if format_name == "markdown" else f"{job.parsed_sha256}-{format_name}"
     if MEDIA_TYPES[format_name] != JSON or not (job.archive_bytes or completeness["warnings"]):
         return etag
-    # Fetching a result again can change these and leave its Markdown as it was.
+    # A refetch can change the archive and the warnings without changing the Markdown hash.
     return f"{etag}-{sha256(json.dumps([job.archive_bytes, completeness]).encode()).hexdigest()[:12]}"
 
 
