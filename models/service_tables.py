@@ -25,7 +25,7 @@ class Slot(Base):
 
 
 class PastCall(Base):
-    """A finished provider call or a late webhook, kept for the job's timeline so that the limiter's table stays small."""
+    """A finished provider call or a late webhook, kept for the job's timeline outside the limiter's small table."""
 
     job_id = UUIDField()
     slot_id = BigIntegerField()

@@ -67,7 +67,7 @@ BY_NAME = {
     "integration/actors/test_broker.py::test_a_lost_queue_of_orders_has_its_binding_again": FULL,
     "integration/llamaparse/test_client_failures.py::test_the_deadline_ends_every_call": FULL,
     "integration/gateway/test_timeouts.py": FULL,
-    "integration/models/ratelimit/test_permit_leases.py::test_a_running_worker_renews_its_slots_also_after_an_outage": FULL,
+    "integration/models/ratelimit/test_permit_leases.py::test_a_running_worker_renews_*": FULL,
     # These fill large tables or start several processes.
     "integration/parsegate/test_monitoring.py::test_every_metric_that_is_asked_for_exists": FULL,
     "integration/models/test_query_plans.py::test_no_plan_reads_a_growing_table_from_end_to_end": FULL,

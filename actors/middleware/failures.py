@@ -106,7 +106,7 @@ class FailureHandler(Middleware):
         self._fail_permanently(message, exception)
 
     def _back_off(self) -> float:
-        """Return the backoff in seconds. It doubles once per elapsed pause, so threads that fail together count once."""
+        """Return the backoff in seconds. It doubles once per elapsed pause, so simultaneous failures count once."""
         now, pause_s = self._monotonic(), self._pause_s
         if not pause_s or now >= self._paused_at + pause_s:
             pause_s = min(2 * pause_s or FIRST_PAUSE_S, MAX_PAUSE_S)

@@ -85,7 +85,7 @@ def bind_provider_job(
 
 
 def report_surplus(services: Context, attempt: Attempt, provider_job: ProviderJob) -> None:
-    """Record and cancel a provider job created for an abandoned attempt. Reconciliation retries a failed cancellation."""
+    """Record and cancel a provider job created for an abandoned attempt. Reconciliation retries if that fails."""
     record_surplus(services, attempt, provider_job)
     if not provider_job.status.is_final:
         after_commit(lambda: cancel_provider_job(services.provider, provider_job.id))

@@ -124,7 +124,8 @@ class BudgetProjection:
             return f"it costs {self._format_amount(amount)}, more than remains in {budget.key.description}"
         used = self._used.get((budget.key, self._window_name(budget, self.now)), 0)
         remaining = max(0, budget.limit_at(self.now) - used)
-        return f"it costs {self._format_amount(amount)}, but {budget.key.description} has {self._format_amount(remaining)} remaining"
+        cost, left = self._format_amount(amount), self._format_amount(remaining)
+        return f"it costs {cost}, but {budget.key.description} has {left} remaining"
 
     def _explain_too_large(self, budget: BudgetCapacity, amount: int, moment: datetime) -> str:
         limit = "" if budget.key.is_private else f", which is {self._format_amount(budget.limit_at(moment))}"

@@ -284,7 +284,8 @@ def _format_alert(is_full: bool, crossed: Sequence[int], balance: Balance, forma
     if is_full and not balance.amount:
         return "Budget exhausted. Raise the limit to start new paid jobs."
     if is_full:
-        return f"Budget exhausted until {formatter.time(balance.window.ends_at)}. Raise the limit to start paid jobs sooner."
+        ends_at = formatter.time(balance.window.ends_at)
+        return f"Budget exhausted until {ends_at}. Raise the limit to start paid jobs sooner."
     return f"Reached {max(crossed)}% of the limit." if crossed else None
 
 

@@ -80,7 +80,8 @@ def _parse_metadata(metadata: object) -> dict[str, str] | None:
     for name, value in metadata.items():
         if not isinstance(value, str) or len(name) > MAX_KEY_CHARS or len(value) > MAX_VALUE_CHARS:
             raise OrderRefused(
-                f"user_metadata must map keys of at most {MAX_KEY_CHARS} characters to strings of at most {MAX_VALUE_CHARS} "
+                f"user_metadata must map keys of at most {MAX_KEY_CHARS} characters to strings "
+                f"of at most {MAX_VALUE_CHARS} "
                 "characters."
             )
     return dict(metadata)

@@ -111,7 +111,7 @@ class ParserPool:
         return ParsedDocument(tuple(ParsedPage(*page) for page in answer["pages"]))
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
-        """As `llamaparse.estimates.page_count.count_pages`; what takes too much to be counted gets a ceiling by its size.
+        """As `count_pages`; what takes too much to be counted gets a ceiling by its size.
 
         Args:
             limit_s: seconds until there must be an answer, if fewer than usual; the start of a child is among them.

@@ -1,7 +1,7 @@
 """The limiter: slots for calls to the provider, handed out one at a time, in order, across all processes.
 
 Whoever may not go yet is promised a time of its own, and its job is due then. The time is a promise as far as it can
-be known: whether a call may go is decided anew when it comes, by the rule of `domain.ratelimit.policy` under one lock. What is
+be known: whether a call may go is decided anew when it comes, by the rule of `policy` under one lock. What is
 returned moves the others forward (`Pacer.tidy`, which the clock calls).
 """
 

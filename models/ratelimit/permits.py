@@ -1,4 +1,4 @@
-"""The slots of the provider's pace as `domain.ratelimit.policy` counts them, read from the database as far as it asks."""
+"""The slots of the provider's pace as `policy` counts them, read from the database as far as it asks."""
 
 from __future__ import annotations
 

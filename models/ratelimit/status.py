@@ -135,7 +135,8 @@ def _explain(
     text = " and ".join(describe_rate(rate) for rate in windows)
     if learned is not None and reduced is not None:
         text = (
-            f"reduced to {describe_rate(reduced)} because the provider returned HTTP 429 at {learned.cut_at:%H:%M:%S} UTC after "
+            f"reduced to {describe_rate(reduced)} because the provider returned HTTP 429 "
+            f"at {learned.cut_at:%H:%M:%S} UTC after "
             f"{learned.ceiling} requests in {learned.window_s} s; recovering gradually to {text}"
         )
     if row.broken_at is not None and row.probe_at is not None:

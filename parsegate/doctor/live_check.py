@@ -194,7 +194,8 @@ class LiveCheck:
         self._settle_s = min(self._session.wait_s, MIN_SETTLE_S + 3 * took_s)
         if billed != expected:
             raise Differs(
-                f"a page of {TIER} cost {format_credits_with_unit(billed)} instead of the expected {format_credits(expected)}",
+                f"a page of {TIER} cost {format_credits_with_unit(billed)} "
+                f"instead of the expected {format_credits(expected)}",
                 "set PARSEGATE_PRICES to the provider's new prices",
             )
         return f"{format_credits_with_unit(billed)} for a page of {TIER}, as expected, reported after {took_s:.1f} s"

@@ -164,7 +164,7 @@ class ModeResource:
         resp.media = await run_in(self._pool, self.switch, mode, bearer_of(req).name)
 
     def switch(self, mode: Mode, who: str) -> ModeResponse:
-        """Set the mode. The operator is assumed to have fixed any outage, so breakers and exhausted credits are reset."""
+        """Set the mode. This also resets the breakers and exhausted credits, assuming the outage is fixed."""
         now = self._clock()
         set_mode(mode, self._configured, who=who, now=now)
         if mode is not Mode.MOCK:

@@ -277,7 +277,7 @@ class _BudgetSerializer:
 
 
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
-    """An admin token sees every budget. Other tokens see the global ones, their own, their tenant's and their user's."""
+    """An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's."""
     own = {Whose.GLOBAL: "", Whose.TENANT: bearer.tenant, Whose.USER: str(bearer.user_id), Whose.TOKEN: bearer.name}
     return bearer.has_scope(Scope.ADMIN) or entry.key.subject == own[entry.key.scope]
 

@@ -2,7 +2,7 @@
 
 Each is met by one whole answer below 500, or a closed connection where it was no request, within 10 s, and without a
 word about what is inside. Afterwards the process is healthy, ready and fast, and its log has no traceback, secret or
-token. The tables of attacks, by kind, are in `tests.support.hostile.http`, `tests.support.hostile.texts`, `tests.support.hostile.urls` and
+token. The tables of attacks, by kind, are in `tests.support.hostile`: `http`, `texts`, `urls` and
 `tests.support.hostile.forms`.
 """
 

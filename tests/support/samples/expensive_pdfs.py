@@ -1,4 +1,4 @@
-"""Small PDFs that ask for far more memory and time than a document may; more of them are in `tests.support.samples.bombs`."""
+"""Small PDFs that ask for far more memory and time than a document may; more of them are in `bombs`."""
 
 from __future__ import annotations
 

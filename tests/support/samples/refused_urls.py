@@ -1,6 +1,6 @@
 """URLs that lead to private addresses, or nowhere, in every spelling that some resolver understands.
 
-For the pure function `check_url` only. Never send these to a running gateway or worker: use tests/support/decoy.py there.
+For the pure function `check_url` only. Never send these to a running gateway or worker: use the decoy server there.
 """
 
 from typing import Final

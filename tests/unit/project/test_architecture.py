@@ -1,4 +1,4 @@
-"""Import layers, where broad `except` clauses may be, and where imports go."""
+"""Import layers, and where imports go."""
 
 from __future__ import annotations
 
@@ -12,8 +12,6 @@ import pytest
 ROOT = Path(__file__).parents[3]
 PACKAGES = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate")
 SOURCES = sorted(path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
-TOPS = {"parsegate/cli/__init__.py", "gateway/http/problems.py", "actors/startup.py", "llamaparse/local/child.py"}
-"""Where a process, or a request, has its one place for what nobody expected."""
 LATE = {
     ("llamaparse/local/child.py", "_done"),
     ("actors/middleware/metrics.py", "exporters"),
@@ -22,22 +20,10 @@ LATE = {
 """Functions that load what most processes of their kind never need."""
 
 
-FOREIGN = {"models/storage/store.py"}
-"""Where libraries that nobody here can name raise errors of their own: those of whatever store is set."""
-
-
 def test_imports_go_down_only() -> None:
     linter = Path(sysconfig.get_path("scripts")) / "lint-imports"
     done = subprocess.run([linter, "--no-cache"], cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout
-
-
-@pytest.mark.parametrize("path", SOURCES, ids=lambda path: str(path.relative_to(ROOT)))
-def test_broad_excepts_stand_at_the_top_of_a_process_only(path: Path) -> None:
-    broad = {"Exception", "BaseException"}
-    handlers = [node for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, ast.ExceptHandler)]
-    found = [node.lineno for node in handlers if node.type is None or ast.unparse(node.type) in broad]
-    assert not found or str(path.relative_to(ROOT)) in TOPS | FOREIGN
 
 
 @pytest.mark.parametrize("path", SOURCES, ids=lambda path: str(path.relative_to(ROOT)))

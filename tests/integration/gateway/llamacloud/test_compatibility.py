@@ -1,4 +1,4 @@
-"""docs/compatibility.md against the gateway and the installed SDK. The real reader is in acceptance/usage/test_reader.py."""
+"""docs/compatibility.md against the gateway and the installed SDK. test_reader.py runs the real reader."""
 
 from __future__ import annotations
 
