@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, BinaryIO, Final
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 from actors.context import log
 from domain.errors import CallRefused, CredentialRefused, ParsegateError, ProviderBusy, StoreUnavailable, Transient
@@ -208,3 +208,7 @@ def _further(limiter: RateLimiter, route: Route, sleep: Callable[[float], None],
             )
         sleep(wait_s)
         left_s -= wait_s
+
+
+def take_permit(holder: UUID, job_id: UUID | None = None, *, min_interval_s: float = 0.0) -> None:
+    """Mark where an actor needs its permit. The middleware still takes it before the actor runs."""
