@@ -1,13 +1,17 @@
-"""Bulkheads that keep slow external servers from occupying every worker thread."""
+"""Bulkheads: per-process concurrency limits that keep slow work of one kind or tenant from taking every thread."""
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Final
 from uuid import UUID
+
+from domain.errors import Waiting
 
 DEFAULT_THREADS: Final = 8
 RETRY_S: Final = 30.0
@@ -17,33 +21,62 @@ RETRY_S_PER_WAITER: Final = 0.2
 MAX_WAITING: Final = 10_000
 MIN_SIZE_TO_RESERVE: Final = 3
 """From this size on, one permit is kept for other tenants: a slow server may take ten minutes per document."""
+SLOW_S: Final = 2.0
+SLOW_FOR_S: Final = 60.0
+SHORT_WAIT_S: Final = 0.2
 
 
 class Bulkhead:
-    """Limits concurrent calls of one kind in this process, and keeps one tenant from taking every permit."""
+    """Limits concurrent work, in total and per tenant.
 
-    def __init__(self, limit: int, monotonic: Callable[[], float] = time.monotonic) -> None:
-        self._limit, self._active, self._monotonic = limit, Counter[str](), monotonic
+    Use `permit` for work that usually takes milliseconds. For work that may take minutes, use `try_acquire` and
+    `release`, which never block a thread.
+    """
+
+    def __init__(self, limit: float = math.inf, monotonic: Callable[[], float] = time.monotonic) -> None:
+        self.limit, self._monotonic = limit, monotonic
+        self._active = Counter[str]()
+        self._slow_until: dict[str, float] = {}
         self._waiting: dict[UUID, tuple[str, float]] = {}
         """Each waiter's tenant and retry time. After that time it is forgotten, since another process may run it."""
-        self._lock = threading.Lock()
+        self._changed = threading.Condition()
+
+    @contextmanager
+    def permit(self, tenant: str) -> Iterator[None]:
+        """Hold a permit. Holding it for over `SLOW_S` limits the tenant to one permit for the next `SLOW_FOR_S`.
+
+        Raises:
+            Waiting: no permit became free within `SHORT_WAIT_S`.
+        """
+        with self._changed:
+            if not self._changed.wait_for(lambda: self._has_room(tenant), SHORT_WAIT_S):
+                raise Waiting("Waiting for another document of the same tenant to be read.")
+            self._active[tenant] += 1
+        started_at = self._monotonic()
+        try:
+            yield
+        finally:
+            with self._changed:
+                if self._monotonic() - started_at > SLOW_S:
+                    self._slow_until[tenant] = self._monotonic() + SLOW_FOR_S
+                self.release(tenant)
 
     def try_acquire(self, waiter: UUID, tenant: str) -> bool:
         """Take a permit, to be returned with `release`. If none is free, remember `waiter` and return False."""
-        with self._lock:
+        with self._changed:
             if self._has_room(tenant):
                 self._active[tenant] += 1
                 self._waiting.pop(waiter, None)
                 return True
             if waiter in self._waiting or len(self._waiting) < MAX_WAITING:
-                self._waiting[waiter] = tenant, self._monotonic() + self._wait_s()
+                self._waiting[waiter] = tenant, self._monotonic() + self.retry_after_s()
             return False
 
     def release(self, tenant: str) -> UUID | None:
-        """Return a permit, and pop the next waiter to wake: one of the tenant with the fewest active calls."""
-        with self._lock:
-            self._active[tenant] -= 1
-            self._active = +self._active  # drop zero counts
+        """Return a permit, and pop the next waiter to wake: one of the tenant with the fewest permits."""
+        with self._changed:
+            self._active -= Counter([tenant])
+            self._changed.notify_all()
             now = self._monotonic()
             self._waiting = {waiter: entry for waiter, entry in self._waiting.items() if entry[1] >= now}
             next_waiter = min(self._waiting, key=lambda waiter: self._active[self._waiting[waiter][0]], default=None)
@@ -53,20 +86,15 @@ class Bulkhead:
 
     def retry_after_s(self) -> float:
         """Return the seconds that a rejected caller should wait before retrying."""
-        with self._lock:
-            return self._wait_s()
-
-    def resize(self, limit: int) -> None:
-        """Change the limit."""
-        with self._lock:
-            self._limit = limit
-
-    def _wait_s(self) -> float:
         return max(RETRY_S, RETRY_S_PER_WAITER * len(self._waiting))
 
     def _has_room(self, tenant: str) -> bool:
-        tenant_limit = self._limit - 1 if self._limit >= MIN_SIZE_TO_RESERVE else self._limit
-        return self._active.total() < self._limit and self._active[tenant] < tenant_limit
+        if self._slow_until.get(tenant, 0.0) > self._monotonic():
+            tenant_limit = 1.0
+        else:
+            self._slow_until.pop(tenant, None)
+            tenant_limit = self.limit - 1 if self.limit >= MIN_SIZE_TO_RESERVE else self.limit
+        return self._active.total() < self.limit and self._active[tenant] < tenant_limit
 
 
 class Bulkheads:
@@ -76,10 +104,10 @@ class Bulkheads:
     """
 
     def __init__(self) -> None:
-        self.sources, self.callbacks = Bulkhead(1), Bulkhead(1)
+        self.sources, self.callbacks = Bulkhead(), Bulkhead()
         self.resize(DEFAULT_THREADS)
 
     def resize(self, threads: int) -> None:
         """Size both bulkheads for a worker with this many threads."""
-        self.sources.resize(max(1, threads // 2))
-        self.callbacks.resize(max(1, min(threads // 4 + 1, threads - threads // 2 - 1)))
+        self.sources.limit = max(1, threads // 2)
+        self.callbacks.limit = max(1, min(threads // 4 + 1, threads - threads // 2 - 1))

@@ -13,8 +13,7 @@ from uuid import UUID
 import httpx
 import structlog
 
-from actors.bulkhead import Bulkheads
-from actors.parser_bulkhead import ParserBulkhead
+from actors.bulkhead import Bulkhead, Bulkheads
 from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
@@ -77,7 +76,7 @@ class Context:
     random: Random = field(default_factory=Random)
     parsers: ParserPool = field(default_factory=ParserPool)
     bulkheads: Bulkheads = field(default_factory=Bulkheads)
-    parser_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
+    parser_bulkhead: Bulkhead = field(default_factory=Bulkhead)
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     account: Cached[Exhausted | None] = field(default_factory=lambda: Cached(read_exhausted))
     restored: Cached[Restored | None] = field(default_factory=lambda: Cached(read_restored))

@@ -16,6 +16,7 @@ from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
 
 from domain.errors import OrderRefused
 from domain.job.submission import Submission
+from domain.ratelimit.policy import Route
 from domain.wire.strict_json import parse_json, write_json
 from domain.wire.webhook_003 import MAX_003_FIELD_CHARS, Status003
 
@@ -112,30 +113,45 @@ class DocumentMessage(BaseModel):
 
 @dataclass(frozen=True)
 class ActorSpec:
-    """An actor's queue and payload type."""
+    """Everything that Parsegate needs to know about an actor.
 
+    Attributes:
+        function: ``module:name``, imported only by workers (`actors.registry`). It takes the context, followed by the
+            payload's only field, or by the payload if it has several.
+        priority_delay_ms: how long a prefetched message lets more urgent ones overtake it.
+        rate_limit: the provider route that the actor calls, if any.
+    """
+
+    function: str
     queue: str
     payload: type[BaseModel]
+    priority_delay_ms: int
+    rate_limit: Route | None = None
 
 
 ACTORS: Final[Mapping[str, ActorSpec]] = {
-    "submit_document": ActorSpec("submit", Submission),
-    "fetch_source": ActorSpec("submit", JobMessage),
-    "check_budget": ActorSpec("budget-check", JobMessage),
-    "check_waiting": ActorSpec("budget-check", QueueMessage),
-    "upload_file": ActorSpec("parse", JobMessage),
-    "start_parse": ActorSpec("parse", JobMessage),
-    "search_in_doubt": ActorSpec("parse", JobMessage),
-    "reconcile": ActorSpec("parse", QueueMessage),
-    "ingest_result": ActorSpec("result-ingest", EventMessage),
-    "ingest_003": ActorSpec("result-ingest", Event003Message),
-    "refetch_result": ActorSpec("result-ingest", JobMessage),
-    "refresh_versions": ActorSpec("result-ingest", QueueMessage),
-    "erase_document": ActorSpec("result-ingest", DocumentMessage),
-    "notify": ActorSpec("notify", DeliveryMessage),
+    "submit_document": ActorSpec("actors.steps.submit:submit_document", "submit", Submission, 2000),
+    "fetch_source": ActorSpec("actors.steps.submit:fetch_source", "submit", JobMessage, 2000),
+    "check_budget": ActorSpec("actors.steps.budget_check:check_budget", "budget-check", JobMessage, 1600),
+    "check_waiting": ActorSpec("actors.steps.budget_check:check_waiting", "budget-check", QueueMessage, 1800),
+    "upload_file": ActorSpec("actors.steps.send:upload_file", "parse", JobMessage, 400, Route.UPLOAD),
+    "start_parse": ActorSpec("actors.steps.send:start_parse", "parse", JobMessage, 0, Route.CREATE),
+    "search_in_doubt": ActorSpec("actors.recovery.in_doubt:search_in_doubt", "parse", JobMessage, 800, Route.READ),
+    "reconcile": ActorSpec("actors.recovery.reconcile:reconcile", "parse", QueueMessage, 800, Route.READ),
+    "ingest_result": ActorSpec("actors.results.ingest:ingest_result", "result-ingest", EventMessage, 800, Route.READ),
+    "ingest_003": ActorSpec("actors.results.ingest_003:ingest_003", "result-ingest", Event003Message, 800),
+    "refetch_result": ActorSpec("actors.results.refetch:refetch_result", "result-ingest", JobMessage, 2400, Route.READ),
+    "refresh_versions": ActorSpec(
+        "actors.steps.versions:refresh_versions", "result-ingest", QueueMessage, 800, Route.READ
+    ),
+    "erase_document": ActorSpec(
+        "actors.steps.erase:erase_document", "result-ingest", DocumentMessage, 2400, Route.READ
+    ),
+    "notify": ActorSpec("actors.steps.notify:notify", "notify", DeliveryMessage, 1200),
 }
+"""The actor registry. Actor and queue names are public."""
 _NO_LABELS: Final[Mapping[str, str]] = {}
-QUEUES: Final = ("submit", "budget-check", "parse", "result-ingest", "notify")
+QUEUES: Final = tuple(dict.fromkeys(spec.queue for spec in ACTORS.values()))
 
 
 @dataclass(frozen=True)

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any, Final, Generic, TypeVar
+from functools import cache
+from typing import Any, Generic, TypeVar
 
-from peewee import Field, FieldAlias, ModelCursorWrapper, ModelObjectCursorWrapper, Node, Value
+from peewee import Field, FieldAlias, Function, ModelCursorWrapper, ModelObjectCursorWrapper, Node, Value
 
 from models.db.database import Base, database, is_postgres
 
@@ -49,7 +50,7 @@ class Prepared(Generic[_Row]):
     def _execute(self, values: tuple[object, ...]) -> tuple[_Statement, Any]:
         on_postgres = is_postgres()
         statement = self._statements.get(on_postgres) or self._statements.setdefault(on_postgres, self._prepare())
-        converted = [field.db_value(value) for field, value in zip(self._fields, values, strict=True)]
+        converted = [_parameter(field, value) for field, value in zip(self._fields, values, strict=True)]
         parameters = [converted[part.number] if type(part) is _Placeholder else part for part in statement.parameters]
         return statement, database.obj.run_sql(statement.sql, parameters)
 
@@ -72,6 +73,12 @@ class _Statement:
     sql: str
     parameters: Sequence[Any]
     read: Callable[[Any], Any] | None = None
+
+
+def _parameter(field: Any, value: object) -> Any:
+    converted = field.db_value(value)
+    # On SQLite, Peewee wraps JSON text in json(), which only minifies it.
+    return converted.arguments[0] if type(converted) is Function else converted
 
 
 def _with_constants(sql: str, parameters: Sequence[Any]) -> tuple[str, Sequence[Any]]:
@@ -155,8 +162,7 @@ class PreparedUpdate:
 
     def run(self, changes: Mapping[str, Any], *values: object) -> int:
         """Apply `changes`, keyed by field name, to the rows that match `values`. Return the number of changed rows."""
-        if any(isinstance(self._model._meta.fields[name].db_value(value), Node) for name, value in changes.items()):
-            # On SQLite a JSON value is a function call, so it cannot be a parameter.
+        if any(isinstance(value, Node) for value in changes.values()):  # an SQL expression cannot be a parameter
             return int(self._model.update(**changes).where(self._where(*values)).execute())
         names = tuple(sorted(changes))
         if names not in self._queries:
@@ -184,29 +190,38 @@ def create_once(model: type[_Model], **values: Any) -> _Model | None:
     return row if is_added else None
 
 
-_INSERTS: Final[dict[tuple[type[Base], bool, tuple[str, ...]], Prepared[Any]]] = {}
+def create_many(model: type[Base], rows: Sequence[Mapping[str, Any]]) -> None:
+    """Insert a few rows that have the same keys, in one statement. It is compiled once per number of rows."""
+    if rows:
+        data = [model(**row).__data__ for row in rows]
+        names = tuple(data[0])
+        _insert_query(model, names, len(rows), or_ignore=False).rows(*(row[name] for row in data for name in names))
+
+
+def padded(ids: Sequence[Any]) -> list[Any]:
+    """Pad an IN list to a power of two by repeating its last id, so that a few compiled queries serve every length."""
+    return [*ids, *[ids[-1]] * ((1 << (len(ids) - 1).bit_length()) - len(ids))]
 
 
 def _insert(model: type[_Model], values: Mapping[str, Any], *, or_ignore: bool) -> tuple[_Model, bool]:
     row: Any = model(**values)
-    meta: Any = model._meta
-    data, fields, keys = dict(row.__data__), meta.fields, meta.get_primary_keys()
-    names = tuple(data)
-
-    def build(*placeholders: Any) -> Any:
-        query = model.insert(**dict(zip(names, placeholders, strict=True)))
-        return (query.on_conflict_ignore() if or_ignore else query).returning(*keys).tuples()
-
-    if any(isinstance(fields[name].db_value(value), Node) for name, value in data.items()):
-        # On SQLite a JSON value is a function call, so it cannot be a parameter.
-        added = list(build(*data.values()).execute())
-    else:
-        query = _INSERTS.setdefault((model, or_ignore, names), Prepared(build, *(fields[name] for name in names)))
-        added = query.rows(*data.values())
-    if added and meta.auto_increment:
+    added = _insert_query(model, tuple(row.__data__), 1, or_ignore=or_ignore).rows(*row.__data__.values())
+    if added and row._meta.auto_increment:
         [(row._pk,)] = added
     row._dirty.clear()
     return row, bool(added)
+
+
+@cache
+def _insert_query(model: Any, names: tuple[str, ...], count: int, *, or_ignore: bool) -> Prepared[Any]:
+    fields = [model._meta.fields[name] for name in names]
+
+    def build(*placeholders: Any) -> Any:
+        rows = [placeholders[start : start + len(names)] for start in range(0, len(placeholders), len(names))]
+        query = model.insert_many(rows, fields)
+        return (query.on_conflict_ignore() if or_ignore else query).returning(*model._meta.get_primary_keys()).tuples()
+
+    return Prepared(build, *fields * count)
 
 
 class _Placeholder:

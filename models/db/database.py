@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 from urllib.parse import unquote, urlsplit
 
 from peewee import (
@@ -29,6 +29,8 @@ from models.db.engines import EmbeddedDatabase, ServerDatabase
 
 database: Final = DatabaseProxy()
 """The database that all models use; set by `open_database`."""
+
+_T = TypeVar("_T")
 
 CONNECT_TIMEOUT_S: Final = 5
 IDLE_TRANSACTION_S: Final = 11
@@ -255,11 +257,7 @@ def transaction() -> Iterator[None]:
         with _nested():
             yield
         return
-    with _collecting(), contextlib.ExitStack() as stack:
-        stack.enter_context(reading())
-        writer = getattr(database.obj, "writer", None)
-        if writer is not None:
-            stack.enter_context(writer)
+    with _collecting(), reading(), database.obj.writer, contextlib.ExitStack() as stack:
         _begin(stack)
         _state.is_broken = False
         yield
@@ -277,13 +275,21 @@ def writing() -> Iterator[None]:
     if database.transaction_depth():
         with _nested():
             yield
-        return
-    with contextlib.ExitStack() as stack:
-        stack.enter_context(reading())
-        writer = getattr(database.obj, "writer", None)
-        if writer is not None:
-            stack.enter_context(writer)
-        yield
+    else:
+        with reading(), database.obj.writer:
+            yield
+
+
+def retry_on_reconnect(write: Callable[[], _T]) -> _T:
+    """Run one idempotent statement as in `writing`, and once more if PostgreSQL has dropped the open connection.
+
+    Use it to record the result of a network call, which may have outlasted a restart of the database.
+    """
+    if is_postgres() and not database.is_closed() and not database.transaction_depth():
+        with contextlib.suppress(StoreUnavailable), writing():
+            return write()
+    with writing():
+        return write()
 
 
 @contextlib.contextmanager

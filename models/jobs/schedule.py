@@ -13,7 +13,7 @@ from uuid import UUID
 from peewee import Case, IntegerField, Select, fn
 
 from domain.job.states import AttemptState, JobState
-from models.db.compiled_queries import Prepared, PreparedUpdate
+from models.db.compiled_queries import Prepared, PreparedUpdate, padded
 from models.db.database import database, is_postgres, reading, transaction
 from models.service_tables import Setting
 from models.tables import Attempt, Delivery, Document, Drift, Erasure, Job
@@ -198,14 +198,9 @@ def _release_lease(name: str, now: datetime) -> None:
 def _claim(table: Any, until: datetime, rows: Sequence[tuple[Any]]) -> list[Any]:
     ids = [row[0] for row in rows]
     if ids:
-        keys = _padded(ids)
+        keys = padded(ids)
         _by_keys(table, len(keys)).run({"due_at": until}, *keys)
     return ids
-
-
-def _padded(ids: Sequence[Any]) -> list[Any]:
-    """Pad to a power of two by repeating the last id, so that a few compiled statements serve every length."""
-    return [*ids, *[ids[-1]] * ((1 << (len(ids) - 1).bit_length()) - len(ids))]
 
 
 @cache
@@ -257,7 +252,7 @@ _DUE_ERASURES: Final = _due(Erasure.document)
 def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, str, bool]]:
     if not job_ids:
         return []
-    keys = _padded(job_ids)
+    keys = padded(job_ids)
     found = {job_id: (job_id, state, bool(has_file)) for job_id, state, has_file in _states_of(len(keys)).rows(*keys)}
     return [found[job_id] for job_id in job_ids]
 

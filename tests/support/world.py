@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import random
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -15,32 +15,18 @@ from typing import Any
 import httpx
 
 from actors.context import Context
-from actors.recovery.in_doubt import search_in_doubt
-from actors.recovery.reconcile import reconcile
-from actors.results.ingest import ingest_result
-from actors.results.ingest_003 import ingest_003
-from actors.results.refetch import refetch_result
+from actors.registry import run_actor
 from actors.scheduler.loop import sweep
 from actors.startup import close_context
-from actors.steps.budget_check import check_budget, check_waiting
-from actors.steps.erase import erase_document
-from actors.steps.notify import notify
-from actors.steps.send import start_parse, upload_file
-from actors.steps.submit import fetch_source, submit_document
-from actors.steps.versions import refresh_versions
+from actors.steps.submit import submit_document
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode, read_settings
 from domain.wire.events import EVENT_DATA_TYPES, EventType
 from domain.wire.messages import (
-    ACTORS,
-    DeliveryMessage,
-    DocumentMessage,
     EventMessage,
-    JobMessage,
     Message,
-    QueueMessage,
     validate_message,
 )
 from llamaparse.client import LlamaParseClient
@@ -58,23 +44,6 @@ from tests.support.waiting import looks, until
 
 KEY = "llx-test"
 SECRET_KEY = "0123456789abcdef" * 4
-
-_STEPS: dict[str, Callable[[Context, Any], None]] = {
-    "submit_document": submit_document,
-    "fetch_source": lambda services, said: fetch_source(services, said.job_id),
-    "check_budget": lambda services, said: check_budget(services, said.job_id),
-    "check_waiting": lambda services, said: check_waiting(services),
-    "upload_file": lambda services, said: upload_file(services, said.job_id),
-    "start_parse": lambda services, said: start_parse(services, said.job_id),
-    "reconcile": lambda services, said: reconcile(services),
-    "search_in_doubt": lambda services, said: search_in_doubt(services, said.job_id),
-    "ingest_result": ingest_result,
-    "refetch_result": lambda services, said: refetch_result(services, said.job_id),
-    "refresh_versions": lambda services, said: refresh_versions(services),
-    "ingest_003": ingest_003,
-    "erase_document": lambda services, said: erase_document(services, said.document_id),
-    "notify": lambda services, said: notify(services, said.delivery_id),
-}
 
 
 @dataclass
@@ -101,10 +70,8 @@ class World:
 
     def handle(self, message: Message) -> None:
         """Give a message to its actor's function, the way the broker would."""
-        admitted = validate_message(message.encode(), message.queue_name)
-        payload = ACTORS[admitted.actor_name].payload.model_validate(dict(admitted.kwargs))
-        assert isinstance(payload, Submission | JobMessage | DeliveryMessage | DocumentMessage | QueueMessage)
-        _STEPS[admitted.actor_name](self.services, payload)
+        validated = validate_message(message.encode(), message.queue_name)
+        run_actor(self.services, validated.actor_name, validated.kwargs)
 
     def drain(self) -> None:
         """Handle what is queued, and what that sends, until nothing is left."""
@@ -124,7 +91,7 @@ class World:
 
     def handle_event(self, event: EventMessage) -> None:
         """Give the provider's event to its actor's function."""
-        ingest_result(self.services, event)
+        run_actor(self.services, "ingest_result", event.model_dump())
 
     def submit(self, order: Submission) -> Job:
         """Order a document as a message would, without handling what follows."""

@@ -12,7 +12,8 @@ from dramatiq.brokers.stub import StubBroker
 
 from actors.aging import AgingActor
 from actors.middleware.failures import FailureHandler
-from actors.registry import PRIORITY_DELAY_MS, declare_actors
+from actors.registry import declare_actors
+from domain.wire.messages import ACTORS
 
 STEP_S = 0.125
 STEPS = 20
@@ -58,4 +59,4 @@ def test_an_order_is_overtaken_for_its_time_and_no_longer() -> None:
 def test_every_actor_ages() -> None:
     broker = StubBroker(middleware=[FailureHandler(lambda: None)])
     declare_actors(broker, lambda: pytest.fail("not to be asked"))
-    assert {name for name, actor in broker.actors.items() if isinstance(actor, AgingActor)} == set(PRIORITY_DELAY_MS)
+    assert {name for name, actor in broker.actors.items() if isinstance(actor, AgingActor)} == set(ACTORS)

@@ -17,13 +17,14 @@ from actors.broker import EmbeddedBroker
 from actors.middleware.failures import FailureHandler
 from actors.middleware.limited_client import HeldPermit, LimitedClient, NoPermit, current_permit
 from actors.middleware.rate_limit import SHORT_WAIT_S, RateLimit
-from actors.registry import RATE_LIMITS, declare_actors
+from actors.registry import declare_actors
 from actors.steps.send import UPLOAD_LEASE_S
 from domain.errors import NotFound, ProviderBusy, StoreUnavailable
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.policy import Limits, Route
 from domain.ratelimit.policy import Outcome as Ended
 from domain.settings import Mode, Rate, parse_rates
+from domain.wire.messages import ACTORS
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection
 from models.jobs import records
@@ -77,7 +78,7 @@ def test_every_actor_that_calls_the_provider_is_limited() -> None:
     )
     declare_actors(broker, lambda: pytest.fail("not to be asked"))
     limited = {name: actor.options.get("rate_limit") for name, actor in broker.actors.items()}
-    assert {name: route for name, route in limited.items() if route is not None} == RATE_LIMITS
+    assert limited == {name: spec.rate_limit for name, spec in ACTORS.items()}
 
 
 def test_a_message_that_may_not_go_is_acknowledged_and_its_job_due_at_its_own_slot(world: World) -> None:
