@@ -59,6 +59,8 @@ class Document(Base):
 class Job(Base):
     """One request to parse a document. `due_at` is set in every state that is not final.
 
+    `version` counts the events applied to the job and its attempts (`models.lifecycle`).
+
     `pages` is the number of pages priced, `parsed_pages` the number in the result. `turn` is the job's position in the
     admission queue, and `waits_for` the budget that refused it. `mode` is set if the submission chose one. `work_key`
     is equal for duplicates; `twin_of` is the running duplicate that this job waits for, `reused_from` the job whose
@@ -123,6 +125,7 @@ class Job(Base):
     warnings = JSONField(null=True)
     reader_format = JSONField(null=True)
     reader_finished = BooleanField(default=False)
+    version = BigIntegerField(default=0)
 
 
 class Attempt(Base):

@@ -61,6 +61,9 @@ class AdmissionPass:
     admitted: set[UUID] = field(default_factory=set)
     new_refusals: dict[BudgetKey, Millicredits] = field(default_factory=dict)
     free_soon: dict[BudgetKey, int | None] = field(default_factory=dict)
+    expects_refusals: bool = False
+    is_full: bool = False
+    """The last job admitted used up the capacity for unsent jobs."""
 
     def refuse(self, refusal: Refusal) -> None:
         """Skip all jobs that need more than this budget has left."""

@@ -6,28 +6,35 @@ where it goes first. Smaller jobs that fit are admitted meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from datetime import timedelta
-from typing import Any, Final
+from functools import partial
+from typing import Final, NamedTuple
 from uuid import UUID
 
+from actors.admission import reservations
 from actors.admission.admission_pass import ACCOUNT, REJECTED_BY_POLICY, AdmissionPass, Shortage, budget_keys
 from actors.admission.budget_alerts import report_exhausted
 from actors.admission.page_plans import is_spreadsheet, min_reservation, plan_of
+from actors.admission.reservations import follow_duplicate, reserve_with_headroom
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
-from actors.steps.finish import announce, reject_job
+from actors.steps.finish import announce
 from actors.steps.reuse import completed_work_keys, find_result
+from actors.transitions import apply
 from domain.errors import OrderRefused, ParsegateError
+from domain.job import events
 from domain.job.states import JobState, Provenance
-from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit, format_usd, to_usd
+from domain.money.amounts import Millicredits, format_credits_with_unit, format_usd, to_usd
 from domain.money.budgets import BudgetKey
 from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
 from domain.wire.events import EventType
 from llamaparse.router import Engine
-from models.db.database import reading, savepoint, transaction
+from models.db.database import reading
 from models.jobs import attempts, duplicates, queue, records
+from models.jobs.snapshot import Snapshot, get_snapshot
+from models.lifecycle import NoBudget, Outcome
 from models.money.budgets import find_balances
 from models.money.headroom import free_without_headroom
 from models.money.ledger import Refusal, reserve
@@ -41,85 +48,85 @@ DUPLICATE_WAIT: Final = timedelta(minutes=5)
 """When a job that waits for a duplicate is checked at the latest. It is also woken when the duplicate ends."""
 
 
-class NoRoom(ParsegateError):
-    """Rolls back what was begun for a document that does not fit."""
-
-    def __init__(self, refusal: Refusal) -> None:
-        super().__init__(refusal.key.description)
-        self.refusal = refusal
-
-
 def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPass:
-    """Admit waiting documents in their order, until nobody is left who fits.
+    """Admit waiting jobs in order until none is left that fits.
 
-    Args:
-        newcomer: the job that has just taken its place, if that is all that has changed. Once it is admitted, whoever
-            was held up before still is.
-
-    Raises:
-        StoreUnavailable: our own database can't be used now.
+    `newcomer` is a job that has just been queued, if nothing else has changed. Then the pass ends once it is admitted,
+    because the jobs that were blocked before still are.
     """
     admission_pass = AdmissionPass()
-    while _admit_next(context, admission_pass) is not None:
-        if newcomer in admission_pass.admitted or not queue.has_waiting():
+    while _admit_next(context, admission_pass):
+        is_done = newcomer is not None and (newcomer in admission_pass.admitted or admission_pass.is_full)
+        if is_done or not queue.has_waiting():
             break
     for key, free in admission_pass.new_refusals.items():
         queue.group_by_budget(key, free)
     for refusal in admission_pass.exhausted.values():
-        # Not within the round: who settles takes the same rows in another order.
+        # Outside the admission lock: a settlement locks the same rows in another order.
         report_exhausted(context, refusal)
     return admission_pass
 
 
 def admit_if_waiting(context: Context) -> None:
-    """Admit waiting documents after something became free; quick when nobody waits or too many are on their way."""
-    if queue.has_waiting() and queue.count_unsent() <= MAX_UNSENT // 2:
+    """Run an admission pass after budget was released, unless nothing waits or enough jobs are about to be sent."""
+    if _has_capacity():
         admit_waiting(context)
 
 
 def admit_after(context: Context, job: Job) -> None:
-    """Admit waiting documents if what was done for a job has made way for them; quick where it has not.
-
-    Half of those were sent that may be on their way at once, and somebody waits only for that; or it cost less than was
-    held for it in a budget that somebody waits for.
-    """
-    if not queue.has_waiting() or queue.count_unsent() > MAX_UNSENT // 2:
-        return
-    if queue.has_waiting_for_capacity() or (
-        attempts.billed_below_reservation(job.job_id) and queue.has_waiting_for_budget(budget_keys(job))
+    """Run an admission pass if a job has made room: by being sent, or by costing less than it reserved."""
+    if _has_capacity() and (
+        queue.has_waiting_for_capacity()
+        or (attempts.billed_below_reservation(job.job_id) and queue.has_waiting_for_budget(budget_keys(job)))
     ):
         admit_waiting(context)
 
 
-def admit_free(context: Context, job: Job) -> bool:
-    """Admit a waiting job that costs nothing, past the queue: its order asked for `mock`, or its work is done."""
-    if job.mode != Mode.MOCK and find_result(context, job) is None:
-        return False
-    with queue.admission_lock():
-        # Whoever was faster may have taken it on: from a later state nothing leads back to the queue.
-        job = records.get_job(job.job_id)
-        if job.turn is None or job.state not in records.WAITING:
-            return False
-        if job.mode == Mode.MOCK:
-            _admit(context, job, Provenance.MOCK)
-            return True
-        return _admit_copy(context, job)
+def _has_capacity() -> bool:
+    return queue.has_waiting() and queue.backlog().unsent <= MAX_UNSENT // 2
 
 
-def _admit_next(context: Context, admission_pass: AdmissionPass) -> Job | None:
-    """Admit, hold back or set aside the first in the queue; answers it, or None if the round is over."""
-    with queue.admission_lock():
-        job = _next_in_turn(context, admission_pass)
-        if job is not None:
-            # Whoever has begun the round has nothing to do with it. A database that is away is nobody's failure.
+def admit_job(
+    context: Context,
+    snapshot: Snapshot,
+    provenance: Provenance,
+    *,
+    reused_from: UUID | None = None,
+    pricing: events.Pricing | None = None,
+    abort: bool = False,
+) -> Outcome:
+    """Give a waiting job its attempt, with a reservation if it goes to the provider. For `abort`, see `apply`."""
+    job, event_for = snapshot.job, partial(events.Admitted, provenance, reused_from=reused_from, pricing=pricing)
+    if provenance is Provenance.REAL:
+        # The price may have changed while the job waited, and a pass skips blocked jobs by their estimate.
+        queue.set_estimate(job, min_reservation(context, job))
+        outcome = reserve_with_headroom(context, snapshot, event_for, abort=abort)
+    else:
+        outcome = apply(context, snapshot, event_for(events.Reservation(plan_of(context, job).wanted)))
+    if outcome:
+        context.enqueue("upload_file", job_id=job.job_id)
+    return outcome
+
+
+def _admit_next(context: Context, admission_pass: AdmissionPass) -> bool:
+    """Admit or refuse the first job in the queue that is not blocked. Returns False if there is none."""
+    try:
+        with queue.admission_lock():
+            job = _next_in_turn(context, admission_pass)
+            if job is None:
+                return False
+            # A crash counts against this job, not the one that started the pass. An outage counts against neither.
             with attribute_errors_to(job.job_id), reading():
-                if not _follows_duplicate(context, job):
-                    _admit_or_refuse(context, job, admission_pass)
-    return job
+                snapshot = Snapshot(job) if job.state == JobState.RECEIVED else get_snapshot(job.job_id)
+                if not _follows_duplicate(context, snapshot):
+                    _admit_or_refuse(context, snapshot, admission_pass)
+    except NoBudget:
+        admission_pass.expects_refusals = True
+    return True
 
 
 def _next_in_turn(context: Context, admission_pass: AdmissionPass) -> Job | None:
-    """Who is to be admitted next, past those whom a budget has refused before and has still no room for."""
+    """The next job to admit, skipping those that a budget refused before and still has no room for."""
     if context.route() is Engine.LOCAL:
         return queue.next_waiting(admission_pass.blocked, free=True)
     while heads := queue.queue_heads(admission_pass.blocked):
@@ -128,71 +135,121 @@ def _next_in_turn(context: Context, admission_pass: AdmissionPass) -> Job | None
             if job.job_id in refused:
                 admission_pass.refuse_again(job, refused[job.job_id])
             elif admission_pass.is_blocked(job):
-                break  # there may be others behind it
+                break  # The next query finds the job behind it.
             else:
                 return job
     return None
 
 
 def _still_refused(context: Context, heads: Sequence[Job]) -> dict[UUID, Refusal]:
-    """Those that were deferred in the current window of a budget that has no more room for them than then."""
-    waits = {job.job_id: key for job in heads for key in budget_keys(job) if str(key) == job.waits_for}
-    if not waits:
+    """The jobs that were deferred in the current window of a budget that still has no room for them."""
+    waits_for = {job.job_id: key for job in heads for key in budget_keys(job) if str(key) == job.waits_for}
+    if not waits_for:
         return {}
     now, zone = context.clock(), context.settings.budget_timezone
-    found = {one.key: one for one in find_balances(list(set(waits.values())), now, zone)}
-    refused = {}
-    copied = completed_work_keys(context, heads)  # a copy costs nothing
+    balances = {balance.key: balance for balance in find_balances(list(set(waits_for.values())), now, zone)}
+    copyable, refused = completed_work_keys(context, heads), {}
     for job in heads:
-        one = found.get(waits[job.job_id]) if job.job_id in waits and job.work_key not in copied else None
-        if one is None or one.limit is None or one.remaining is None or job.estimate is None:
+        balance = balances.get(waits_for[job.job_id]) if job.job_id in waits_for else None
+        if balance is None or balance.limit is None or balance.free is None or job.work_key in copyable:
             continue
-        is_as_it_was = job.state == JobState.DEFERRED and job.due_at == one.window.ends_at
-        if is_as_it_was and job.estimate > one.remaining and min_reservation(context, job) == job.estimate:
-            refused[job.job_id] = Refusal(one.key, one.limit, one.remaining, one.window)
+        is_unchanged = job.state == JobState.DEFERRED and job.due_at == balance.window.ends_at
+        if is_unchanged and (job.estimate or 0) > balance.free and min_reservation(context, job) == job.estimate:
+            refused[job.job_id] = Refusal(balance.key, balance.limit, balance.free, balance.window)
     return refused
 
 
-def _admit_or_refuse(context: Context, job: Job, admission_pass: AdmissionPass) -> None:
-    """Admit a job that its turn has come for, or say in `done` who else can't go."""
+def _follows_duplicate(context: Context, snapshot: Snapshot) -> bool:
+    """Let a job copy a duplicate's result, or wait for it. Returns False if the job has to do the work itself."""
+    job = snapshot.job
+    if context.mode_of(job) is Mode.MOCK:
+        return False
+    duplicates = find_duplicates(context, job, lock_leader=True)
+    if duplicates.result_id is not None:
+        admit_job(context, snapshot, Provenance.CACHED, reused_from=duplicates.result_id)
+        queue.record_admitted(job)
+    elif duplicates.leader_id is not None and context.route_of(job) is not Engine.LOCAL:
+        follow_duplicate(context, snapshot, duplicates.leader_id, context.clock() + DUPLICATE_WAIT)
+    else:
+        return False
+    return True
+
+
+def _admit_or_refuse(context: Context, snapshot: Snapshot, admission_pass: AdmissionPass) -> None:
+    job = snapshot.job
     if context.route_of(job) is Engine.LOCAL:
-        _admit(context, job, Provenance.MOCK)
-        _was_admitted(job, admission_pass)
-        return
-    if queue.count_unsent() >= MAX_UNSENT:
+        admit_job(context, snapshot, Provenance.MOCK)
+    elif (unsent := queue.backlog().unsent) >= MAX_UNSENT:
         admission_pass.blocked.paying = True
         queue.clear_waits_for(job)
         return
-    account = context.exhausted()
-    if account is not None:
+    elif (account := context.exhausted()) is not None:
         admission_pass.stop(account)
-        handle_shortage(context, job, Shortage.from_account(account))
+        handle_shortage(context, snapshot, Shortage.from_account(account))
         return
-    try:
-        _admit(context, job, Provenance.REAL)
-        _was_admitted(job, admission_pass)
-    except NoRoom as error:
-        _refused(context, job, admission_pass, error.refusal)
-
-
-def _was_admitted(job: Job, admission_pass: AdmissionPass) -> None:
+    else:
+        # Most jobs fit. Until one does not, a refusal rolls back the whole transaction instead of a savepoint.
+        abort = job.waits_for is None and not admission_pass.expects_refusals
+        if (refusal := admit_job(context, snapshot, Provenance.REAL, abort=abort).refusal) is not None:
+            _refused(context, snapshot, admission_pass, refusal)
+            return
+        admission_pass.is_full = unsent + 1 >= MAX_UNSENT
     queue.record_admitted(job)
     admission_pass.admitted.add(job.job_id)
 
 
-def _refused(context: Context, job: Job, admission_pass: AdmissionPass, refusal: Refusal) -> None:
-    """A budget has no room for a job: others go on who need no more than what is left."""
+def _refused(context: Context, snapshot: Snapshot, admission_pass: AdmissionPass, refusal: Refusal) -> None:
+    job = snapshot.job
     if (job.estimate or 0) > refusal.limit:
         admission_pass.skip_oversized(refusal)
         admission_pass.new_refusals[refusal.key] = refusal.limit
-        refuse_oversized(context, job, refusal)
+        refuse_oversized(context, snapshot, refusal)
         return
     admission_pass.exhausted[refusal.key] = refusal
-    if wait_for_headroom(context, job, admission_pass) or handle_shortage(
-        context, job, Shortage.from_refusal(job, refusal)
-    ):
+    shortage = Shortage.from_refusal(job, refusal)
+    if wait_for_headroom(context, job, admission_pass) or handle_shortage(context, snapshot, shortage):
         admission_pass.refuse(refusal)
         admission_pass.new_refusals[refusal.key] = refusal.free
+
+
+def handle_shortage(context: Context, snapshot: Snapshot | Job, shortage: Shortage) -> bool:
+    """Do what `PARSEGATE_ON_BUDGET_EXHAUSTED` says with a waiting job. Returns True if the job keeps waiting."""
+    snapshot = snapshot if isinstance(snapshot, Snapshot) else get_snapshot(snapshot.job_id)
+    is_new = snapshot.job.state != JobState.DEFERRED
+    if is_new and may_fall_back(context, snapshot.job):
+        admit_job(context, snapshot, Provenance.MOCK)
+    elif is_new and context.settings.on_budget_exhausted is OnExhausted.REJECT:
+        error = OrderRefused(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
+        apply(context, snapshot, events.Rejected(error))
+    else:
+        reservations.defer(context, snapshot, shortage)
+        return True
+    return False
+
+
+def refuse_oversized(context: Context, snapshot: Snapshot | Job, refusal: Refusal) -> None:
+    """Reject a job whose estimate exceeds a budget's whole limit, unless the local parser may take it.
+
+    A job that is deferred, or lacks room only for the page above its estimate, waits for a higher limit.
+    """
+    snapshot = snapshot if isinstance(snapshot, Snapshot) else get_snapshot(snapshot.job_id)
+    job, plan = snapshot.job, plan_of(context, snapshot.job)
+    if job.state == JobState.RECEIVED and not may_fall_back(context, job) and plan.estimate > refusal.limit:
+        apply(context, snapshot, events.Rejected(over_a_whole_window(context, plan, refusal.key, refusal.limit)))
+    else:
+        handle_shortage(context, snapshot, Shortage.from_refusal(job, refusal))
+
+
+def admit_free(context: Context, job: Job) -> bool:
+    """Admit a queued job out of turn if it costs nothing: its submission chose `mock`, or its result exists."""
+    if job.mode != Mode.MOCK and find_duplicates(context, job).result_id is None:
+        return False
+    with queue.admission_lock():
+        snapshot = get_snapshot(job.job_id)
+        if job.mode == Mode.MOCK:
+            return bool(admit_job(context, snapshot, Provenance.MOCK))
+        source_id = None if context.mode_of(job) is Mode.MOCK else find_duplicates(context, job).result_id
+        return bool(source_id and admit_job(context, snapshot, Provenance.CACHED, reused_from=source_id))
 
 
 def wait_for_headroom(context: Context, job: Job, admission_pass: AdmissionPass) -> bool:
@@ -217,29 +274,16 @@ def wait_for_headroom(context: Context, job: Job, admission_pass: AdmissionPass)
     return True
 
 
-def refuse_oversized(context: Context, job: Job, refusal: Refusal) -> None:
-    """Reject a job whose estimate exceeds a budget's whole limit, unless the local parser may stand in for it.
-
-    One that is deferred, or lacks room only for the page above its estimate, waits for a higher limit.
-    """
-    plan = plan_of(context, job)
-    if job.state == JobState.RECEIVED and not may_fall_back(context, job) and plan.estimate > refusal.limit:
-        with transaction():
-            reject_job(context, job, over_a_whole_window(context, plan, refusal.key, refusal.limit))
-    else:
-        handle_shortage(context, job, Shortage.from_refusal(job, refusal))
-
-
 def may_fall_back(context: Context, job: Job) -> bool:
     """True if the local parser takes a job that no budget has room for."""
     return context.settings.on_budget_exhausted is OnExhausted.MOCK and job.mode != Mode.REAL
 
 
 def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit: int) -> OrderRefused:
-    """What can never be reserved, however long it waits."""
+    """The error for a job whose estimate exceeds a budget's whole limit."""
     price = context.settings.prices_at(context.clock()).usd_per_credit
     needed, whole = (
-        f"{format_credits_with_unit(one)} ({format_usd(to_usd(one, price))})" for one in (plan.estimate, limit)
+        f"{format_credits_with_unit(amount)} ({format_usd(to_usd(amount, price))})" for amount in (plan.estimate, limit)
     )
     cost, smaller = f"up to {needed}", "request fewer pages"
     if plan.floor:
@@ -253,113 +297,12 @@ def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit:
     )
 
 
-def _follows_duplicate(context: Context, job: Job) -> bool:
-    """True if a waiting job need not pay: it was admitted to a copy, or waits for another that does the same work.
+class NoRoom(ParsegateError):
+    """Rolls back what was begun for a document that does not fit."""
 
-    First who does it is asked for, and then what was done: so none who ends in between is missed.
-    """
-    if not context.settings.reuse_seconds or context.mode_of(job) is Mode.MOCK:
-        return False
-    now = context.clock()
-    leader_id = duplicates.find_leader(job, now - timedelta(seconds=context.settings.stuck_after_seconds))
-    if _admit_copy(context, job):
-        queue.record_admitted(job)
-        return True
-    if leader_id is None or context.route_of(job) is Engine.LOCAL:
-        return False
-    duplicates.wait_for_duplicate(job, leader_id, now + DUPLICATE_WAIT)
-    return True
-
-
-def _admit_copy(context: Context, job: Job) -> bool:
-    """Admit a job to a copy of a result that is there; False if there is none."""
-    source = None if context.mode_of(job) is Mode.MOCK else find_result(context, job)
-    if source is None:
-        return False
-    _admit(context, job, Provenance.CACHED, reused_from=source.job_id)
-    return True
-
-
-def handle_shortage(context: Context, job: Job, shortage: Shortage) -> bool:
-    """There is no money for a waiting job: defer it, or do what `PARSEGATE_ON_BUDGET_EXHAUSTED` says.
-
-    Returns:
-        Whether it waits on, and others behind it.
-    """
-    with transaction():
-        if job.state != JobState.DEFERRED and may_fall_back(context, job):
-            _admit(context, job, Provenance.MOCK)
-        elif job.state == JobState.DEFERRED or context.settings.on_budget_exhausted is not OnExhausted.REJECT:
-            defer(context, job, shortage)
-            return True
-        else:
-            message = f"{shortage.message} {REJECTED_BY_POLICY}"
-            reject_job(context, job, OrderRefused(message, reason="budget_exhausted"))
-        return False
-
-
-def _admit(context: Context, job: Job, provenance: Provenance, **changes: Any) -> None:
-    """Take a job, and if it goes to the provider reserve its estimate and as much headroom as there is room for.
-
-    Raises:
-        NoRoom: a budget refused; nothing was changed but the estimate, to the price of the day.
-    """
-    plan = plan_of(context, job)
-    if provenance is not Provenance.REAL:
-        _open(context, job, provenance, ZERO, pages=plan.wanted, **changes)
-        return
-    if plan.amount(plan.minimum) != job.estimate:
-        # Who is refused for good is left out by its estimate (`Blocked.room`).
-        queue.set_estimate(job, plan.amount(plan.minimum))
-    with_headroom(plan, lambda pages, amount: _open(context, job, provenance, amount, pages=pages, estimate=amount))
-
-
-def with_headroom(plan: PagePlan, reserve_pages: Callable[[int, Millicredits], None]) -> None:
-    """Call `reserve_pages` with the highest page limit of a plan that every budget has room for, and its price.
-
-    Args:
-        reserve_pages: raises `NoRoom` after rolling back what it began.
-
-    Raises:
-        NoRoom: not even the lowest limit fits.
-    """
-    pages = plan.wanted
-    while True:
-        try:
-            return reserve_pages(pages, plan.amount(pages))
-        except NoRoom as error:
-            fitting = plan.limit_within(error.refusal.free)
-            if fitting is None or pages == plan.minimum:
-                raise
-            pages = min(fitting, pages - 1)
-
-
-def _open(context: Context, job: Job, provenance: Provenance, amount: Millicredits, **changes: Any) -> None:
-    pays, now, pages = provenance is Provenance.REAL, context.clock(), changes["pages"]
-    with savepoint():
-        moved = records.step(
-            job.job_id,
-            JobState(job.state),
-            JobState.RESERVED,
-            who="admission",
-            why=f"{format_credits_with_unit(amount)} reserved" if pays else _WHY_FREE[provenance],
-            now=now,
-            due_at=now + LEASE,
-            message=None,
-            **changes,
-        )
-        attempt = moved and attempts.open_attempt(
-            job,
-            provenance=provenance,
-            estimate=amount,
-            now=now,
-            page_price=page_price(job, amount, pages) if pays else None,
-        )
-        if not attempt:
-            return
-        if pays:
-            reserve_estimate(context, attempt, job, pages)
-        context.enqueue("upload_file", job_id=job.job_id)
+    def __init__(self, refusal: Refusal) -> None:
+        super().__init__(refusal.key.description)
+        self.refusal = refusal
 
 
 def price_now(context: Context, job: Job) -> Millicredits:
@@ -373,12 +316,6 @@ def page_price(job: Job, amount: Millicredits, pages: int | None = None) -> Mill
     None for a spreadsheet: it is not billed by the page, so its bill is only compared with its reservation.
     """
     return None if is_spreadsheet(job) else Millicredits(amount // (pages or job.pages or 1))
-
-
-_WHY_FREE: Final = {
-    Provenance.MOCK: "local parser, no charge",
-    Provenance.CACHED: "reusing an existing result, no charge",
-}
 
 
 def reserve_estimate(context: Context, attempt: Attempt, job: Job, pages: int | None = None) -> None:
@@ -430,3 +367,18 @@ def defer(context: Context, job: Job, shortage: Shortage) -> None:
     )
     if moved:
         announce(context, records.get_job(job.job_id), EventType.DEFERRED)
+
+
+class Duplicates(NamedTuple):
+    """The jobs that have done, or are doing, the same work."""
+
+    result_id: UUID | None
+    leader_id: UUID | None
+
+
+def find_duplicates(context: Context, job: Job, *, lock_leader: bool = True) -> Duplicates:
+    """Find a job's duplicates."""
+    since = context.after(-context.settings.stuck_after_seconds)
+    leader_id = duplicates.find_leader(job, since) if lock_leader and context.settings.reuse_seconds else None
+    source = find_result(context, job)
+    return Duplicates(None if source is None else source.job_id, leader_id)

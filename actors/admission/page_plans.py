@@ -5,6 +5,7 @@ from __future__ import annotations
 from actors.context import Context
 from domain.errors import OrderRefused
 from domain.job.documents import PageCount
+from domain.job.events import Reservation
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, replan_pages
 from models.tables import Job
@@ -28,3 +29,9 @@ def min_reservation(context: Context, job: Job) -> Millicredits:
 def is_spreadsheet(job: Job) -> bool:
     """True if a job is priced by sheets and cells."""
     return job.page_count is not None and PageCount(**job.page_count).sheets > 0
+
+
+def reservation_for(job: Job, plan: PagePlan, pages: int) -> Reservation:
+    """The reservation for a page limit. A spreadsheet is not billed by the page, so it has no page price."""
+    amount = plan.amount(pages)
+    return Reservation(pages, amount, None if is_spreadsheet(job) else Millicredits(amount // pages))

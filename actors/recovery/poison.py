@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from types import TracebackType
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, Final
 from uuid import UUID
 
 from actors.context import Context, log
-from actors.steps.finish import fail_job
 from actors.steps.notify import MAX_WAIT_S
+from actors.transitions import apply
 from domain.errors import NotFound, ParsegateError, Permanent
+from domain.job import events
 from domain.job.states import AttemptState
 from models.jobs import attempts, records
-from models.jobs.poison import Counted, count_failure
+from models.jobs.snapshot import Snapshot, locked
 from models.money import drifts
 from models.outbox import deliveries
 from models.storage import erasures
@@ -31,20 +32,15 @@ class JobCrash(Exception):
         self.job_id, self.cause = job_id, cause
 
 
-class attribute_errors_to:  # noqa: N801 - read as a statement: `with about(job_id):`
+@contextmanager
+def attribute_errors_to(job_id: UUID) -> Iterator[None]:
     """Re-raise unexpected exceptions as `JobCrash`, so that they count against this job."""
-
-    def __init__(self, job_id: UUID) -> None:
-        self._job_id = job_id
-
-    def __enter__(self) -> None:
-        pass
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        if isinstance(error, Exception) and not isinstance(error, ParsegateError):
-            raise JobCrash(self._job_id, error) from error
+    try:
+        yield
+    except ParsegateError:
+        raise
+    except Exception as error:
+        raise JobCrash(job_id, error) from error
 
 
 def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseException) -> None:
@@ -61,39 +57,38 @@ def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseExcepti
     elif "job_id" in kwargs:
         job_id = UUID(str(kwargs["job_id"]))
         try:
-            with records.lock_job(job_id):
+            with locked(job_id) as snapshot:
                 # Only the type: the text may contain paths and values, and tenants can read the history.
-                counted = count_failure(job_id, type(error).__name__, now=context.clock())
-                if counted is None:
-                    _postpone_settlement(context, job_id)
+                if crashed := apply(context, snapshot, events.Crashed(type(error).__name__)):
+                    _retry_or_fail(context, crashed.snapshot, type(error).__name__)
                 else:
-                    _retry_or_fail(context, counted, type(error).__name__)
+                    _postpone_settlement(context, snapshot)
         except NotFound:
             log.warning("unexpected error for an unknown job", job_id=str(job_id), error=description)
     elif set(kwargs) == {"document_id"}:  # A submission has a document_id too, among other arguments.
         _erasure_failed(context, UUID(str(kwargs["document_id"])), description)
 
 
-def _retry_or_fail(context: Context, counted: Counted, kind: str) -> None:
-    job, attempt, times = counted.job, counted.attempt, counted.failures
-    if counted.is_paid or times < MAX_FAILURES:
+def _retry_or_fail(context: Context, snapshot: Snapshot, kind: str) -> None:
+    # Crashes count over the job's whole life. Otherwise a bug that returns after every step would never end it.
+    job, times = snapshot.job, records.count_crashes(snapshot.job.job_id)
+    may_be_billed = snapshot.attempt is not None and snapshot.attempt.state != AttemptState.OPEN
+    if may_be_billed or times < MAX_FAILURES:
         due_at = context.retry_at(times - 1, first_s=FIRST_WAIT_S, max_s=MAX_BACKOFF_S)
         records.postpone(job, due_at, message=f"Internal error ({kind}), will retry. Failures: {times}.", counts=False)
         if times >= MAX_FAILURES:
             log.error("possibly billed job keeps failing", job_id=str(job.job_id), failures=times, error=kind)
         return
     why = f"The job failed {times} times with an internal error ({kind}). Search the worker logs for the job id."
-    if attempt is not None:
-        attempts.never_made(attempt, AttemptState.OPEN, why=why, now=context.clock())
-    fail_job(context, job, Permanent(why, reason="internal_error"), who="parsegate")
+    apply(context, snapshot, events.Failed(Permanent(why, reason="internal_error"), "parsegate"))
 
 
-def _postpone_settlement(context: Context, job_id: UUID) -> None:
+def _postpone_settlement(context: Context, snapshot: Snapshot) -> None:
     """Back off the cost queries of a job that has ended."""
-    for attempt in attempts.ended_unsettled(job_id):
+    for attempt in snapshot.unsettled:
         due_at = context.retry_at(attempt.tries, first_s=FIRST_WAIT_S, max_s=MAX_BACKOFF_S)
         attempts.set_attempt(attempt, due_at=due_at, tries=attempt.tries + 1)
-    for drift in drifts.find_pending_rechecks(job_id):
+    for drift in drifts.find_pending_rechecks(snapshot.job.job_id):
         drifts.schedule_recheck(drift, now=context.clock(), answered=True)
 
 

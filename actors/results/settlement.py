@@ -10,6 +10,7 @@ from uuid import UUID
 
 from actors.context import Context, log
 from domain.errors import FAILURES_BEFORE_PARSING, CallRefused, Misconfigured, ProviderBusy, Transient
+from domain.job.events import Cost, CostPending
 from domain.job.states import AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.pricing import has_mixed_prices
@@ -165,3 +166,25 @@ def provider_for(context: Context, attempt: Attempt) -> LlamaParseClient | None:
     """The configured provider, if the attempt was sent to it."""
     provider = context.provider
     return provider if provider is not None and provider.base_url == attempt.base_url else None
+
+
+def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPending:
+    """What to settle an ended attempt at, or when to ask again if its cost is not known yet."""
+    now, bill = context.clock(), with_cache_hit(attempt, bill)
+    since = attempt.submitted_at or attempt.created_at
+    prices = context.settings.prices_at(since)
+    settled = decide_settlement(
+        bill,
+        reserved=Millicredits(attempt.estimate),
+        page_price=None if attempt.page_price is None else Millicredits(attempt.page_price),
+        overdue=now >= since + timedelta(seconds=context.settings.usage_wait_seconds),
+        tier_prices=[
+            amount + surcharge for amount in prices.tiers.values() for surcharge in (0, prices.high_confidence)
+        ],
+    )
+    if settled is None:
+        return CostPending(context.retry_at(attempt.tries, first_s=1.0))
+    why = f"assumed: {settled.drift}" if settled.assumed and settled.drift else "billed by the provider"
+    if bill.cached and bill.reported == ZERO:
+        why = "cached result"
+    return Cost(settled.amount, why, settled.assumed, settled.drift, bill.reported)

@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from typing import Final
 
 from actors.context import LEASE, Context, log
-from actors.results.settlement import settle_or_wait
-from actors.results.staging import StagedResult, stage_result
+from actors.results.settlement import cost_of
+from actors.results.staging import stage_result
 from actors.results.truncation import is_truncated
 from actors.steps.notify import notify_after_commit
+from actors.transitions import apply
 from domain.errors import ParsegateError
+from domain.job import events
 from domain.job.documents import ParsedDocument
-from domain.job.states import AttemptState, JobState, Provenance
+from domain.job.states import JobState, Provenance
 from domain.job.submission import parsed_path
 from domain.money.settlement import Bill
 from domain.wire.events import EventType
-from models.db.compiled_queries import create
 from models.db.database import transaction
-from models.jobs import attempts, records
+from models.jobs import records
+from models.jobs.snapshot import Snapshot, get_snapshot, locked
+from models.lifecycle import Outcome
 from models.outbox import job_events, job_webhooks
-from models.tables import Attempt, Job, Result
+from models.tables import Attempt, Job
+
+_AWAITING_RESULT: Final = frozenset({JobState.PARSING, JobState.INGESTING})
 
 
 def fail_job(context: Context, job: Job, error: ParsegateError, *, who: str) -> None:
@@ -52,7 +57,7 @@ def reject_job(context: Context, job: Job, error: ParsegateError) -> None:
 
 def complete_job(
     context: Context,
-    job: Job,
+    target: Snapshot | Job,
     attempt: Attempt,
     parsed: ParsedDocument,
     *,
@@ -60,17 +65,39 @@ def complete_job(
     bill: Bill,
     is_paged: bool = True,
     webhook_event: str | None = None,
-) -> None:
-    """Store a result and end its job, which is in `parsing` or `ingesting`, as completed.
+    why: str | None = None,
+) -> Outcome:
+    """Store an attempt's result and complete its job. If the job has ended meanwhile, only the cost is recorded.
 
-    Args:
-        bill: what the provider said of the cost; if it has not told, the attempt stays due until it does.
-        is_paged: False for a result that came as one piece, however many pages it has.
-        told_by: the provider's event that told of it, for the job's history.
+    `is_paged` is False for a result that came in one piece, however many pages it has. The history gets `why`, or else
+    the id of the `webhook_event` that reported the result.
     """
-    truncated = is_paged and is_truncated(job, len(parsed.pages))
-    with stage_result(context.store, job, parsed, provenance, truncated=truncated, is_paged=is_paged) as staged:
-        _end(context, job, attempt, staged, provenance, bill, is_paged, webhook_event)
+    job, pages = target.job if isinstance(target, Snapshot) else target, len(parsed.pages)
+    how = "found by polling" if webhook_event is None else f"reported by webhook {webhook_event}"
+    why = why or f"provider job {attempt.provider_job_id} completed, {how}"
+    truncated, cost = is_paged and is_truncated(job, pages), cost_of(context, attempt, bill)
+    path = parsed_path(job.document.user_id, job.document_id)
+    with (
+        stage_result(context.store, job, parsed, provenance, truncated=truncated, is_paged=is_paged) as staged,
+        locked(target if isinstance(target, Snapshot) else job.job_id) as snapshot,
+    ):
+        job_columns = {
+            "provenance": provenance,
+            "truncated": truncated,
+            "failed_pages": [page.page_number for page in parsed.failed_pages],
+            "parsed_path": path,
+            "parsed_sha256": staged.markdown.sha256,
+            "parsed_pages": pages if is_paged else None,
+            **staged.archive_columns,
+        }
+        # Only the first worker moves its files into place: another's would not be those that the job describes.
+        # It does so before the transition, which locks budget rows that every job needs.
+        completes = snapshot.is_active(attempt.attempt_id) and snapshot.job.state in _AWAITING_RESULT
+        result = {"provenance": provenance, **staged.move_into_place(job.document, path)} if completes else {}
+        outcome = apply(context, snapshot, events.ResultStored(attempt.attempt_id, why, cost, job_columns, result))
+    if completes:
+        log.info("job completed", job_id=str(job.job_id), provenance=provenance.value, pages=pages)
+    return outcome
 
 
 def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
@@ -90,67 +117,18 @@ def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
                 Job.update(**staged.archive_columns).where(Job.job_id == job.job_id).execute()
 
 
-def _begin_ingest(job: Job, attempt: Attempt, webhook_event: str | None, now: datetime) -> None:
-    how = "found by polling" if webhook_event is None else f"reported by webhook {webhook_event}"
-    why = f"provider job {attempt.provider_job_id} completed, {how}"
-    records.step(job.job_id, JobState.PARSING, JobState.INGESTING, who="ingest_result", why=why, now=now, due_at=now)
-
-
-def _end(
-    context: Context,
-    job: Job,
-    attempt: Attempt,
-    staged: StagedResult,
-    provenance: Provenance,
-    bill: Bill,
-    is_paged: bool,
-    webhook_event: str | None,
-) -> None:
-    """Only the first worker puts its files in place; another one's would not be those that the job describes."""
-    now, document, pages = context.clock(), job.document, len(staged.parsed.pages)
-    markdown_path = parsed_path(document.user_id, document.document_id)
-    with records.lock_job(job.job_id) as owned:
-        closed = attempts.step_attempt(
-            attempt, AttemptState(attempt.state), AttemptState.COMPLETED, why="result stored", now=now
-        )
-        if closed and owned.state == JobState.PARSING:
-            _begin_ingest(job, attempt, webhook_event, now)
-        moved = closed and records.step(
-            job.job_id,
-            JobState.INGESTING,
-            JobState.COMPLETED,
-            who="ingest_result",
-            why="result stored",
-            now=now,
-            due_at=None,
-            provenance=provenance,
-            truncated=staged.truncated,
-            failed_pages=[page.page_number for page in staged.parsed.failed_pages],
-            parsed_path=markdown_path,
-            parsed_sha256=staged.markdown.sha256,
-            parsed_pages=pages if is_paged else None,
-            message=None,
-            **staged.archive_columns,
-        )
-        if moved:
-            row = staged.move_into_place(document, markdown_path)
-            create(Result, job=job.job_id, attempt=attempt.attempt_id, provenance=provenance, created_at=now, **row)
-        if closed:
-            # After the files, which may take long: everybody needs the budget's row.
-            settle_or_wait(context, attempt, bill)
-        if not moved:
-            return
-        announce(context, records.get_job(job.job_id), EventType.PARSED)
-    log.info("job completed", job_id=str(job.job_id), provenance=provenance.value, pages=pages)
-
-
 def announce(context: Context, job: Job, event_type: EventType) -> None:
     """Make the event about a job due for each of its receivers. Call it in the transaction that makes it true."""
     now = context.clock()
-    made = job_events.announce(
-        job, event_type, instance=context.instance, exchange=context.emit is not None, now=now, due_at=now + LEASE
+    made = job_events.add_event(
+        get_snapshot(job.job_id),
+        event_type,
+        instance=context.instance,
+        exchange=context.emit is not None,
+        now=now,
+        due_at=now + LEASE,
     )
-    for delivery_id in made:
+    for delivery_id in [*made, *job_webhooks.add_state_event(job, now, due_at=now + LEASE)]:
         notify_after_commit(context, delivery_id)
 
 

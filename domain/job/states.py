@@ -26,6 +26,8 @@ class JobState(StrEnum):
 
 
 FINAL = frozenset({JobState.COMPLETED, JobState.FAILED, JobState.REJECTED, JobState.CANCELLED})
+WAITING = frozenset({JobState.RECEIVED, JobState.DEFERRED})
+"""States in which a job may be in the admission queue."""
 
 _S = JobState
 _ENDS = frozenset({_S.FAILED, _S.CANCELLED})
@@ -77,9 +79,19 @@ class AttemptState(StrEnum):
     NEVER_MADE = "never_made"
 
 
-ATTEMPT_FINAL = frozenset(
-    {AttemptState.COMPLETED, AttemptState.FAILED, AttemptState.CANCELLED, AttemptState.NEVER_MADE}
-)
+_A = AttemptState
+
+ATTEMPT_TRANSITIONS: dict[AttemptState, frozenset[AttemptState]] = {
+    _A.OPEN: frozenset({_A.SUBMITTING, _A.COMPLETED, _A.FAILED, _A.NEVER_MADE}),
+    _A.SUBMITTING: frozenset({_A.SENT, _A.IN_DOUBT, _A.OPEN, _A.NEVER_MADE}),
+    _A.IN_DOUBT: frozenset({_A.SENT, _A.CANCELLED, _A.NEVER_MADE}),
+    _A.SENT: frozenset({_A.COMPLETED, _A.FAILED, _A.CANCELLED}),
+    _A.COMPLETED: frozenset(),
+    _A.FAILED: frozenset(),
+    _A.CANCELLED: frozenset(),
+    _A.NEVER_MADE: frozenset(),
+}
+ATTEMPT_FINAL = frozenset(state for state, following in ATTEMPT_TRANSITIONS.items() if not following)
 """A closed attempt never reopens; a retry is a new attempt."""
 
 

@@ -126,7 +126,9 @@ _UNSETTLED: Final = PreparedUpdate(
     Attempt.attempt_id,
 )
 _ADD_COST: Final[Prepared[Any]] = Prepared(
-    lambda billed, job_id: Job.update(cost=Job.cost + billed).where(Job.job_id == job_id), Job.cost, Job.job_id
+    lambda billed, job_id: Job.update(cost=Job.cost + billed, version=Job.version + 1).where(Job.job_id == job_id),
+    Job.cost,
+    Job.job_id,
 )
 
 
@@ -238,6 +240,7 @@ def set_attempt(attempt: Attempt, **changes: Any) -> None:
     """Set columns of an attempt that has not been settled."""
     with writing():
         _UNSETTLED.run(changes, attempt.attempt_id)
+    attempt.__data__.update({name: value for name, value in changes.items() if name != "asked_in_vain"})
 
 
 def record_upload(attempt: Attempt, **columns: Any) -> bool:
@@ -247,6 +250,7 @@ def record_upload(attempt: Attempt, **columns: Any) -> bool:
     """
     # What was sent names the file and the provider that it was sent with, and goes on doing so.
     with transaction():
+        records.bump_version(attempt.job_id)
         if _IN_STATE.run(columns, attempt.attempt_id, AttemptState.OPEN):
             return True
         _IN_STATE.run(columns, attempt.attempt_id, AttemptState.NEVER_MADE)

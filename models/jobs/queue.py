@@ -11,17 +11,16 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from peewee import SQL, Value, fn
+from peewee import SQL, Select, Value, fn
 
-from domain.job.states import AttemptState, JobState, Provenance
+from domain.job.states import WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, Period, Scope
 from models.db.compiled_queries import Prepared, PreparedUpdate
-from models.db.database import database, is_postgres, reading, transaction
-from models.jobs.records import WAITING
+from models.db.database import database, is_postgres, reading, transaction, writing
 from models.tables import ALL_TENANTS, Attempt, Document, Job, TenantTurn
 
 _LOCK: Final = 0x61646D69
@@ -77,7 +76,7 @@ def enqueue(
             "estimate": estimate,
             "work_key": work_key,
             "twin_of": None,
-            "turn": _next_turn(job),
+            "turn": take_turn(job),
             "due_at": due_at,
         }
         moved = _WITHOUT_TURN.run(changes, job.job_id)
@@ -90,9 +89,10 @@ _WITHOUT_TURN: Final = PreparedUpdate(
 
 
 def set_estimate(job: Job, estimate: Millicredits) -> None:
-    """The price has changed while a job waited. Call it in the admission step."""
-    Job.update(estimate=estimate).where(Job.job_id == job.job_id).execute()
-    job.estimate = estimate
+    """Update a waiting job's estimate if its price has changed. Call it in a transaction."""
+    if estimate != job.estimate:
+        Job.update(estimate=estimate).where(Job.job_id == job.job_id, Job.turn.is_null(False)).execute()
+        job.estimate = estimate
 
 
 def set_page_limit(job: Job, pages: int) -> None:
@@ -102,17 +102,28 @@ def set_page_limit(job: Job, pages: int) -> None:
 
 def requeue(job: Job, **changes: Any) -> None:
     """Put a job that had been admitted before at the front of its priority. Call it in its transaction."""
-    Job.update(turn=_admitted_turn(job.priority), **changes).where(Job.job_id == job.job_id).execute()
+    Job.update(turn=front_turn(job), **changes).where(Job.job_id == job.job_id).execute()
 
 
-def _admitted_turn(priority: int) -> int:
-    admitted = _TURN.first(priority, ALL_TENANTS)
+def front_turn(job: Job) -> int:
+    """The position at the front of a job's priority."""
+    with reading():
+        admitted = _TURN.first(job.priority, ALL_TENANTS)
     return int(admitted.turn) if admitted is not None else 1
 
 
-def _next_turn(job: Job) -> int:
-    [(turn,)] = _NEXT_TURN.rows(job.priority, job.tenant, _admitted_turn(job.priority))
+def take_turn(job: Job) -> int:
+    """The position behind the other waiting jobs of a job's tenant."""
+    with writing():
+        [(turn,)] = _NEXT_TURN.rows(job.priority, job.tenant, front_turn(job))
     return int(turn)
+
+
+def level_turns(priority: int) -> None:
+    """Give all tenants an equal start when the queue is empty. Jobs that skip the queue do not advance its front."""
+    with writing():
+        if (last := _LAST_TURN.rows(priority)[0][0]) is not None:
+            _REACHED.run(priority, ALL_TENANTS, last)
 
 
 def _take_turn(priority: Any, tenant: Any, least: Any) -> Any:
@@ -129,6 +140,10 @@ _NEXT_TURN: Final[Prepared[tuple[int]]] = Prepared(_take_turn, *_PLACE, TenantTu
 _TURN: Final[Prepared[TenantTurn]] = Prepared(
     lambda priority, tenant: TenantTurn.select().where(TenantTurn.priority == priority, TenantTurn.tenant == tenant),
     *_PLACE,
+)
+_LAST_TURN: Final[Prepared[tuple[int | None]]] = Prepared(
+    lambda priority: TenantTurn.select(fn.MAX(TenantTurn.turn)).where(TenantTurn.priority == priority).tuples(),
+    TenantTurn.priority,
 )
 _REACHED: Final[Prepared[Any]] = Prepared(
     lambda priority, tenant, turn: TenantTurn.insert(priority=priority, tenant=tenant, turn=turn).on_conflict(
@@ -274,18 +289,6 @@ def _waiting() -> Any:
 
 
 _NEXT: Final[Prepared[Job]] = Prepared(_waiting)
-_ADMITTED: Final[Prepared[Any]] = Prepared(
-    # An attempt that has failed does not count: the provider may never accept it, while it accepts others.
-    lambda: (
-        Attempt.select(fn.COUNT(Attempt.attempt_id))
-        .where(Attempt.state == AttemptState.OPEN, Attempt.provenance == Provenance.REAL, Attempt.tries == 0)
-        .tuples()
-    )
-)
-_FIRST_WAITING: Final[Prepared[Any]] = Prepared(
-    # Without ORDER BY, PostgreSQL scans finished jobs until it finds a waiting one.
-    lambda: Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
-)
 _FIRST_UNREFUSED: Final[Prepared[Any]] = Prepared(
     lambda: (
         Job.select(Job.job_id)
@@ -294,6 +297,36 @@ _FIRST_UNREFUSED: Final[Prepared[Any]] = Prepared(
         .limit(1)
     )
 )
+
+
+def _first_waiting() -> Any:
+    # Without ORDER BY, PostgreSQL scans finished jobs until it finds a waiting one.
+    return Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
+
+
+def _backlog() -> Any:
+    # An attempt that has failed does not count: the provider may never accept it, while it accepts others.
+    is_unsent = (Attempt.state == AttemptState.OPEN) & (Attempt.provenance == Provenance.REAL) & (Attempt.tries == 0)
+    unsent = Attempt.select(fn.COUNT(Attempt.attempt_id)).where(is_unsent)
+    return Select(columns=[_first_waiting(), unsent]).bind(database).tuples()
+
+
+_FIRST_WAITING: Final[Prepared[Any]] = Prepared(lambda: _first_waiting().tuples())
+_BACKLOG: Final[Prepared[tuple[Any, int]]] = Prepared(_backlog)
+
+
+class Backlog(NamedTuple):
+    """Whether any job is in the queue, and how many billable attempts are admitted and not yet sent."""
+
+    has_waiting: bool
+    unsent: int
+
+
+def backlog() -> Backlog:
+    """The current backlog, in one statement."""
+    with reading():
+        [(first, unsent)] = _BACKLOG.rows()
+    return Backlog(first is not None, unsent)
 
 
 def has_waiting() -> bool:
@@ -330,10 +363,8 @@ def _first_refused_by(budgets: int) -> Prepared[Job]:
 
 
 def count_unsent() -> int:
-    """The number of billable attempts that are admitted and not yet sent."""
-    with reading():
-        [(count,)] = _ADMITTED.rows()
-    return int(count)
+    """See `Backlog`."""
+    return backlog().unsent
 
 
 def queue_position(job: Job) -> int:

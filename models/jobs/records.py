@@ -7,17 +7,18 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
-from uuid import UUID, uuid4
+from uuid import UUID
 
 from domain.errors import NotFound, OrderConflict, ParsegateError
 from domain.job.states import FINAL, JobState, can_transition
+from domain.job.states import WAITING as WAITING
 from domain.job.submission import Submission, raw_path
-from models.db.compiled_queries import Prepared, PreparedUpdate, create, create_once
+from domain.job.transitions import CRASH
+from models.db.compiled_queries import Prepared, PreparedUpdate, create_once
 from models.db.database import is_postgres, reading, transaction, writing
+from models.jobs.snapshot import Snapshot, get_snapshot
+from models.lifecycle import create_job
 from models.tables import Document, History, Job
-
-WAITING: Final = frozenset({JobState.RECEIVED, JobState.DEFERRED})
-"""States in which a job may be in the admission queue."""
 
 
 @dataclass(frozen=True)
@@ -32,8 +33,13 @@ class StoredFile:
 class Accepted:
     """A submission's job, and whether this submission created it."""
 
-    job: Job
+    snapshot: Snapshot
     created: bool
+
+    @property
+    def job(self) -> Job:
+        """The job with its document."""
+        return self.snapshot.job
 
 
 def accept_submission(
@@ -55,7 +61,7 @@ def accept_submission(
     """
     fingerprint = submission.fingerprint(content.sha256 if content else None)
     with transaction():
-        inserted = create_once(
+        document = create_once(
             Document,
             document_id=submission.document_id,
             user_id=submission.user_id,
@@ -68,12 +74,27 @@ def accept_submission(
             raw_bytes=content.size if content else None,
             created_at=now,
         )
-        if inserted is None:
+        if document is None:
             return Accepted(_existing_job(submission, fingerprint), created=False)
-        return Accepted(_open_job(submission, who, now, due_at, user_metadata, batch_id, token), created=True)
+        # A redo copies these columns too.
+        columns = {
+            "tenant": submission.tenant,
+            "tier": submission.tier,
+            "options": submission.options,
+            "tags": list(submission.tags),
+            "priority": submission.priority,
+            "mode": submission.mode,
+            "correlation_id": submission.correlation_id or submission.document_id,
+            "callback_url": submission.callback_url,
+            "user_metadata": None if user_metadata is None else dict(user_metadata),
+            "batch_id": batch_id,
+            "token": token,
+        }
+        job = create_job(document, columns, who=who, why="submitted", now=now, due_at=due_at)
+        return Accepted(Snapshot(job), created=True)
 
 
-def _existing_job(submission: Submission, fingerprint: str) -> Job:
+def _existing_job(submission: Submission, fingerprint: str) -> Snapshot:
     document = Document.get_by_id(submission.document_id)
     if document.deleted_at is not None:
         raise OrderConflict(f"Document {submission.document_id} was deleted. Submit it with a new document_id.")
@@ -83,41 +104,7 @@ def _existing_job(submission: Submission, fingerprint: str) -> Job:
             "Use another document_id."
         )
     job: Job = Job.select().where(Job.document == submission.document_id).order_by(Job.created_at.desc()).get()
-    return job
-
-
-def _open_job(
-    submission: Submission,
-    who: str,
-    now: datetime,
-    due_at: datetime,
-    user_metadata: Mapping[str, str] | None,
-    batch_id: UUID | None,
-    token: str | None,
-) -> Job:
-    # A redo copies these columns too.
-    job = create(
-        Job,
-        job_id=uuid4(),
-        document=submission.document_id,
-        tenant=submission.tenant,
-        state=JobState.RECEIVED,
-        tier=submission.tier,
-        options=submission.options,
-        tags=list(submission.tags),
-        priority=submission.priority,
-        mode=submission.mode,
-        correlation_id=submission.correlation_id or submission.document_id,
-        callback_url=submission.callback_url,
-        user_metadata=None if user_metadata is None else dict(user_metadata),
-        batch_id=batch_id,
-        token=token,
-        due_at=due_at,
-        created_at=now,
-        updated_at=now,
-    )
-    record(job.job_id, None, JobState.RECEIVED, who=who, why="submitted", at=now)
-    return job
+    return get_snapshot(job.job_id)
 
 
 _BY_ID: Final[Prepared[Job]] = Prepared(
@@ -210,6 +197,7 @@ def message_columns(message: str | None, code: str | None = None) -> dict[str, s
 def record_content(job: Job, content: StoredFile, *, due_at: datetime) -> None:
     """The document's bytes are in our store now."""
     with transaction():
+        bump_version(job.job_id)
         _WITHOUT_BYTES.run({"raw_sha256": content.sha256, "raw_bytes": content.size}, job.document_id)
         _IN_STATE.run({"due_at": due_at, "tries": 0, **message_columns(None)}, job.job_id, JobState.RECEIVED)
 
@@ -291,6 +279,11 @@ def postpone(job: Job, due_at: datetime, *, message: str | None = None, counts: 
         _IN_STATE.run(changes, job.job_id, job.state)
 
 
+def bump_version(job_id: UUID) -> None:
+    """Invalidate snapshots after a write that bypasses `models.lifecycle`."""
+    Job.update(version=Job.version + 1).where(Job.job_id == job_id).execute()
+
+
 def record(
     job_id: UUID,
     before: str | None,
@@ -303,6 +296,7 @@ def record(
     code: str | None = None,
 ) -> None:
     """Add a transition to the history."""
+    bump_version(job_id)
     _RECORD.run(job_id, attempt_id, before, after, who, why[:1000], code, at)
 
 
@@ -320,3 +314,9 @@ def history(job_id: UUID, after: int = 0) -> Sequence[History]:
     with reading():
         query = History.select().where(History.job_id == job_id, History.history_id > after)
         return list(query.order_by(History.history_id))
+
+
+def count_crashes(job_id: UUID) -> int:
+    """How many unexpected exceptions a job has had."""
+    with reading():
+        return int(History.select().where(History.job_id == job_id, History.who == CRASH).count())

@@ -193,6 +193,17 @@ def move(
     return None
 
 
+def open_reservations(attempt_id: UUID) -> list[LedgerEntry]:
+    """An attempt's reservations that are neither settled nor released, in lock order."""
+    return _open_reservations(entries(attempt_id))
+
+
+def is_current(reservation: LedgerEntry, amount: Millicredits, now: datetime, zone: ZoneInfo) -> bool:
+    """True if a reservation is for this amount and in its budget's current window."""
+    window = window_at(parse_budget_key(reservation.budget).period, now, zone)
+    return bool(reservation.window_name == window.name and reservation.amount == amount)
+
+
 def is_reserved(attempt_id: UUID) -> bool:
     """True while an attempt has a reservation that is neither settled nor released."""
     return bool(_open_reservations(entries(attempt_id)))

@@ -9,38 +9,26 @@ from uuid import UUID
 from domain.job.states import STATUS_003, JobState
 from domain.money.amounts import to_credits
 from domain.wire.events import DocumentData, EventType, cloud_event, encode_event
-from models.jobs import attempts
-from models.outbox import deliveries, job_webhooks
+from models.jobs.snapshot import Snapshot
+from models.outbox import deliveries
 from models.storage.completeness import completeness_of
-from models.tables import Job
 
 
-def announce(
-    job: Job,
-    event_type: EventType,
-    *,
-    instance: str,
-    exchange: bool,
-    now: datetime,
-    due_at: datetime | None = None,
+def add_event(
+    snapshot: Snapshot, event_type: EventType, *, instance: str, exchange: bool, now: datetime, due_at: datetime | None
 ) -> Sequence[UUID]:
-    """Make the event about a job due for each of its receivers, once; answers the deliveries that were made.
-
-    Args:
-        job: as it stands, with its document.
-        instance: this installation's id.
-        exchange: whether there is an events exchange.
-        due_at: see `models.outbox.deliveries.add_deliveries`.
-    """
-    body = encode_event(cloud_event(event_type, job.job_id, event_data(job), instance=instance, now=now))
-    bodies = dict.fromkeys(deliveries.targets_of(job.callback_url, exchange=exchange), body)
-    about = deliveries.EventSubject(job.tenant, job.job_id)
-    delivery_ids = deliveries.add_deliveries(about, event_type, bodies, now, due_at=due_at)
-    return [*delivery_ids, *job_webhooks.add_state_event(job, now, due_at=due_at)]
+    """Add an event about a job to the outbox, once per receiver, and return the new deliveries."""
+    job = snapshot.job
+    targets = deliveries.targets_of(job.callback_url, exchange=exchange)
+    if not targets:
+        return ()
+    body = encode_event(cloud_event(event_type, job.job_id, _event_data(snapshot), instance=instance, now=now))
+    subject = deliveries.EventSubject(job.tenant, job.job_id)
+    return deliveries.add_deliveries(subject, event_type, dict.fromkeys(targets, body), now, due_at=due_at)
 
 
-def event_data(job: Job) -> DocumentData:
-    """The payload of an event about a job."""
+def _event_data(snapshot: Snapshot) -> DocumentData:
+    job = snapshot.job
     return {
         "job_id": str(job.job_id),
         "document_id": str(job.document_id),
@@ -56,7 +44,7 @@ def event_data(job: Job) -> DocumentData:
         "provenance": job.provenance,
         **completeness_of(job),
         "credits": float(to_credits(job.cost)),
-        "settled": attempts.is_settled(job.job_id),
+        "settled": all(attempt.settled_at is not None for attempt in snapshot.attempts),
         "parsed_path": job.parsed_path,
         "parsed_sha256": job.parsed_sha256,
         "reason": job.reason,

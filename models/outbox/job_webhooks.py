@@ -14,7 +14,7 @@ from domain.job.states import JobState
 from domain.wire.sealing import seal, unseal
 from models.db.database import reading, transaction
 from models.outbox.deliveries import EventSubject, add_deliveries
-from models.tables import Job, JobWebhook, Result
+from models.tables import Job, JobWebhook
 
 TARGET: Final = "webhook:"
 """The prefix of a delivery target; the webhook's id follows."""
@@ -78,7 +78,7 @@ def add_state_event(job: Job, now: datetime, *, due_at: datetime | None = None) 
     event = _EVENTS.get(JobState(job.state))
     if not job.has_webhooks or event is None:
         return []
-    if job.state == JobState.COMPLETED and Result.get(Result.job == job.job_id).failed_pages:
+    if job.state == JobState.COMPLETED and job.failed_pages:
         event = PARTIAL
     return _add_event(job, event, now, due_at)
 

@@ -1,0 +1,109 @@
+"""One job's way through admission: straight through if nothing waits, otherwise by way of the queue."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from datetime import datetime, timedelta
+from typing import Final
+
+from actors.admission import admit
+from actors.admission.admission_pass import AdmissionPass, budget_keys
+from actors.admission.admit import find_duplicates
+from actors.admission.page_plans import min_reservation, plan_of
+from actors.context import LEASE, Context
+from actors.transitions import apply
+from domain.errors import OrderRefused
+from domain.job import events
+from domain.job.states import WAITING, Provenance
+from llamaparse.router import Engine
+from models.jobs import queue, records
+from models.jobs.snapshot import Snapshot, build_row, locked
+from models.lifecycle import NoBudget
+from models.money.budgets import find_balances
+from models.tables import Job
+
+SECONDS_PER_JOB: Final = 0.2
+"""How much later a queued job is reviewed for each job ahead of it: the provider accepts 50 jobs in 10 seconds."""
+
+
+def admit_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
+    """Admit a job whose pages were just counted, or queue it, or reject it if it can never fit in a budget."""
+    job = build_row(Job, snapshot.job.__data__ | asdict(pricing), document=snapshot.job.document)
+    snapshot, backlog = Snapshot(job, snapshot.attempts), queue.backlog()
+    if not backlog.has_waiting and _skip_queue(context, snapshot, pricing):
+        return
+    if (error := _oversized_error(context, job)) is not None:
+        apply(context, snapshot, events.PricingFailed(error))
+        return
+    if not backlog.has_waiting:
+        queue.level_turns(job.priority)
+    if not (queued := apply(context, snapshot, events.Priced(pricing))) or admit.admit_free(
+        context, queued.snapshot.job
+    ):
+        return
+    began_at = context.clock()
+    is_full = backlog.unsent >= admit.MAX_UNSENT and context.route() is not Engine.LOCAL
+    _keep_waiting(context, job, AdmissionPass() if is_full else admit.admit_waiting(context, job.job_id), began_at)
+
+
+def review(
+    context: Context, job: Job, admission_pass: AdmissionPass | None = None, began_at: datetime | None = None
+) -> None:
+    """Admit, defer, reject or reschedule a queued job. Runs an admission pass, unless one that `began_at` is given."""
+    if not admit.admit_free(context, job):
+        began_at = began_at or context.clock()
+        _keep_waiting(context, job, admission_pass or admit.admit_waiting(context), began_at)
+
+
+def _skip_queue(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
+    """The common case, in as few statements as possible: nothing waits, there is no duplicate, and the job fits."""
+    is_local = context.route_of(snapshot.job) is Engine.LOCAL
+    if not is_local and context.exhausted() is not None:
+        return False
+    try:
+        with queue.admission_lock():
+            backlog = queue.backlog()
+            if backlog.has_waiting or (not is_local and backlog.unsent >= admit.MAX_UNSENT):
+                return False
+            duplicates = find_duplicates(context, snapshot.job)
+            if duplicates.result_id is not None or duplicates.leader_id is not None:
+                return False
+            provenance = Provenance.MOCK if is_local else Provenance.REAL
+            admit.admit_job(context, snapshot, provenance, pricing=pricing, abort=True)
+    except NoBudget:
+        return False
+    return True
+
+
+def _oversized_error(context: Context, job: Job) -> OrderRefused | None:
+    """The error for a job that exceeds a budget's whole limit, unless it can be parsed locally or copied."""
+    if context.route_of(job) is Engine.LOCAL or admit.may_fall_back(context, job):
+        return None
+    plan = plan_of(context, job)
+    for balance in find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone):
+        if balance.limit is None or plan.estimate <= balance.limit:
+            continue
+        if find_duplicates(context, job).result_id is None:
+            return admit.over_a_whole_window(context, plan, balance.key, balance.limit)
+    return None
+
+
+def _keep_waiting(context: Context, job: Job, admission_pass: AdmissionPass, began_at: datetime) -> None:
+    """Apply what an admission pass found out to a job that it did not admit."""
+    if job.job_id in admission_pass.admitted:
+        return
+    with locked(job.job_id) as snapshot:
+        job = snapshot.job
+        # Budget may have been released after the pass refused the job, so a job that was woken since stays due.
+        was_woken = job.due_at is not None and began_at < job.due_at <= context.clock()
+        if job.turn is None or job.state not in WAITING or was_woken:
+            return
+        queue.set_estimate(job, min_reservation(context, job))
+        if (refusal := admission_pass.oversized_for(job)) is not None:
+            admit.refuse_oversized(context, snapshot, refusal)
+        elif (shortage := admission_pass.shortage_for(job)) is None:
+            position = queue.queue_position(job)
+            due_at = context.clock() + max(LEASE, timedelta(seconds=position * SECONDS_PER_JOB))
+            records.postpone(job, due_at, message=f"Queued for admission. Jobs ahead: {position:,}.", counts=False)
+        elif not admit.wait_for_headroom(context, job, admission_pass):
+            admit.handle_shortage(context, snapshot, shortage)

@@ -1,0 +1,147 @@
+"""The input and output of a transition: a job's snapshot, and the change to make to it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Literal, NamedTuple, Protocol
+from uuid import UUID
+
+from domain.job.states import (
+    ATTEMPT_FINAL,
+    ATTEMPT_TRANSITIONS,
+    FINAL,
+    WAITING,
+    AttemptState,
+    JobState,
+    can_transition,
+)
+from domain.money.amounts import ZERO, Millicredits
+from domain.money.settlement import DriftKind
+from domain.wire.events import EventType
+
+PostingKind = Literal["reserve", "renew", "settle", "release", "adjust"]
+Row = Any
+"""An object with the columns of `models.tables.Job` or `Attempt` as attributes. It is only read."""
+
+
+class Snapshot(Protocol):
+    """A job with its document, and its attempts, oldest first."""
+
+    @property
+    def job(self) -> Row: ...
+
+    @property
+    def attempts(self) -> Sequence[Row]: ...
+
+
+class Stale(Exception):
+    """The event does not apply to the job as it is now: it is a duplicate, or another event came first."""
+
+
+class HistoryEntry(NamedTuple):
+    """A transition of an attempt, or of the job if `attempt_id` is None."""
+
+    attempt_id: UUID | None
+    before: str | None
+    after: str
+    who: str
+    why: str
+    code: str | None = None
+
+
+class Posting(NamedTuple):
+    """A ledger operation on all budgets of an attempt. `why` cannot be erased, so it must never quote an error."""
+
+    kind: PostingKind
+    attempt_id: UUID
+    why: str = ""
+    amount: Millicredits = ZERO
+
+
+class Drift(NamedTuple):
+    """A billing discrepancy to report."""
+
+    attempt_id: UUID
+    kind: DriftKind
+    billed: Millicredits | None
+    explanation: str | None = None
+
+
+@dataclass
+class Change:
+    """Everything that one event changes, to be written in one transaction.
+
+    `job`, `document`, `attempts` and `result` hold columns to write; attempts that the snapshot lacks are new.
+    `queue` puts the job at an end of the admission queue, and `wakes_queue` starts an admission pass.
+    """
+
+    snapshot: Snapshot
+    now: datetime
+    job: dict[str, Any] = field(default_factory=dict)
+    document: dict[str, Any] = field(default_factory=dict)
+    attempts: dict[UUID, dict[str, Any]] = field(default_factory=dict)
+    result: dict[str, Any] = field(default_factory=dict)
+    history: list[HistoryEntry] = field(default_factory=list)
+    postings: list[Posting] = field(default_factory=list)
+    drifts: list[Drift] = field(default_factory=list)
+    publishes: EventType | None = None
+    queue: Literal["front", "back"] | None = None
+    wakes_queue: bool = False
+
+    @property
+    def state(self) -> JobState:
+        """The job's state, including this change so far."""
+        return JobState(self.job.get("state", self.snapshot.job.state))
+
+    @property
+    def active(self) -> Row | None:
+        """The snapshot's attempt that has not ended."""
+        return next((attempt for attempt in self.snapshot.attempts if attempt.state not in ATTEMPT_FINAL), None)
+
+    @property
+    def wakes_duplicates(self) -> bool:
+        """True if the job stops doing its work, so that duplicates can copy its result or take over."""
+        return self.snapshot.job.state not in WAITING and self.job.get("state") in FINAL | WAITING
+
+    def attempt(self, attempt_id: UUID, *states: AttemptState) -> Row:
+        """The snapshot's attempt. Raises `Stale` unless it exists and is in one of `states`, if any are given."""
+        for attempt in self.snapshot.attempts:
+            if attempt.attempt_id == attempt_id and (not states or attempt.state in states):
+                return attempt
+        raise Stale
+
+    def move_job(self, after: JobState, who: str, why: str, due_at: datetime | None, **columns: Any) -> None:
+        """Move the job to another state. It has a `due_at` exactly if that state is not final."""
+        before, is_final = self.state, after in FINAL
+        if not can_transition(before, after) or (due_at is None) != is_final:
+            raise ValueError(f"A job cannot go from {before} to {after} with due_at={due_at}.")
+        self.history.append(HistoryEntry(None, before, after, who, why))
+        self.job |= {"state": after, "due_at": due_at, "updated_at": self.now, "tries": 0, **columns}
+        if is_final:
+            self.job["finished_at"] = self.now
+        if after not in WAITING:
+            self.job |= {"turn": None, "waits_for": None, "twin_of": None}
+
+    def add_attempt(self, attempt_id: UUID, state: AttemptState, why: str, columns: Mapping[str, Any]) -> None:
+        """Add the job's next attempt."""
+        number = len(self.snapshot.attempts) + 1
+        self.attempts[attempt_id] = {"number": number, "state": state, "created_at": self.now, **columns}
+        self.history.append(HistoryEntry(attempt_id, None, state, "parsegate", why))
+
+    def move_attempt(
+        self, attempt_id: UUID, after: AttemptState, why: str, code: str | None = None, **columns: Any
+    ) -> None:
+        """Move an attempt to another state. `code` is the reason code of the error that caused it."""
+        before = AttemptState(self.attempts.get(attempt_id, {}).get("state") or self.attempt(attempt_id).state)
+        if after not in ATTEMPT_TRANSITIONS[before]:
+            raise ValueError(f"An attempt cannot go from {before} to {after}.")
+        if before is AttemptState.SENT and after is not AttemptState.CANCELLED:
+            columns["ended_at"] = self.now
+        self.history.append(HistoryEntry(attempt_id, before, after, "parsegate", why, code))
+        self.set_attempt(attempt_id, state=after, **columns)
+
+    def set_attempt(self, attempt_id: UUID, **columns: Any) -> None:
+        """Set columns of an attempt."""
+        self.attempts.setdefault(attempt_id, {}).update(columns)

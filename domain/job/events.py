@@ -1,0 +1,342 @@
+"""Everything that can happen to a job. `domain.job.transitions` decides what each event changes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Final, dataclass_transform
+from uuid import UUID, uuid4
+
+from domain.errors import ParsegateError
+from domain.job.states import AttemptState, Provenance
+from domain.money.amounts import ZERO, Millicredits
+from domain.money.settlement import DriftKind
+
+
+@dataclass(frozen=True)
+class Pricing:
+    """The job's columns that result from counting its pages. `estimate` is the smallest reservation it can use."""
+
+    pages: int
+    pages_guessed: bool
+    page_count: dict[str, Any] | None
+    estimate: Millicredits
+    work_key: str | None
+
+
+@dataclass(frozen=True)
+class Reservation:
+    """A page limit and its price. `page_price` is None if the document is not billed by the page."""
+
+    pages: int | None
+    amount: Millicredits = ZERO
+    page_price: Millicredits | None = None
+
+
+@dataclass(frozen=True)
+class Cost:
+    """What to settle an attempt at. With a `drift`, `reported` is the provider's own figure, if it gave one."""
+
+    amount: Millicredits
+    why: str
+    assumed: bool = False
+    drift: DriftKind | None = None
+    reported: Millicredits | None = None
+
+
+@dataclass(frozen=True)
+class CostPending:
+    """The provider has not reported an attempt's cost yet."""
+
+    ask_at: datetime
+
+
+FREE: Final = Cost(ZERO, "no charge")
+
+
+@dataclass_transform(frozen_default=True, field_specifiers=(field,))
+class Event:
+    """Base class; every subclass is a frozen dataclass. `who` and `why` go to the job's history."""
+
+    def __init_subclass__(cls) -> None:
+        dataclass(frozen=True)(cls)
+
+
+# Before admission
+
+
+class FileStored(Event):
+    """The document's source was fetched into the store."""
+
+    sha256: str
+    size: int
+
+
+class SourceFailed(Event):
+    """The document's source cannot be fetched."""
+
+    error: ParsegateError
+
+
+class Priced(Event):
+    """The pages were counted, and the job has to wait in the admission queue."""
+
+    pricing: Pricing
+
+
+class PricingFailed(Event):
+    """The job cannot be priced, or costs more than a budget's whole limit."""
+
+    error: ParsegateError
+
+
+# Admission. With an `attempt_id`, the job was admitted already and gives up that unsent attempt.
+
+
+class Admitted(Event):
+    """The job gets an attempt. `pricing` is given if it was only just priced and skips the queue."""
+
+    provenance: Provenance
+    reservation: Reservation
+    reused_from: UUID | None = None
+    pricing: Pricing | None = None
+    new_attempt_id: UUID = field(default_factory=uuid4)
+
+
+class Deferred(Event):
+    """A budget, or the provider account, has too little left. `estimate` is the reservation to wait for."""
+
+    message: str
+    until: datetime
+    waits_for: str
+    estimate: Millicredits | None = None
+    attempt_id: UUID | None = None
+
+
+class Rejected(Event):
+    """A budget, or the provider account, has too little left, and the job may not wait."""
+
+    error: ParsegateError
+    attempt_id: UUID | None = None
+
+
+class DuplicateFound(Event):
+    """Another job does the same work, so this one waits for its result."""
+
+    leader_id: UUID
+    message: str
+    due_at: datetime
+    attempt_id: UUID | None = None
+
+
+# Sending
+
+
+class UploadStarted(Event):
+    """The file is about to be uploaded. The scheduler leaves the job alone until `due_at`."""
+
+    attempt_id: UUID
+    base_url: str
+    due_at: datetime
+
+
+class Uploaded(Event):
+    """The provider has the file."""
+
+    attempt_id: UUID
+    base_url: str
+    file_id: str
+    project_id: str | None
+    provider_date: datetime
+
+
+class Unsendable(Event):
+    """The job can never be sent, and no billable call was made."""
+
+    attempt_id: UUID
+    error: ParsegateError
+
+
+class ReservationMissing(Event):
+    """An attempt that is about to be sent has no reservation. An earlier release could leave such attempts."""
+
+    attempt_id: UUID
+
+
+class Submitting(Event):
+    """The billable call is about to be made. `renewal` replaces a reservation of another window or price."""
+
+    attempt_id: UUID
+    base_url: str | None
+    file_id: str | None
+    key_id: str
+    due_at: datetime
+    renewal: Reservation | None = None
+
+
+class Created(Event):
+    """The attempt's provider job is known. `borrowed` means that it is an earlier one, from the provider's cache."""
+
+    attempt_id: UUID
+    provider_job_id: str
+    project_id: str | None
+    is_finished: bool
+    poll_at: datetime
+    borrowed: bool = False
+
+
+class CreateFailed(Event):
+    """The billable call certainly created nothing, and may be repeated."""
+
+    attempt_id: UUID
+    error: ParsegateError
+    file_gone: bool = False
+
+
+class CreateRefused(Event):
+    """The provider refused the billable call for good."""
+
+    attempt_id: UUID
+    error: ParsegateError
+
+
+class ResponseLost(Event):
+    """The billable call may or may not have created a provider job."""
+
+    attempt_id: UUID
+    why: str
+
+
+# Results and costs
+
+
+class IngestStarted(Event):
+    """An unsent attempt gets its result for free. `pages` is the page limit that a salvaged result was made under."""
+
+    attempt_id: UUID
+    provenance: Provenance
+    who: str
+    why: str
+    due_at: datetime
+    pages: int | None = None
+
+
+class CopyFailed(Event):
+    """The result that the job was to copy is gone."""
+
+    attempt_id: UUID
+    why: str
+
+
+class ResultStored(Event):
+    """The attempt's result is in the store. `why` says how a provider job's completion became known."""
+
+    attempt_id: UUID
+    why: str
+    cost: Cost | CostPending
+    job_columns: Mapping[str, Any]
+    result_columns: Mapping[str, Any]
+
+
+class AttemptEnded(Event):
+    """The attempt ended without a result. A `cost` of None is asked for at once.
+
+    The job fails with `error`. Without one it has ended already, or its retry is decided in the same transaction.
+    """
+
+    attempt_id: UUID
+    before: AttemptState
+    ended: AttemptState
+    why: str
+    cost: Cost | CostPending | None
+    error: ParsegateError | None = None
+    who: str = "parsegate"
+
+
+class Retried(Event):
+    """The job gets another attempt. `reservation` is None if its pages were never counted."""
+
+    why: str
+    reservation: Reservation | None
+    new_attempt_id: UUID = field(default_factory=uuid4)
+
+
+class GaveUp(Event):
+    """The job fails while its attempt may still run at the provider, which is asked again at `check_at`."""
+
+    attempt_id: UUID
+    error: ParsegateError
+    who: str
+    check_at: datetime
+    counts: bool = True
+
+
+class CostReported(Event):
+    """The provider was asked for the cost of an attempt that has ended."""
+
+    attempt_id: UUID
+    cost: Cost | CostPending
+
+
+class CostCorrected(Event):
+    """The real cost of an attempt with an assumed cost is known. `again` overrides an operator's earlier correction."""
+
+    attempt_id: UUID
+    billed: Millicredits
+    why: str
+    again: bool = False
+
+
+# Recovery
+
+
+class Hinted(Event):
+    """A signed webhook named a provider job."""
+
+    provider_job_id: str | None
+
+
+class Adopted(Event):
+    """The provider has a job for a document that, as far as the database knows, was never sent.
+
+    If the attempt is unknown too, as after a restore, it is opened with `reservation`.
+    """
+
+    created: Created
+    base_url: str | None
+    key_id: str | None
+    work_key: str | None = None
+    reservation: Reservation | None = None
+
+
+class SurplusFound(Event):
+    """The provider created a job for an attempt that was given up."""
+
+    attempt_id: UUID
+    provider_job_id: str
+    base_url: str | None
+    project_id: str | None
+    new_attempt_id: UUID = field(default_factory=uuid4)
+
+
+# At any time
+
+
+class Cancelled(Event):
+    """A user cancelled the job or deleted its document."""
+
+    who: str
+
+
+class Failed(Event):
+    """The job cannot go on."""
+
+    error: ParsegateError
+    who: str
+
+
+class Crashed(Event):
+    """An actor raised an unexpected exception of the type `kind`."""
+
+    kind: str

@@ -1,0 +1,486 @@
+"""The rules of the job lifecycle: what each event changes. Pure functions; `models.lifecycle` writes the result.
+
+Events may arrive late, twice or out of order, from a process that was frozen for minutes. So every rule begins with
+the states that it applies to, and an event about an attempt never touches the job on behalf of another attempt.
+"""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from datetime import datetime, timedelta
+from functools import singledispatch
+from typing import Final
+from uuid import UUID
+
+from domain.errors import ParsegateError
+from domain.job import events
+from domain.job.change import Change, Drift, HistoryEntry, Posting, PostingKind, Row, Snapshot, Stale
+from domain.job.states import ATTEMPT_FINAL, FINAL, WAITING, AttemptState, JobState, Provenance
+from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
+from domain.money.settlement import DriftKind
+from domain.wire.events import EventType
+
+RECHECK_AFTER: Final = timedelta(seconds=60)
+"""When the scheduler takes over if the message for a job's next step is lost."""
+CRASH: Final = "unexpected"
+"""The `who` of the history entries that count a job's crashes."""
+_SOON: Final = timedelta(seconds=1)
+_WHY_FREE: Final = {
+    Provenance.MOCK: "local parser, no charge",
+    Provenance.CACHED: "reusing an existing result, no charge",
+}
+
+
+def decide(snapshot: Snapshot, event: events.Event, now: datetime) -> Change | None:
+    """What an event changes, or None if it does not apply to the job as it is."""
+    change = Change(snapshot, now)
+    try:
+        _rule(event, change)
+    except Stale:
+        return None
+    if "message" in change.job:
+        change.job["message_code"] = None
+    return change
+
+
+@singledispatch
+def _rule(event: events.Event, change: Change) -> None:
+    raise TypeError(f"There is no rule for {type(event).__name__}.")
+
+
+# Before admission
+
+
+@_rule.register
+def _file_stored(event: events.FileStored, change: Change) -> None:
+    # After a restore, a job may adopt a paid result before its source is fetched. The source may have changed since.
+    _require(change.state in WAITING or not change.snapshot.attempts)
+    _require(change.snapshot.job.document.raw_sha256 is None)
+    change.document = {"raw_sha256": event.sha256, "raw_bytes": event.size}
+    if change.state is JobState.RECEIVED:
+        change.job |= {"due_at": change.now + RECHECK_AFTER, "tries": 0, "message": None}
+
+
+@_rule.register
+def _source_failed(event: events.SourceFailed, change: Change) -> None:
+    _require(change.state in WAITING and change.snapshot.job.document.raw_sha256 is None)
+    _fail(change, event.error, "fetch_source")
+
+
+@_rule.register
+def _priced(event: events.Priced, change: Change) -> None:
+    _require_waiting(change, is_queued=False)
+    change.job |= asdict(event.pricing) | {"twin_of": None, "due_at": change.now + RECHECK_AFTER}
+    change.queue = "back"
+
+
+@_rule.register
+def _pricing_failed(event: events.PricingFailed, change: Change) -> None:
+    _require_waiting(change, is_queued=False)
+    if event.error.reason == "over_a_whole_window":
+        _fail(change, event.error, "admission", JobState.REJECTED)
+    else:
+        _fail(change, event.error, "check_budget")
+
+
+# Admission
+
+
+@_rule.register
+def _admitted(event: events.Admitted, change: Change) -> None:
+    _require_waiting(change, is_queued=event.pricing is None)
+    if event.pricing is not None:
+        change.job |= asdict(event.pricing)
+    if event.reused_from is not None:
+        change.job["reused_from"] = event.reused_from
+    why = _WHY_FREE.get(event.provenance) or f"{format_credits_with_unit(event.reservation.amount)} reserved"
+    _reserve(change, event.new_attempt_id, event.provenance, event.reservation, "admission", why)
+
+
+@_rule.register
+def _deferred(event: events.Deferred, change: Change) -> None:
+    _give_up_unsent(change, event.attempt_id, event.message)
+    _require(change.state not in FINAL)
+    if change.state not in WAITING:
+        change.queue = "front"
+    change.job |= {"message": event.message, "waits_for": event.waits_for, "due_at": event.until}
+    if change.state is not JobState.DEFERRED:
+        change.move_job(JobState.DEFERRED, "admission", event.message, event.until)
+        change.publishes = EventType.DEFERRED
+        if event.estimate is not None:
+            change.job["estimate"] = event.estimate
+
+
+@_rule.register
+def _rejected(event: events.Rejected, change: Change) -> None:
+    _give_up_unsent(change, event.attempt_id, str(event.error))
+    # A deferred job was promised the next window.
+    _require(change.state in {JobState.RECEIVED, JobState.RESERVED})
+    _fail(change, event.error, "admission", JobState.REJECTED)
+
+
+@_rule.register
+def _duplicate_found(event: events.DuplicateFound, change: Change) -> None:
+    _give_up_unsent(change, event.attempt_id, "not sent")
+    if event.attempt_id is not None:
+        change.move_job(JobState.DEFERRED, "start_parse", f"duplicate of job {event.leader_id}", event.due_at)
+    _require(change.state in WAITING)
+    change.job |= {"turn": None, "twin_of": event.leader_id, "due_at": event.due_at, "message": event.message}
+
+
+# Sending
+
+
+@_rule.register
+def _upload_started(event: events.UploadStarted, change: Change) -> None:
+    if _unsent(change, event.attempt_id).base_url != event.base_url:
+        # Whatever becomes of the upload, an erasure now knows where to look for the file.
+        change.set_attempt(event.attempt_id, base_url=event.base_url, file_id=None)
+    change.job["due_at"] = event.due_at
+
+
+@_rule.register
+def _uploaded(event: events.Uploaded, change: Change) -> None:
+    # A closed attempt records the file too, for an erasure to delete. A sent one keeps the file it was sent with.
+    attempt = change.attempt(event.attempt_id, AttemptState.OPEN, AttemptState.NEVER_MADE)
+    change.set_attempt(**vars(event))
+    if change.state is JobState.RESERVED and attempt.state == AttemptState.OPEN:
+        change.job["due_at"] = change.now + RECHECK_AFTER
+
+
+@_rule.register
+def _unsendable(event: events.Unsendable, change: Change) -> None:
+    _give_up_unsent(change, event.attempt_id, str(event.error))
+    _fail(change, event.error, "parsegate")
+
+
+@_rule.register
+def _reservation_missing(event: events.ReservationMissing, change: Change) -> None:
+    _give_up_unsent(change, event.attempt_id, "not sent")
+    change.move_job(JobState.DEFERRED, "start_parse", "no reservation", change.now)
+    change.queue = "front"
+
+
+@_rule.register
+def _submitting(event: events.Submitting, change: Change) -> None:
+    attempt, why = _unsent(change, event.attempt_id), "sending the create request (billable)"
+    change.move_job(JobState.SUBMITTING, "start_parse", why, event.due_at, message=None)
+    # The file is recorded as it is sent: another process may have uploaded it elsewhere a moment ago.
+    sent = {"base_url": event.base_url, "file_id": event.file_id, "key_id": event.key_id}
+    change.move_attempt(event.attempt_id, AttemptState.SUBMITTING, why, submitted_at=change.now, **sent)
+    if event.renewal is not None:
+        change.postings.append(Posting("renew", event.attempt_id, amount=event.renewal.amount))
+        if event.renewal.amount != attempt.estimate:
+            change.set_attempt(event.attempt_id, estimate=event.renewal.amount, page_price=event.renewal.page_price)
+            change.wakes_queue = True
+
+
+@_rule.register
+def _created(event: events.Created, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id, AttemptState.SUBMITTING, AttemptState.IN_DOUBT)
+    _bind(change, event, attempt.told_of)
+
+
+@_rule.register
+def _create_failed(event: events.CreateFailed, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id, AttemptState.SUBMITTING)
+    if change.state in FINAL:
+        _close_unpaid(change, attempt, str(event.error))
+        return
+    change.move_attempt(event.attempt_id, AttemptState.OPEN, str(event.error), event.error.reason)
+    if event.file_gone:
+        change.set_attempt(event.attempt_id, file_id=None)
+    change.move_job(JobState.RESERVED, "start_parse", f"not sent: {event.error}", change.now + RECHECK_AFTER)
+
+
+@_rule.register
+def _create_refused(event: events.CreateRefused, change: Change) -> None:
+    _close_unpaid(change, change.attempt(event.attempt_id, AttemptState.SUBMITTING), str(event.error))
+    _fail(change, event.error, "start_parse")
+
+
+@_rule.register
+def _response_lost(event: events.ResponseLost, change: Change) -> None:
+    change.attempt(event.attempt_id, AttemptState.SUBMITTING)
+    change.move_attempt(event.attempt_id, AttemptState.IN_DOUBT, event.why)
+    if change.state is JobState.SUBMITTING:
+        message = "The provider's response was lost. Checking whether it created the job."
+        change.move_job(JobState.IN_DOUBT, "start_parse", event.why, change.now + _SOON, message=message)
+
+
+# Results and costs
+
+
+@_rule.register
+def _ingest_started(event: events.IngestStarted, change: Change) -> None:
+    attempt = _unsent(change, event.attempt_id)
+    change.move_job(JobState.INGESTING, event.who, event.why, event.due_at, message=None)
+    change.set_attempt(event.attempt_id, provenance=event.provenance, estimate=ZERO)
+    _post(change, attempt, "release", "parsed locally" if event.provenance is Provenance.MOCK else "already paid for")
+    if event.pages is not None:
+        change.job["pages"] = event.pages
+
+
+@_rule.register
+def _copy_failed(event: events.CopyFailed, change: Change) -> None:
+    _close_unpaid(change, change.attempt(event.attempt_id, AttemptState.OPEN), event.why)
+    change.move_job(JobState.DEFERRED, "reuse", event.why, change.now, message=event.why, reused_from=None)
+    change.queue = "front"
+
+
+@_rule.register
+def _result_stored(event: events.ResultStored, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id, AttemptState.SENT, AttemptState.OPEN)
+    _require(attempt.state == AttemptState.SENT or change.state is JobState.INGESTING)
+    change.move_attempt(event.attempt_id, AttemptState.COMPLETED, "result stored")
+    _settle(change, attempt, event.cost)
+    if change.state is JobState.PARSING:
+        change.move_job(JobState.INGESTING, "ingest_result", event.why, change.now)
+    if change.state is JobState.INGESTING:  # Otherwise it has ended, and only the cost is recorded.
+        change.move_job(JobState.COMPLETED, "ingest_result", "result stored", None, message=None, **event.job_columns)
+        change.result = {**event.result_columns, "attempt": event.attempt_id, "created_at": change.now}
+        change.publishes = EventType.PARSED
+
+
+@_rule.register
+def _attempt_ended(event: events.AttemptEnded, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id, event.before)
+    if event.ended is AttemptState.NEVER_MADE:
+        _close_unpaid(change, attempt, event.why)
+    else:
+        change.move_attempt(event.attempt_id, event.ended, event.why, due_at=change.now)
+        if event.cost is not None:
+            _settle(change, attempt, event.cost)
+    if event.error is not None:
+        _fail(change, event.error, event.who)
+
+
+@_rule.register
+def _retried(event: events.Retried, change: Change) -> None:
+    _require(change.active is None and change.state not in FINAL | WAITING)
+    if event.reservation is None:
+        # A restored database adopted the attempt before the file was fetched. The job now goes the way of a new one.
+        change.move_job(JobState.DEFERRED, "parsegate", event.why, change.now)
+    else:
+        _reserve(change, event.new_attempt_id, Provenance.REAL, event.reservation, "parsegate", event.why)
+
+
+@_rule.register
+def _gave_up(event: events.GaveUp, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id, AttemptState.SENT)
+    change.set_attempt(event.attempt_id, due_at=event.check_at, tries=attempt.tries + event.counts)
+    _fail(change, event.error, event.who)
+
+
+@_rule.register
+def _cost_reported(event: events.CostReported, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id, *ATTEMPT_FINAL)
+    _require(attempt.settled_at is None)
+    _settle(change, attempt, event.cost)
+
+
+@_rule.register
+def _cost_corrected(event: events.CostCorrected, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id)
+    _require(attempt.settled_at is not None and (attempt.assumed or event.again))
+    change.set_attempt(event.attempt_id, billed=event.billed, assumed=False)
+    if difference := event.billed - (attempt.billed or 0):
+        change.job["cost"] = change.snapshot.job.cost + difference
+        _post(change, attempt, "adjust", event.why, Millicredits(difference))
+        change.wakes_queue = difference < 0
+    if event.billed > attempt.estimate:
+        change.drifts.append(Drift(event.attempt_id, DriftKind.OVER_RESERVATION, event.billed))
+
+
+# Recovery
+
+
+@_rule.register
+def _hinted(event: events.Hinted, change: Change) -> None:
+    # The provider sends a webhook only once. If the create response was lost and the job list lags, nothing else names
+    # the job. So the latest attempt that may have created it keeps the id, even if that attempt was given up.
+    attempts, hint = change.snapshot.attempts, event.provider_job_id
+    _require(hint and hint.isprintable())
+    _require(all(hint not in (attempt.provider_job_id, attempt.told_of) for attempt in attempts))
+    unanswered = [attempt for attempt in attempts if attempt.submitted_at and attempt.provider_job_id is None]
+    _require(unanswered)
+    change.set_attempt(unanswered[-1].attempt_id, told_of=hint)
+
+
+@_rule.register
+def _adopted(event: events.Adopted, change: Change) -> None:
+    attempt_id, why = event.created.attempt_id, f"adopted existing provider job {event.created.provider_job_id}"
+    if event.reservation is None:
+        _require(_unsent(change, attempt_id).provenance == Provenance.REAL)
+    else:
+        _require(all(attempt.attempt_id != attempt_id for attempt in change.snapshot.attempts))
+        if change.state in WAITING:
+            # The job may not have been priced yet, and its duplicates must be able to find it.
+            change.move_job(JobState.RESERVED, "reconciler", why, change.now, work_key=event.work_key)
+        elif change.active is not None:
+            _give_up_unsent(change, change.active.attempt_id, why)
+        _require(change.state is JobState.RESERVED)
+        _open_attempt(change, attempt_id, Provenance.REAL, event.reservation)
+    sent = {"base_url": event.base_url, "key_id": event.key_id}
+    change.move_attempt(attempt_id, AttemptState.SUBMITTING, why, submitted_at=change.now, **sent)
+    change.move_job(JobState.SUBMITTING, "reconciler", why, change.now)
+    _bind(change, event.created, None if event.reservation else change.attempt(attempt_id).told_of)
+
+
+@_rule.register
+def _surplus_found(event: events.SurplusFound, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id)
+    _require(
+        all(known.provider_job_id != event.provider_job_id or known.borrowed for known in change.snapshot.attempts)
+    )
+    why = f"the provider created job {event.provider_job_id} for an abandoned attempt"
+    change.drifts.append(Drift(event.attempt_id, DriftKind.SURPLUS, None, why))
+    if attempt.base_url is None:
+        # A restored database may not know of the upload. An erasure looks for the file at the attempt's address.
+        change.set_attempt(event.attempt_id, base_url=event.base_url)
+    columns = {
+        "provenance": Provenance.REAL,
+        "provider_job_id": event.provider_job_id,
+        "file_id": attempt.file_id if attempt.base_url == event.base_url else None,
+        "base_url": event.base_url,
+        "project_id": event.project_id,
+        "provider_date": attempt.provider_date,
+        "submitted_at": change.now,
+        "due_at": change.now,
+    }
+    change.add_attempt(event.new_attempt_id, AttemptState.CANCELLED, why, columns)
+    # An empty reservation always fits, and gives the coming bill its place in the ledger.
+    _reserve_for(change, event.new_attempt_id, events.Reservation(change.snapshot.job.pages))
+
+
+# At any time
+
+
+@_rule.register
+def _cancelled(event: events.Cancelled, change: Change) -> None:
+    why = f"cancelled by {event.who}"
+    _stop(change, why)
+    change.move_job(JobState.CANCELLED, event.who, why, None, reason="cancelled", message=why)
+    change.publishes = EventType.FAILED
+    change.wakes_queue = True  # The job had a reservation, or was ahead of others.
+
+
+@_rule.register
+def _failed(event: events.Failed, change: Change) -> None:
+    _stop(change, str(event.error))
+    _fail(change, event.error, event.who)
+
+
+@_rule.register
+def _crashed(event: events.Crashed, change: Change) -> None:
+    _require(change.state not in FINAL)
+    change.history.append(HistoryEntry(None, change.state, change.state, CRASH, event.kind))
+
+
+# Building blocks
+
+
+def _require(condition: object) -> None:
+    if not condition:
+        raise Stale
+
+
+def _require_waiting(change: Change, *, is_queued: bool) -> None:
+    _require(change.state in WAITING and (change.snapshot.job.turn is not None) == is_queued)
+
+
+def _unsent(change: Change, attempt_id: UUID) -> Row:
+    _require(change.state is JobState.RESERVED)
+    return change.attempt(attempt_id, AttemptState.OPEN)
+
+
+def _give_up_unsent(change: Change, attempt_id: UUID | None, why: str) -> None:
+    """Close a reserved job's unsent attempt. Without an id, the job must have no active attempt."""
+    if attempt_id is None:
+        _require(change.active is None)
+    else:
+        _close_unpaid(change, _unsent(change, attempt_id), why)
+
+
+def _stop(change: Change, why: str) -> None:
+    """Close an unsent attempt. One that may have been sent keeps its reservation until it is stopped and settled."""
+    _require(change.state not in FINAL)
+    if (attempt := change.active) is None:
+        return
+    if attempt.state == AttemptState.OPEN:
+        _close_unpaid(change, attempt, why)
+    else:
+        change.set_attempt(attempt.attempt_id, due_at=change.now, tries=0)
+
+
+def _fail(change: Change, error: ParsegateError, who: str, state: JobState = JobState.FAILED) -> None:
+    """End the job without a result, unless it has ended already."""
+    if change.state not in FINAL:
+        change.move_job(state, who, str(error), None, reason=error.reason, message=str(error))
+        change.publishes = EventType.FAILED
+
+
+def _reserve(
+    change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation, who: str, why: str
+) -> None:
+    change.move_job(JobState.RESERVED, who, why, change.now + RECHECK_AFTER, message=None, pages=reservation.pages)
+    if provenance is Provenance.REAL:
+        change.job["estimate"] = reservation.amount
+    _open_attempt(change, attempt_id, provenance, reservation)
+
+
+def _open_attempt(change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation) -> None:
+    # The file that the previous attempt uploaded is used again.
+    previous = change.snapshot.attempts[-1] if change.snapshot.attempts else None
+    upload = {name: getattr(previous, name, None) for name in ("file_id", "base_url", "project_id", "provider_date")}
+    change.add_attempt(attempt_id, AttemptState.OPEN, "opened", {"provenance": provenance, "estimate": ZERO, **upload})
+    if provenance is Provenance.REAL:
+        _reserve_for(change, attempt_id, reservation)
+
+
+def _reserve_for(change: Change, attempt_id: UUID, reservation: events.Reservation) -> None:
+    job = change.snapshot.job
+    page_limit = None if change.job.get("page_count", job.page_count) is None else reservation.pages
+    change.set_attempt(
+        attempt_id, estimate=reservation.amount, page_price=reservation.page_price, page_limit=page_limit
+    )
+    change.postings.append(
+        Posting("reserve", attempt_id, f"{job.tier}, pages: {reservation.pages}", reservation.amount)
+    )
+
+
+def _bind(change: Change, event: events.Created, hint: str | None) -> None:
+    columns = {"provider_job_id": event.provider_job_id, "project_id": event.project_id, "borrowed": event.borrowed}
+    change.move_attempt(event.attempt_id, AttemptState.SENT, event.provider_job_id, None, **columns)
+    if change.state in FINAL:
+        change.set_attempt(event.attempt_id, due_at=change.now)  # To be cancelled at the provider.
+        return
+    # No webhook will come if it came already, or goes to the job's creator.
+    no_webhook = event.borrowed or event.is_finished or hint == event.provider_job_id
+    why = "served from the provider's cache" if event.borrowed else f"provider job {event.provider_job_id} created"
+    change.move_job(
+        JobState.PARSING, "provider", why, change.now + _SOON if no_webhook else event.poll_at, message=None
+    )
+
+
+def _close_unpaid(change: Change, attempt: Row, why: str) -> None:
+    """Close an attempt that certainly created no provider job, and release its reservation."""
+    change.move_attempt(attempt.attempt_id, AttemptState.NEVER_MADE, why, billed=0, settled_at=change.now, due_at=None)
+    _post(change, attempt, "release", "the provider created no job")
+    change.wakes_queue = True
+
+
+def _settle(change: Change, attempt: Row, cost: events.Cost | events.CostPending) -> None:
+    if isinstance(cost, events.CostPending):
+        change.set_attempt(attempt.attempt_id, due_at=cost.ask_at, tries=attempt.tries + 1)
+        return
+    change.set_attempt(attempt.attempt_id, billed=cost.amount, assumed=cost.assumed, settled_at=change.now, due_at=None)
+    change.job["cost"] = change.snapshot.job.cost + cost.amount
+    _post(change, attempt, "settle", cost.why, cost.amount)
+    if cost.drift is not None:
+        change.drifts.append(Drift(attempt.attempt_id, cost.drift, cost.reported))
+
+
+def _post(change: Change, attempt: Row, kind: PostingKind, why: str, amount: Millicredits = ZERO) -> None:
+    if attempt.provenance == Provenance.REAL:  # Other attempts have no reservation.
+        change.postings.append(Posting(kind, attempt.attempt_id, why, amount))

@@ -1,0 +1,218 @@
+"""The only writer of job state, attempt state and history.
+
+`apply` asks `domain.job.transitions` what an event changes, and writes that together with its ledger entries and
+outbox events. The write is a compare-and-set on the job's version, which covers its attempts too. If another process
+came first, the job is read again and the event is decided again, so callers need no lock and may pass an old snapshot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final
+from uuid import UUID, uuid4
+
+from peewee import IntegrityError
+
+from domain.errors import ParsegateError
+from domain.job import events
+from domain.job.change import Change, HistoryEntry, Posting
+from domain.job.states import JobState
+from domain.job.transitions import decide
+from domain.money.budgets import applicable_budgets
+from domain.settings import Settings
+from models.db.database import Base, database, savepoint, transaction
+from models.db.write_batch import Write, insert, update, write_batch
+from models.jobs import queue
+from models.jobs.snapshot import Snapshot, build_row, get_snapshot
+from models.money import ledger
+from models.outbox import job_events, job_webhooks
+from models.outbox.service_events import ServiceEvents
+from models.tables import Attempt, Document, History, Job, Result
+
+MAX_WHY_LENGTH: Final = 1000
+
+
+@dataclass(frozen=True)
+class Environment:
+    """What a transition needs besides the job.
+
+    Events that publish need the installation's id, `instance`; `exchange` says whether there is an events exchange.
+    Events that reserve need `settings`. `deliver` is given each new outbox delivery, which then is due only at
+    `deliveries_due_at`; without it, the scheduler sends them.
+    """
+
+    now: datetime
+    instance: str | None = None
+    exchange: bool = False
+    settings: Settings | None = None
+    deliver: Callable[[Any], None] | None = None
+    deliveries_due_at: datetime | None = None
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """The job after an event. True if the event was applied; if not, it was stale or a budget refused it."""
+
+    snapshot: Snapshot
+    change: Change | None = None
+    refusal: ledger.Refusal | None = None
+
+    def __bool__(self) -> bool:
+        return self.change is not None
+
+
+class NoBudget(ParsegateError):
+    """A budget refused a reservation, and the transaction must be rolled back."""
+
+    def __init__(self, refusal: ledger.Refusal) -> None:
+        super().__init__(f"No room in {refusal.key}.")
+        self.refusal = refusal
+
+
+def create_job(
+    document: Document, columns: Mapping[str, Any], *, who: str, why: str, now: datetime, due_at: datetime
+) -> Job:
+    """Add a job in the state `received`. `columns` are those that its submission determines."""
+    row = {"job_id": uuid4(), "document": document.document_id, "created_at": now, "updated_at": now, **columns}
+    row = _with_defaults(Job, row | {"state": JobState.RECEIVED, "due_at": due_at})
+    entry = HistoryEntry(None, None, JobState.RECEIVED, who, why)
+    write_batch([insert(Job, row), _insert_history(row["job_id"], [entry], now)])
+    return build_row(Job, row, document=document)
+
+
+def apply(target: Snapshot | UUID, event: events.Event, environment: Environment, *, abort: bool = False) -> Outcome:
+    """Apply an event to a job, atomically, and return its current snapshot. It may be part of a larger transaction.
+
+    With `abort`, a refused reservation raises `NoBudget` and fails the caller's transaction, which saves a savepoint.
+    Raises `NotFound` if there is no such job.
+    """
+    snapshot = get_snapshot(target) if isinstance(target, UUID) else target
+    while True:
+        change = decide(snapshot, event, environment.now)
+        if change is None and snapshot is not target:
+            return Outcome(snapshot)
+        if change is not None:
+            try:
+                with _scope(snapshot, change, abort=abort):
+                    written = _write(snapshot, change, environment)
+            except NoBudget as error:
+                if abort:
+                    raise
+                return Outcome(snapshot, refusal=error.refusal)
+            except IntegrityError:
+                if not isinstance(event, events.Adopted) or event.reservation is None:
+                    raise
+                return Outcome(snapshot)  # Another job has just adopted the same attempt.
+            if written is not None:
+                return Outcome(written, change)
+        snapshot = get_snapshot(snapshot.job.job_id)
+
+
+def _scope(snapshot: Snapshot, change: Change, *, abort: bool) -> AbstractContextManager[None]:
+    """The cheapest way to make a change atomic. One that touches only the job's own rows is a single statement."""
+    may_be_refused = any(posting.kind in {"reserve", "renew"} for posting in change.postings)
+    if may_be_refused and not abort and database.transaction_depth():
+        return savepoint()
+    effects = (change.postings, change.drifts, change.publishes, change.wakes_queue, change.wakes_duplicates)
+    return transaction() if any(effects) or snapshot.job.has_webhooks else nullcontext()
+
+
+def _write(before: Snapshot, change: Change, environment: Environment) -> Snapshot | None:
+    """Write a change, or return None if the job has changed since `before`."""
+    job, now = before.job, environment.now
+    change.job["version"] = job.version + 1
+    if change.queue is not None:
+        change.job["turn"] = queue.front_turn(job) if change.queue == "front" else queue.take_turn(job)
+    after = _changed(before, change)
+    if not write_batch(_row_writes(before, change, after)):
+        return None
+    if change.wakes_duplicates:
+        # A statement of its own, which sees a duplicate that began to wait while the one above waited for its lock.
+        write_batch([update(Job, {"due_at": now, "twin_of": None}, twin_of=job.job_id)])
+    _publish(after, change, environment)
+    if change.wakes_queue:
+        queue.wake_next(now)
+    # Last, because every job needs the same budget rows, and they stay locked until the commit.
+    for posting in change.postings:
+        _post(after.job, posting, environment)
+    return after
+
+
+def _changed(before: Snapshot, change: Change) -> Snapshot:
+    document = build_row(Document, before.job.document.__data__ | change.document)
+    job = build_row(Job, before.job.__data__ | change.job, document=document)
+    attempts = {attempt.attempt_id: attempt.__data__ for attempt in before.attempts}
+    for attempt_id, columns in change.attempts.items():
+        row = attempts.get(attempt_id) or _with_defaults(Attempt, {"attempt_id": attempt_id, "job": job.job_id})
+        attempts[attempt_id] = row | columns
+    return Snapshot(job, tuple(build_row(Attempt, row, job=job) for row in attempts.values()))
+
+
+def _row_writes(before: Snapshot, change: Change, after: Snapshot) -> list[Write]:
+    """One write per row. The job comes first: it is the compare-and-set, and its lock guards the other rows."""
+    job, known = before.job, {attempt.attempt_id for attempt in before.attempts}
+    # The state is compared too, because a process of an earlier release does not count versions.
+    writes = [update(Job, change.job, job_id=job.job_id, version=job.version, state=job.state)]
+    if change.document:
+        writes.append(update(Document, change.document, document_id=job.document_id))
+    for attempt in after.attempts:
+        if attempt.attempt_id not in known:
+            writes.append(insert(Attempt, attempt.__data__))
+        elif attempt.attempt_id in change.attempts:
+            writes.append(update(Attempt, change.attempts[attempt.attempt_id], attempt_id=attempt.attempt_id))
+    if change.result:
+        writes.append(insert(Result, {"job": job.job_id, **change.result}))
+    if change.history:
+        writes.append(_insert_history(job.job_id, change.history, change.now))
+    return writes
+
+
+def _insert_history(job_id: UUID, entries: list[HistoryEntry], now: datetime) -> Write:
+    rows = (entry._asdict() | {"why": entry.why[:MAX_WHY_LENGTH], "job_id": job_id, "at": now} for entry in entries)
+    return insert(History, *rows)
+
+
+def _with_defaults(model: type[Base], columns: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: field.default for name, field in model._meta.fields.items()} | dict(columns)
+
+
+def _publish(after: Snapshot, change: Change, environment: Environment) -> None:
+    instance, exchange, now = environment.instance, environment.exchange, environment.now
+    due_at, deliveries = environment.deliveries_due_at, []
+    for drift in change.drifts:
+        assert instance is not None
+        attempt, reporter = after.get(drift.attempt_id), ServiceEvents(instance, exchange=exchange)
+        reporter.report_drift(attempt, drift.kind, drift.billed, now=now, explanation=drift.explanation)
+    if change.publishes is not None:
+        assert instance is not None
+        deliveries += job_events.add_event(
+            after, change.publishes, instance=instance, exchange=exchange, now=now, due_at=due_at
+        )
+    if "state" in change.job:
+        deliveries += job_webhooks.add_state_event(after.job, now, due_at=due_at)
+    if environment.deliver is not None:
+        for delivery in deliveries:
+            environment.deliver(delivery)
+
+
+def _post(job: Job, posting: Posting, environment: Environment) -> None:
+    (kind, attempt_id, why, amount), now = posting, environment.now
+    if kind == "settle":
+        ledger.settle(attempt_id, amount, now=now, why=why)
+    elif kind == "release":
+        ledger.release(attempt_id, now=now, why=why)
+    elif kind == "adjust":
+        ledger.adjust(attempt_id, amount, now=now, why=why)
+    else:
+        assert environment.settings is not None
+        zone, price = environment.settings.budget_timezone, environment.settings.prices_at(now).usd_per_credit
+        if kind == "renew":
+            refusal = ledger.move(attempt_id, amount, now=now, zone=zone, usd_per_credit=price)
+        else:
+            keys = applicable_budgets(job.tenant, job.document.user_id, job.token)
+            refusal = ledger.reserve(attempt_id, amount, keys, now=now, zone=zone, why=why, usd_per_credit=price)
+        if refusal is not None:
+            raise NoBudget(refusal)
