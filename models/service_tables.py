@@ -57,6 +57,7 @@ class Pace(Base):
 
     `override` is a limit set at run time. `ceiling`, `cut_at`, `proven` and `window_s` are the limit learned from 429
     responses. The columns from `broken_at` on are the circuit breaker; `probe` is the permit of its last probe.
+    `acquisitions` and `revision` let one statement grant a permit (see `models.ratelimit.fast_path`).
     """
 
     name = TextField(primary_key=True)
@@ -69,6 +70,8 @@ class Pace(Base):
     window_s = IntegerField(null=True)
     hold_until = OptionalUtcField()
     seen_at = OptionalUtcField()
+    acquisitions = BigIntegerField(default=0)
+    revision = TextField(default="")
     broken_at = OptionalUtcField()
     probe_at = OptionalUtcField()
     probe = BigIntegerField(null=True)
