@@ -1,24 +1,27 @@
-"""Settings that change at run time and reach every process within a second: mode, account status, instance id."""
+"""Settings that change at run time and reach every process within a second: mode, account status, restore freeze."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final, Generic, TypeVar
 from uuid import uuid4
+
+from peewee import fn
 
 from domain.clock import format_utc, parse_utc
 from domain.settings import Mode
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
-from models.service_tables import Setting
+from models.service_tables import Change, Setting
 
 _T = TypeVar("_T")
 
 CACHE_S: Final = 0.5
+RESTORED: Final = "restored"
 
 
 @dataclass(frozen=True)
@@ -29,6 +32,61 @@ class EffectiveMode:
     source: str
 
 
+@dataclass(frozen=True)
+class Exhausted:
+    """The provider's account is out of credits (402). Nothing is sent before `until`."""
+
+    until: datetime
+    message: str
+
+
+@dataclass(frozen=True)
+class Flags:
+    """The run-time state that workers check for every message, as of one statement."""
+
+    rows: Mapping[str, Setting]
+
+    def mode(self, configured: Mode, source: str = "setting") -> EffectiveMode:
+        """Return the workers' mode. `configured` and its `source` count only if no worker has ever started."""
+        workers, switch = self.rows.get("workers_mode"), self.rows.get("mode")
+        if workers is not None and workers.value != configured.value:
+            configured, source = Mode(workers.value), "the workers' setting"
+        if switch is None or switch.value["over"] != configured.value:
+            return EffectiveMode(configured, source)
+        source = f"set by {switch.changed_by} at {switch.changed_at:%Y-%m-%d %H:%M:%S} UTC"
+        return EffectiveMode(Mode(switch.value["mode"]), source)
+
+    @property
+    def exhausted(self) -> Exhausted | None:
+        """The last out-of-credits record, which may have expired."""
+        row = self.rows.get("account")
+        return None if row is None else Exhausted(parse_utc(row.value["until"]), str(row.value["said"]))
+
+    @property
+    def is_frozen(self) -> bool:
+        """True from a database restore until its scan has finished. Nothing may be paid for meanwhile."""
+        return RESTORED in self.rows
+
+    @property
+    def may_have_orphans(self) -> bool:
+        """False if no orphan was ever recorded. A scan records its orphans before it lifts the freeze."""
+        return self.is_frozen or ChangeKind.ORPHAN_JOB in self.rows
+
+
+def read_flags() -> Flags:
+    """Read all flags in one statement. Workers use the cached `Context.flags`."""
+    with reading():
+        return Flags({row.name: row for row in _FLAGS.rows()})
+
+
+def _flags_query() -> Any:
+    first_orphan = Change.select(fn.MIN(Change.change_id)).where(Change.what == ChangeKind.ORPHAN_JOB)
+    orphan = Change.select(Change.what, Change.after, Change.at, Change.who).where(Change.change_id == first_orphan)
+    settings = Setting.select(Setting.name, Setting.value, Setting.changed_at, Setting.changed_by)
+    return settings.where(Setting.name.in_(["mode", "workers_mode", "account", RESTORED])).union_all(orphan)
+
+
+_FLAGS: Final[Prepared[Setting]] = Prepared(_flags_query)
 _SETTING: Final[Prepared[Setting]] = Prepared(lambda name: Setting.select().where(Setting.name == name), Setting.name)
 
 
@@ -66,10 +124,8 @@ def set_mode(mode: Mode, configured: Mode, *, who: str, now: datetime) -> None:
 
 
 def effective_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
-    """Return the mode that the workers use. `configured` and its `source` count only if no worker has ever started."""
-    with reading():
-        known = _workers_mode()
-    return read_mode(configured, source) if known in {None, configured} else read_mode(known, "the workers' setting")
+    """Read `Flags.mode` from the database."""
+    return read_flags().mode(configured, source)
 
 
 def _workers_mode() -> Mode | None:
@@ -78,12 +134,7 @@ def _workers_mode() -> Mode | None:
 
 
 def read_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
-    """Return the mode given the workers' configured one. Other processes should call `effective_mode`."""
-    with reading():
-        row = find_setting("mode")
-    if row is None or row.value["over"] != configured.value:
-        return EffectiveMode(configured, source)
-    return EffectiveMode(Mode(row.value["mode"]), f"set by {row.changed_by} at {row.changed_at:%Y-%m-%d %H:%M:%S} UTC")
+    return effective_mode(configured, source)
 
 
 class Cached(Generic[_T]):
@@ -116,14 +167,6 @@ class CachedMode(Cached[Mode]):
         super().__init__(lambda: read(configured).mode, monotonic)
 
 
-@dataclass(frozen=True)
-class Exhausted:
-    """The provider's account is out of credits (402). Nothing is sent before `until`."""
-
-    until: datetime
-    message: str
-
-
 def mark_exhausted(until: datetime, message: str, *, now: datetime) -> bool:
     """Record that the account is out of credits. Return False if that was known. Call it in a transaction."""
     known = read_exhausted()
@@ -135,11 +178,7 @@ def mark_exhausted(until: datetime, message: str, *, now: datetime) -> bool:
 
 def read_exhausted() -> Exhausted | None:
     """Return the last out-of-credits record, which may have expired."""
-    with reading():
-        row = find_setting("account")
-    if row is None:
-        return None
-    return Exhausted(parse_utc(row.value["until"]), str(row.value["said"]))
+    return read_flags().exhausted
 
 
 def clear_exhausted() -> bool:

@@ -10,7 +10,7 @@ from peewee import fn
 
 from domain.clock import format_utc, parse_utc
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
-from models.admin.runtime_settings import find_setting, put_setting
+from models.admin.runtime_settings import RESTORED, find_setting, put_setting
 from models.db.database import reading, transaction
 from models.recovery.sent_attempts import last_sent_at
 from models.service_tables import Setting
@@ -21,7 +21,6 @@ FIRST_SCAN_PERIOD: Final = timedelta(hours=24)
 MARGIN: Final = timedelta(hours=1)
 """How long before the checkpoint or the backup a scan starts, to allow for clock skew and list lag."""
 _CHECKPOINT: Final = "round"
-_RESTORED: Final = "restored"
 
 
 @dataclass(frozen=True)
@@ -41,7 +40,7 @@ def mark_restored(now: datetime) -> Restored:
             # The earlier restore's gap has not been searched yet, so keep covering it.
             copied_at = min(copied_at, earlier.copied_at)
         restored = Restored(min(copied_at, now), now)
-        put_setting(_RESTORED, {"copied_at": format_utc(restored.copied_at)}, OPERATOR, now)
+        put_setting(RESTORED, {"copied_at": format_utc(restored.copied_at)}, OPERATOR, now)
         record_change(
             ChangeKind.RESTORED, "database", who=OPERATOR, now=now, after={"copied_at": format_utc(copied_at)}
         )
@@ -51,10 +50,10 @@ def mark_restored(now: datetime) -> Restored:
 def unmark_restored(now: datetime) -> bool:
     """Undo `mark_restored`. Return False if no restore is pending."""
     with transaction():
-        row = find_setting(_RESTORED)
+        row = find_setting(RESTORED)
         if row is None:
             return False
-        Setting.delete().where(Setting.name == _RESTORED).execute()
+        Setting.delete().where(Setting.name == RESTORED).execute()
         record_change(ChangeKind.RESTORED, "database", who=OPERATOR, now=now, before=row.value)
     return True
 
@@ -62,7 +61,7 @@ def unmark_restored(now: datetime) -> bool:
 def read_restored() -> Restored | None:
     """Return the restore whose scan is still pending, or None."""
     with reading():
-        row = find_setting(_RESTORED)
+        row = find_setting(RESTORED)
     return None if row is None else Restored(parse_utc(row.value["copied_at"]), row.changed_at)
 
 
@@ -100,4 +99,4 @@ def finish_scan(began: datetime, *, all_cancelled: bool) -> None:
     with transaction():
         if all_cancelled:
             put_setting(_CHECKPOINT, {}, "reconciler", began)
-        Setting.delete().where(Setting.name == _RESTORED, Setting.changed_at <= began).execute()
+        Setting.delete().where(Setting.name == RESTORED, Setting.changed_at <= began).execute()

@@ -1,0 +1,83 @@
+"""Named, installation-wide leases. A lease prevents duplicate work; no guarantee about money depends on one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Any, Final, TypeVar
+
+from peewee import SQL
+
+from domain.clock import Clock
+from models.db.compiled_queries import Prepared, PreparedUpdate
+from models.db.database import writing
+from models.service_tables import Setting
+
+_T = TypeVar("_T")
+
+LEASE: Final = timedelta(seconds=60)
+"""How long a named lease, or a claim on a row's `due_at`, lasts unless it is renewed."""
+_RELEASED: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+@dataclass(frozen=True)
+class Lease:
+    """A row of `setting` that holds the time of the last acquisition or renewal. The holder is not recorded."""
+
+    name: str
+    duration: timedelta = LEASE
+
+    def acquire(self, now: datetime) -> bool:
+        """Take the lease if it is free or has expired."""
+        # A lease far in the future means that the clock was set back. One slightly ahead is valid: its holder read the
+        # clock just after we did.
+        with writing():
+            return bool(_ACQUIRE.run(self.name, now, now - self.duration, now + self.duration))
+
+    def renew(self, now: datetime) -> None:
+        """Restart the lease's duration."""
+        with writing():
+            _SET.run({"changed_at": now}, self.name)
+
+    def release(self) -> None:
+        """Free the lease."""
+        self.renew(_RELEASED)
+
+
+ADMISSION_ENQUEUED: Final = Lease("waiting_nudged")
+"""Held while a `check_waiting` message is in its queue."""
+RECONCILE_ENQUEUED: Final = Lease("asking_nudged")
+"""Held while a `reconcile` message is in its queue."""
+ORPHAN_SCAN: Final = Lease("round_claimed")
+"""Held while the provider's job list is compared with the database."""
+SHARED_SEARCH: Final = Lease("list_claimed")
+"""Held while a long job list is searched for in-doubt attempts that can share a listing."""
+UNSHARED_SEARCH: Final = Lease("list_claimed_for_others")
+"""The same for attempts of ended jobs or of another API key, which would otherwise starve the shared search."""
+
+
+def renewing(rows: Iterable[_T], clock: Clock, renew: Callable[[datetime], None]) -> Iterator[_T]:
+    """Yield the rows, calling `renew(now)` after each quarter of `LEASE`. A holder that stalls stops renewing."""
+    renewed_at = clock()
+    for row in rows:
+        if (now := clock()) - renewed_at >= LEASE / 4:
+            renew(now)
+            renewed_at = now
+        yield row
+
+
+def _acquire(name: Any, now: Any, expired: Any, future: Any) -> Any:
+    return (
+        Setting.insert(name=name, value=SQL("'{}'"), changed_at=now, changed_by="clock")
+        .on_conflict(
+            conflict_target=[Setting.name],
+            preserve=[Setting.changed_at],
+            where=(Setting.changed_at <= expired) | (Setting.changed_at > future),
+        )
+        .returning()
+    )
+
+
+_ACQUIRE: Final[Prepared[Any]] = Prepared(_acquire, Setting.name, *[Setting.changed_at] * 3)
+_SET: Final = PreparedUpdate(Setting, lambda name: Setting.name == name, Setting.name)
