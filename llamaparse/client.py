@@ -7,11 +7,11 @@ are scheduled in the database instead. `llamaparse.responses` maps responses to 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, closing
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from types import TracebackType
-from typing import BinaryIO, Final, Self
+from typing import Any, BinaryIO, Final, Self
 from urllib.parse import quote
 
 import httpx
@@ -20,7 +20,7 @@ from domain.clock import format_utc
 from domain.errors import NotFound, OddAnswer, OrderRefused
 from llamaparse.downloads import Downloader
 from llamaparse.egress.address_guard import AddressGuard
-from llamaparse.expansions import Expansions
+from llamaparse.provider import JobStatus
 from llamaparse.responses import JsonResponse
 from llamaparse.result_body import FullResult, read_full_result
 from llamaparse.schemas import (
@@ -30,7 +30,6 @@ from llamaparse.schemas import (
     FilePage,
     Job,
     JobPage,
-    JobStatus,
     ParseRequest,
     ParseResult,
     Versions,
@@ -81,7 +80,6 @@ class LlamaParseClient:
         self._session = Session(base_url, api_key, timeouts=timeouts, transport=transport)
         self._timeouts = timeouts
         self._transport = transport
-        self.expansions = Expansions()
         self._max_result_bytes = max_result_bytes
         self._max_answer_bytes = max_answer_bytes
 
@@ -109,6 +107,19 @@ class LlamaParseClient:
     def close(self) -> None:
         """Close all connections."""
         self._session.close()
+        if "_bridge" in self.__dict__:  # BRIDGE
+            self._bridge._downloader.close()
+
+    def __getattr__(self, name: str) -> Any:  # BRIDGE
+        from llamaparse.adapter import LlamaParseProvider  # noqa: PLC0415
+
+        if name == "client":
+            return self
+        if name.startswith("_") or name not in vars(LlamaParseProvider):
+            raise AttributeError(name)
+        if "_bridge" not in self.__dict__:
+            self._bridge = LlamaParseProvider(self)
+        return getattr(self._bridge, name)
 
     # Files
 
@@ -235,9 +246,9 @@ class LlamaParseClient:
         _check_id(result.job.id, job_id, response)
         return result
 
-    def downloader(self, guard: AddressGuard) -> AbstractContextManager[Downloader]:
+    def downloader(self, guard: AddressGuard) -> Downloader:
         """A downloader for a result's presigned links. `guard` checks every address except the provider's own."""
-        return closing(Downloader(self.base_url, guard, self._timeouts, self._transport))
+        return Downloader(self.base_url, guard, self._timeouts, self._transport)
 
     def list_jobs(
         self,
@@ -270,32 +281,9 @@ class LlamaParseClient:
         job_ids: Sequence[str] | None = None,
         page_size: int | None = None,
     ) -> Iterator[Job]:
-        """Yield every job of the list.
-
-        It raises instead of ending early: a partial list does not prove a job's absence.
-
-        Raises:
-            OddAnswer: a page token was repeated, or the list does not end.
-        """
-        token: str | None = None
-        seen: set[str] = set()
-        for _ in range(MAX_LIST_PAGES):
-            page = self.list_jobs(
-                created_on_or_after=created_on_or_after,
-                created_on_or_before=created_on_or_before,
-                status=status,
-                job_ids=job_ids,
-                page_size=page_size,
-                page_token=token,
-            )
-            yield from page.items
-            token = page.next_page_token
-            if token is None:
-                return
-            if token in seen:
-                raise OddAnswer("the provider's job list returned the same page token twice")
-            seen.add(token)
-        raise OddAnswer(f"the provider's job list has more than {MAX_LIST_PAGES:,} pages")
+        """Yield every job of the list; see `follow_pages`."""
+        period = {"created_on_or_after": created_on_or_after, "created_on_or_before": created_on_or_before}
+        return follow_pages(partial(self.list_jobs, **period, status=status, job_ids=job_ids, page_size=page_size))
 
     def cancel_job(self, job_id: str) -> Job:
         """Cancel a job that has not ended."""
@@ -326,6 +314,26 @@ class LlamaParseClient:
 
     def _request(self, method: str, path: str, params: Mapping[str, str | Sequence[str]] | None = None) -> JsonResponse:
         return self._session.request_json(self._free_call(method, path, params))
+
+
+def follow_pages(fetch_page: Callable[..., JobPage]) -> Iterator[Job]:
+    """Yield the jobs of all pages. It raises instead of ending early: a partial list does not prove a job's absence.
+
+    Raises:
+        OddAnswer: a page token was repeated, or the list does not end.
+    """
+    token: str | None = None
+    seen: set[str] = set()
+    for _ in range(MAX_LIST_PAGES):
+        page = fetch_page(page_token=token)
+        yield from page.items
+        token = page.next_page_token
+        if token is None:
+            return
+        if token in seen:
+            raise OddAnswer("the provider's job list returned the same page token twice")
+        seen.add(token)
+    raise OddAnswer(f"the provider's job list has more than {MAX_LIST_PAGES:,} pages")
 
 
 def _path_segment(opaque_id: str, kind: str) -> str:

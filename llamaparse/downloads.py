@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from http import HTTPStatus
 from typing import Final
 
 import httpx
@@ -18,45 +18,18 @@ from domain.errors import OrderRefused
 from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.egress.redirects import follow_redirects
 from llamaparse.egress.transport import DeadlineTransport, no_cookies
+from llamaparse.provider import Download, DownloadFailed
 from llamaparse.session import Timeouts
 
 MAX_FILE_BYTES: Final = 2 * 1024**3
 MIN_BYTES_PER_S: Final = 10 * 1024
 _MEDIA_TYPE: Final = re.compile(r"[\w.+-]{1,60}/[\w.+-]{1,120}", re.ASCII)
+_EXPIRED: Final = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.GONE})
 _GENERIC_TYPES: Final = frozenset({"application/octet-stream", "binary/octet-stream"})
 
 
-class DownloadFailed(Exception):
-    """A linked file could not be downloaded. The message says why, without the link.
-
-    Args:
-        permanent: another try cannot help.
-        unreachable: the server gave no complete answer, so the other links probably fail too.
-        status: the HTTP status, if that was the reason.
-    """
-
-    def __init__(
-        self, message: str, *, permanent: bool = False, unreachable: bool = False, status: int | None = None
-    ) -> None:
-        super().__init__(message)
-        self.permanent, self.unreachable, self.status = permanent, unreachable, status
-
-
-@dataclass(frozen=True)
-class Download:
-    """A file being downloaded.
-
-    Args:
-        content_type: the media type that the server named, if it is a specific one.
-        chunks: the body; iterating raises `DownloadFailed` if it breaks off.
-    """
-
-    content_type: str | None
-    chunks: Iterator[bytes]
-
-
 class Downloader:
-    """Downloads links, keeping connections open between files. Close it after use.
+    """Downloads links, keeping connections open between files. Thread-safe. Close it after use.
 
     Args:
         base_url: the provider's configured address.
@@ -92,7 +65,7 @@ class Downloader:
             with _translate_errors():
                 response = stack.enter_context(follow_redirects(self._client_for, url, self._extensions))
             if response.status_code != 200:
-                raise DownloadFailed(f"HTTP {response.status_code}", status=response.status_code)
+                raise DownloadFailed(f"HTTP {response.status_code}", expired=response.status_code in _EXPIRED)
             yield Download(media_type(response.headers.get("Content-Type")), _iter_body(response, expected_bytes))
 
     def _client_for(self, url: httpx.URL) -> httpx.Client:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import codecs
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final
 
@@ -23,13 +23,9 @@ class FullResult(ParseResult):
     """A job with its whole result. Only the job, `job_metadata`, `markdown` and `text` are decoded.
 
     `parts` has every top-level field that is not null, except the job, as the JSON text that the provider sent.
-    `expand` is what was asked for, and `lacking` names the expansions that the provider refused although
-    the job should have them.
     """
 
     parts: SkipValidation[Mapping[str, object]] = Field(default_factory=dict, repr=False)
-    expand: Sequence[str] = ()
-    lacking: Sequence[str] = ()
 
     def encoded(self, name: str) -> memoryview:
         """One of `parts`."""

@@ -10,7 +10,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from decimal import Decimal
-from enum import StrEnum
 from typing import Annotated, Final, Literal, TypeVar
 
 from pydantic import (
@@ -25,21 +24,14 @@ from pydantic import (
 )
 
 from domain.errors import (
-    PERMANENT_FAILURES,
-    TRANSIENT_FAILURES,
-    DocumentRefused,
     OrderRefused,
-    ParsegateError,
-    Transient,
-    failure_reason,
 )
 from domain.money.amounts import Millicredits, from_credits
 from domain.wire.strict_json import check_text
+from llamaparse.provider import JobStatus
 
 MAX_CREDITS: Final = 10**9
 """A larger cost for one job is treated as invalid."""
-MAX_FAILURE_TEXT: Final = 290
-"""How many characters of a failed job's `error_message` are kept."""
 
 
 Row = TypeVar("Row")
@@ -92,21 +84,6 @@ Timestamp = Annotated[datetime, BeforeValidator(_parse_timestamp)]
 PageNumber = Annotated[int, Field(strict=True, ge=1)]
 
 
-class JobStatus(StrEnum):
-    """The status of a parse job."""
-
-    PENDING = "PENDING"
-    RUNNING = "RUNNING"
-    COMPLETED = "COMPLETED"
-    FAILED = "FAILED"
-    CANCELLED = "CANCELLED"
-
-    @property
-    def is_final(self) -> bool:
-        """True if the status can no longer change."""
-        return self in {JobStatus.COMPLETED, JobStatus.FAILED, JobStatus.CANCELLED}
-
-
 class ResponseModel(BaseModel):
     """Part of a response. Unknown fields are in `model_extra`."""
 
@@ -155,6 +132,12 @@ class Job(ResponseModel):
     def millicredits(self) -> Millicredits | None:
         """The billed cost, or None while it is unknown."""
         return None if self.usage is None else self.usage.millicredits
+
+    @property
+    def tags(self):  # type: ignore[no-untyped-def]  # BRIDGE
+        from llamaparse.adapter import decode_tags  # noqa: PLC0415
+
+        return decode_tags(self.user_metadata or {})
 
 
 class MarkdownPage(ResponseModel):
@@ -333,26 +316,3 @@ class ParseRequest:
         }
         present = {name: value for name, value in optional.items() if value is not None}
         return {**self.options, "tier": self.tier, "version": self.version, **present}
-
-
-def failure_error(job: Job) -> ParsegateError | None:
-    """The error for a FAILED job; None for any other job.
-
-    Only TIMEOUT is transient. An unknown reason is permanent, because a retry could be billed again. Its code is
-    ``UNKNOWN`` and its message is the provider's text.
-    """
-    if job.status is not JobStatus.FAILED:
-        return None
-    reason = failure_reason(job.error_message)
-    if reason in TRANSIENT_FAILURES:
-        return Transient(TRANSIENT_FAILURES[reason], reason=reason)
-    if reason in PERMANENT_FAILURES:
-        return DocumentRefused(PERMANENT_FAILURES[reason], reason=reason)
-    return DocumentRefused(failure_text(job) or "The provider failed the job without giving a reason.", reason=reason)
-
-
-def failure_text(job: Job) -> str:
-    """A job's `error_message` as one printable line of limited length; empty if it has none."""
-    start = (job.error_message or "")[: 10 * MAX_FAILURE_TEXT]
-    text = " ".join("".join(char if char.isprintable() else " " for char in start).split())
-    return text if len(text) <= MAX_FAILURE_TEXT else f"{text[: MAX_FAILURE_TEXT - 1]}…"

@@ -12,8 +12,7 @@ from typing import Final
 from actors.context import Context, log
 from actors.results.settlement import provider_for
 from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
-from llamaparse.schemas import Job as ProviderJob
-from llamaparse.schemas import JobStatus
+from llamaparse.provider import JobStatus, ProviderJob
 from models.jobs import attempts
 from models.recovery.sent_attempts import last_progress_before
 from models.tables import Attempt, Job
@@ -41,6 +40,21 @@ def is_overdue(context: Context, attempt: Attempt, margin_s: float = 0.0) -> boo
     """True if an attempt's deadline passed at least `margin_s` seconds ago."""
     deadline = deadline_of(context, attempt)
     return deadline is not None and context.clock() >= deadline + timedelta(seconds=margin_s)
+
+
+def poll_delay_s(context: Context, attempt: Attempt, tries: int) -> float:
+    """Seconds until the next poll. The first one waits for the webhook, if one is expected."""
+    settings = context.settings
+    # A borrowed job sends its webhooks to its creator.
+    has_webhooks = settings.public_url is not None and not attempt.borrowed
+    first = float(settings.poll_after_seconds) if has_webhooks else 2.0
+    return float(min(first * 2.0 ** min(tries, 20), max(first, 300.0)))
+
+
+def next_poll_at(context: Context, attempt: Attempt, tries: int) -> datetime:
+    """When to poll next: after `poll_delay_s`, or at the attempt's deadline if that comes first."""
+    poll_at, stuck_at = context.after(poll_delay_s(context, attempt, tries)), deadline_of(context, attempt)
+    return min(poll_at, stuck_at) if stuck_at is not None and stuck_at > context.clock() else poll_at
 
 
 def running_timeout_s(job: Job, stuck_after_s: int) -> float:
@@ -93,16 +107,13 @@ def _listed_progress(context: Context, attempt: Attempt, provider_job: ProviderJ
     if provider is None or now >= attempt.submitted_at + MAX_PERIODS_BEHIND_OTHERS * _period(context):
         return None
     try:
-        page = provider.list_jobs(status=JobStatus.RUNNING, created_on_or_before=provider_job.created_at)
+        idle = provider.time_since_progress(provider_job, now)
     except ProviderBusy:
         raise
     except (Transient, Misconfigured, CallRefused) as error:
         log.warning("could not list the provider's running jobs", job_id=str(attempt.job_id), reason=error.reason)
         return None
-    times = [row.updated_at for row in page.items if row.status is JobStatus.RUNNING and row.updated_at is not None]
-    if not times:
-        return None
-    return now - max((page.server_date or now) - max(times), timedelta())
+    return None if idle is None else now - idle
 
 
 def _period(context: Context) -> timedelta:

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
+from types import SimpleNamespace
 from typing import Final
 
 from actors.admission.admit import admit_after
 from actors.context import Context, log
-from actors.recovery.in_doubt import bind_provider_job, cancel_at_provider, is_job_of_attempt, next_poll_at
-from actors.results.deadlines import OPERATOR_WAIT, extend_if_queued, is_overdue, start_timeout
-from actors.results.fetch import collect_result, fetch_result
+from actors.recovery.in_doubt import bind_provider_job, cancel_at_provider
+from actors.results.deadlines import OPERATOR_WAIT, extend_if_queued, is_overdue, next_poll_at, start_timeout
+from actors.results.fetch import collect_result
 from actors.results.late_events import record_late_event, record_rejected_event, was_sent
 from actors.results.ownership import confirm_origin
 from actors.results.settlement import (
-    COST_EXPANSIONS,
     price_varies,
     provider_for,
     read_bill,
@@ -43,8 +43,7 @@ from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
 from domain.wire.messages import MAX_EVENT_FIELD_CHARS, EventMessage
 from domain.wire.signatures import EVENT_ROUTE
-from llamaparse.schemas import Job as ProviderJob
-from llamaparse.schemas import JobStatus, ParseResult, failure_error, failure_text
+from llamaparse.provider import JobStatus, Missing, ProviderJob, ProviderResult
 from models.jobs import attempts, records
 from models.recovery.webhook_hints import record_hint
 from models.tables import Attempt, Job
@@ -131,7 +130,7 @@ def _poll_attempt(context: Context, job: Job, attempt: Attempt, event: EventMess
 
 def _fetch(
     context: Context, job: Job, attempt: Attempt, provider_job_id: str, event: EventMessage
-) -> ParseResult | None:
+) -> ProviderResult | None:
     """Fetch the provider job. None if that failed and was rescheduled, or if it belongs to another attempt."""
     provider = provider_for(context, attempt)
     if provider is None:
@@ -146,9 +145,9 @@ def _fetch(
     try:
         # An ended job needs only the cost, and its result may be the part that cannot be read.
         if job.state in FINAL:
-            result = provider.get_job(provider_job_id, expand=COST_EXPANSIONS)
+            result = SimpleNamespace(job=provider.get(provider_job_id, with_cost=True))
         else:
-            result = fetch_result(provider, job, provider_job_id)
+            result = provider.fetch_result(provider_job_id, job.tier, job.options)
     except (OddAnswer, CallRefused, NotFound) as error:
         # If this error persists, no result will ever come.
         log.warning("could not fetch result", job_id=str(job.job_id), error=_describe(attempt, error))
@@ -161,7 +160,7 @@ def _fetch(
     if attempt.unreachable_since is not None:
         attempts.set_attempt(attempt, unreachable_since=None)
     # A stored id was verified when it was bound, and a GET may omit the metadata.
-    if attempt.provider_job_id is None and not is_job_of_attempt(context, attempt, result.job):
+    if attempt.provider_job_id is None and not result.job.tags.match(context.instance, attempt.attempt_id):
         # A signed event may name any provider job. Only that job's metadata binds it to an attempt.
         log.error(
             "provider job does not belong to this attempt", job_id=str(job.job_id), provider_job_id=provider_job_id
@@ -217,7 +216,7 @@ def _retry_or_give_up(context: Context, job: Job, attempt: Attempt, error: Parse
     if not is_overdue(context, attempt) or attempt.state != AttemptState.SENT:
         schedule_poll(context, job, attempt, f"Will poll again: {_describe(attempt, error)}")
         return
-    if error.reason == "http_404":
+    if isinstance(error, Missing):
         gone = DocumentRefused(f"The provider no longer has the job: {error}", reason="gone_at_provider")
         _abandon(context, attempt, gone)
         return
@@ -257,7 +256,7 @@ def _fail(context: Context, job: Job, error: ParsegateError) -> None:
         fail_job(context, job, error, who="ingest_result")
 
 
-def _handle_status(context: Context, job: Job, attempt: Attempt, result: ParseResult, event_id: str | None) -> None:
+def _handle_status(context: Context, job: Job, attempt: Attempt, result: ProviderResult, event_id: str | None) -> None:
     status = result.job.status
     if attempt.borrowed and status is not JobStatus.COMPLETED and (status.is_final or job.state in FINAL):
         _stop_borrowing(context, job, attempt, f"The job from the provider's cache has status {status.value}.")
@@ -268,18 +267,9 @@ def _handle_status(context: Context, job: Job, attempt: Attempt, result: ParseRe
     elif status is JobStatus.COMPLETED:
         _handle_completed(context, job, attempt, result, event_id)
     elif status is JobStatus.FAILED:
-        _handle_failed(context, job, attempt, result, _failure_error(result.job))
+        _handle_failed(context, job, attempt, result, result.job.error)
     else:
         _handle_cancelled(context, job, attempt, result)
-
-
-def _failure_error(provider_job: ProviderJob) -> ParsegateError:
-    """The error for a failed provider job, with the provider's text if it says more than the reason code."""
-    error, text = (
-        failure_error(provider_job) or DocumentRefused("The provider could not parse the document."),
-        failure_text(provider_job),
-    )
-    return error if text in {"", error.reason} else type(error)(text, reason=error.reason)
 
 
 def _handle_unfinished(context: Context, job: Job, attempt: Attempt, provider_job: ProviderJob) -> None:
@@ -323,7 +313,9 @@ def _handle_stuck(context: Context, job: Job, attempt: Attempt, provider_job: Pr
         records.postpone(job, due_at, message="The provider job is stuck. It will be cancelled and sent once more.")
 
 
-def _handle_completed(context: Context, job: Job, attempt: Attempt, result: ParseResult, event_id: str | None) -> None:
+def _handle_completed(
+    context: Context, job: Job, attempt: Attempt, result: ProviderResult, event_id: str | None
+) -> None:
     try:
         with collect_result(context, job, attempt, result) as parsed:
             bill = read_bill(result, parsed_pages=len(parsed.pages), price_varies=price_varies(job))
@@ -348,14 +340,14 @@ def _handle_completed(context: Context, job: Job, attempt: Attempt, result: Pars
             schedule_poll(context, job, attempt, f"Will poll again: {error}")
 
 
-def _handle_failed(context: Context, job: Job, attempt: Attempt, result: ParseResult, error: ParsegateError) -> None:
+def _handle_failed(context: Context, job: Job, attempt: Attempt, result: ProviderResult, error: ParsegateError) -> None:
     if isinstance(error, Transient) and not attempts.was_made_before(attempt):
         _send_again(context, job, attempt, result, why=str(error))
     else:
         _close(context, job, attempt, result, error)
 
 
-def _handle_cancelled(context: Context, job: Job, attempt: Attempt, result: ParseResult) -> None:
+def _handle_cancelled(context: Context, job: Job, attempt: Attempt, result: ProviderResult) -> None:
     if is_overdue(context, attempt) and not attempts.was_made_before(attempt):
         _send_again(context, job, attempt, result, why="stuck provider job cancelled")
     else:
@@ -363,13 +355,13 @@ def _handle_cancelled(context: Context, job: Job, attempt: Attempt, result: Pars
         _close(context, job, attempt, result, error)
 
 
-def _send_again(context: Context, job: Job, attempt: Attempt, result: ParseResult, *, why: str) -> None:
+def _send_again(context: Context, job: Job, attempt: Attempt, result: ProviderResult, *, why: str) -> None:
     """Retry with a new reservation. A document gets at most two provider jobs."""
     bill = read_bill(result, parsed_pages=None, price_varies=False)
     retry_job(context, job, attempt, ATTEMPT_STATE_FOR[result.job.status], bill, why=why)
 
 
-def _close(context: Context, job: Job, attempt: Attempt, result: ParseResult, error: ParsegateError | None) -> None:
+def _close(context: Context, job: Job, attempt: Attempt, result: ProviderResult, error: ParsegateError | None) -> None:
     """End the attempt without a result and settle its cost. Fail the job with `error`; None if it has already ended."""
     ended = ATTEMPT_STATE_FOR[result.job.status]
     with records.lock_job(job.job_id) as locked:

@@ -11,13 +11,10 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from enum import Enum, auto
 from typing import Final
-from uuid import UUID
 
 from actors.context import Context
-from actors.recovery.in_doubt import is_job_of_attempt
-from domain.errors import NotFound
-from llamaparse.schemas import Created
-from llamaparse.schemas import Job as ProviderJob
+from llamaparse.adapter import to_provider_job
+from llamaparse.provider import ProviderJob
 from models.jobs import attempts, records
 from models.tables import Attempt
 
@@ -36,36 +33,37 @@ class Origin(Enum):
     """It cannot be a cache hit for this document, so responses were mixed up and the call's outcome is unknown."""
 
 
-def classify_created(context: Context, attempt: Attempt, created: Created) -> Origin:
+def classify_created(context: Context, attempt: Attempt, provider_job: ProviderJob) -> Origin:
     """Classify the job that the provider returned from an attempt's create call."""
-    provider_job = created.job
-    creator = attempts.creator_of(provider_job.id, besides=attempt)
-    if creator is None and is_job_of_attempt(context, attempt, provider_job):
+    if hasattr(provider_job, "job"):  # BRIDGE
+        provider_job = to_provider_job(provider_job.job, server_date=provider_job.server_date)
+    tags, creator = provider_job.tags, attempts.creator_of(provider_job.id, besides=attempt)
+    if creator is None and tags.match(context.instance, attempt.attempt_id):
         return Origin.CREATED
-    metadata, is_foreign = provider_job.user_metadata or {}, _is_foreign(context, attempt, provider_job)
-    if creator is None and is_foreign and metadata.get("parsegate_instance") == context.instance:
-        creator = _find_attempt(metadata.get("parsegate_attempt", ""))
+    is_foreign = tags.contradict(context.instance, attempt.attempt_id)
+    if creator is None and is_foreign and tags.instance == context.instance:
+        creator = None if tags.attempt_id is None else attempts.by_ids([tags.attempt_id]).get(tags.attempt_id)
         if creator is None and not provider_job.status.is_final:
             # A restored database has lost that attempt. The reconciler adopts or cancels its job.
             return Origin.UNRELATED
     if creator is not None:
         return Origin.BORROWED if _document_sha256(creator) == _document_sha256(attempt) else Origin.UNRELATED
     assert attempt.submitted_at is not None, "it has just been sent"
-    if is_foreign or predates_call(created, began=attempt.submitted_at, ended=context.clock()):
+    if is_foreign or predates_call(provider_job, began=attempt.submitted_at, ended=context.clock()):
         return Origin.BORROWED
     return Origin.CREATED
 
 
-def predates_call(created: Created, *, began: datetime, ended: datetime) -> bool:
+def predates_call(provider_job: ProviderJob, *, began: datetime, ended: datetime) -> bool:
     """True if a job without metadata existed before the create call that returned it.
 
     Args:
         began, ended: the call's times by our clock.
     """
-    created_at, server_date = created.job.created_at, created.server_date
+    created_at, server_date = provider_job.created_at, provider_job.server_date
     if created_at is None:
-        return created.job.status.is_final
-    if created.job.status.is_final:
+        return provider_job.status.is_final
+    if provider_job.status.is_final:
         # A new job is hardly ever finished when its create call returns, so a small margin is enough.
         return created_at < began + max(timedelta(), (server_date or ended) - ended)
     # A new job mistaken for an earlier one would be billed as free. So compare with the earliest time at which the call
@@ -76,32 +74,12 @@ def predates_call(created: Created, *, began: datetime, ended: datetime) -> bool
 
 def confirm_origin(context: Context, attempt: Attempt, provider_job: ProviderJob) -> Attempt:
     """Return a sent attempt, with `borrowed` corrected if a GET shows metadata that the create response lacked."""
-    is_wrong = (
-        is_job_of_attempt(context, attempt, provider_job)
-        if attempt.borrowed
-        else _is_foreign(context, attempt, provider_job)
-    )
+    check = provider_job.tags.match if attempt.borrowed else provider_job.tags.contradict
+    is_wrong = check(context.instance, attempt.attempt_id)
     if not is_wrong or attempts.is_shared(attempt):
         return attempt
     attempts.set_attempt(attempt, borrowed=not attempt.borrowed)
     return attempts.get_attempt(attempt.attempt_id)
-
-
-def _is_foreign(context: Context, attempt: Attempt, provider_job: ProviderJob) -> bool:
-    """True if a job's metadata shows that another request created it. Missing entries show nothing."""
-    metadata = provider_job.user_metadata or {}
-    if not any(key.startswith("parsegate_") for key in metadata):
-        return bool(metadata)
-    # Not the job's id: after a restore, an adopted attempt belongs to another job than it was sent for.
-    sent = {"parsegate_instance": context.instance, "parsegate_attempt": str(attempt.attempt_id)}
-    return any(metadata.get(key, value) != value for key, value in sent.items())
-
-
-def _find_attempt(attempt_id: str) -> Attempt | None:
-    try:
-        return attempts.get_attempt(UUID(attempt_id))
-    except (NotFound, ValueError):
-        return None
 
 
 def _document_sha256(attempt: Attempt) -> str | None:

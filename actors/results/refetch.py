@@ -9,14 +9,14 @@ from hashlib import sha256
 from uuid import UUID
 
 from actors.context import Context, log
-from actors.results.fetch import fetch_result, to_parsed_document, with_archive
-from actors.results.linked_files import linked_files, stage_archive
+from actors.results.fetch import with_archive
+from actors.results.linked_files import stage_archive
 from actors.results.settlement import CACHE_HOURS, provider_for
 from actors.steps.finish import replace_files
 from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
 from domain.job.documents import ParsedDocument
 from domain.job.states import AttemptState, JobState
-from llamaparse.result_body import FullResult
+from llamaparse.provider import ProviderResult
 from models.jobs import attempts, duplicates, records
 from models.jobs.redo import job_with_result
 from models.storage.result_archive import ResultArchive, open_archive
@@ -41,8 +41,8 @@ def refetch_result(context: Context, job_id: UUID) -> None:
     if source is None or provider is None or (not job.warnings and is_intact(context.store, job)):
         return
     try:
-        result = fetch_result(provider, job, str(source.provider_job_id))
-        parsed = _as_stored(job, to_parsed_document(result, job.tier))
+        result = provider.fetch_result(str(source.provider_job_id), job.tier, job.options)
+        parsed = _as_stored(job, result.document())
     except StoreUnavailable:
         raise
     except (Transient, Misconfigured, CallRefused, NotFound) as error:
@@ -61,7 +61,7 @@ def refetch_result(context: Context, job_id: UUID) -> None:
             # Only the Markdown or the pages were lost, or the provider has less now than the archive.
             replace_files(context, job, parsed)
         else:
-            archive = stage_archive(context, provider, job, result, allow_missing=True, earlier=earlier)
+            archive = stage_archive(context.store, job, result, allow_missing=True, earlier=earlier)
             replace_files(context, job, stack.enter_context(with_archive(context, parsed, archive)))
     log.warning("lost result fetched again", job_id=str(job_id))
 
@@ -73,9 +73,9 @@ def _as_stored(job: Job, parsed: ParsedDocument) -> ParsedDocument | None:
     return next((form for form in forms if sha256(form.markdown.encode()).hexdigest() == job.parsed_sha256), None)
 
 
-def _covers(result: FullResult, earlier: ResultArchive) -> bool:
+def _covers(result: ProviderResult, earlier: ResultArchive) -> bool:
     """True if the provider still offers every part and file of an archive."""
-    offered = {artifact.name for artifact in linked_files(result)[0]}
+    offered = {artifact.name for artifact in result.files}
     return set(earlier.parts) <= set(result.parts) and set(earlier.artifacts) <= offered
 
 

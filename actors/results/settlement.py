@@ -15,28 +15,24 @@ from domain.job.states import AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.pricing import has_mixed_prices
 from domain.money.settlement import Bill, DriftKind, decide_settlement
-from llamaparse.client import LlamaParseClient
-from llamaparse.schemas import ParseResult, failure_error
+from llamaparse.provider import Provider, ProviderJob
 from models.jobs import attempts, records
 from models.money import drifts
 from models.tables import Attempt, Job
 
-COST_EXPANSIONS: Final = ("usage", "job_metadata")
-"""The expansions that report the cost and cache hits."""
 CACHE_HOURS: Final = 48
 """How long the provider serves the same file with the same options for free, according to its docs."""
 STOP_POLLING_AFTER: Final = timedelta(days=30)
 """After this, failed requests count towards a drift's limit too: the provider job may be gone for good."""
 
 
-def read_bill(result: ParseResult, *, parsed_pages: int | None, price_varies: bool) -> Bill:
-    """Extract the billing facts from a response."""
-    metadata = result.raw.get("job_metadata")
-    cached = isinstance(metadata, dict) and metadata.get("job_is_cache_hit") is True
-    error = failure_error(result.job)
+def read_bill(provider_job: ProviderJob, *, parsed_pages: int | None = None, price_varies: bool = False) -> Bill:
+    """Extract the billing facts from a provider job."""
+    provider_job = getattr(provider_job, "job", provider_job)  # BRIDGE
+    error = provider_job.error
     return Bill(
-        result.job.millicredits,
-        cached=cached,
+        provider_job.cost,
+        cached=provider_job.cached,
         parsed_pages=parsed_pages,
         price_varies=price_varies,
         failed_before_parsing=error is not None and error.reason in FAILURES_BEFORE_PARSING,
@@ -119,7 +115,7 @@ def recheck_drifts(context: Context, job: Job) -> None:
             result = _fetch_cost(context, attempt)
         except ProviderBusy:
             result = None
-        reported = None if result is None else result.job.millicredits
+        reported = None if result is None else result.cost
         if reported == ZERO and attempt.state == AttemptState.COMPLETED and not _may_be_cached(attempt):
             reported = None  # parsed pages are not free
         with records.lock_job(job.job_id):
@@ -144,7 +140,7 @@ def _parsed_pages(job: Job, attempt: Attempt) -> int | None:
     return job.parsed_pages if attempt.state == AttemptState.COMPLETED else None
 
 
-def _fetch_cost(context: Context, attempt: Attempt) -> ParseResult | None:
+def _fetch_cost(context: Context, attempt: Attempt) -> ProviderJob | None:
     """Fetch an attempt's cost; None if the request fails.
 
     Raises:
@@ -154,7 +150,7 @@ def _fetch_cost(context: Context, attempt: Attempt) -> ParseResult | None:
     if provider is None or attempt.provider_job_id is None:
         return None
     try:
-        return provider.get_job(attempt.provider_job_id, expand=COST_EXPANSIONS)
+        return provider.get(attempt.provider_job_id, with_cost=True)
     except ProviderBusy:
         raise
     except (Transient, Misconfigured, CallRefused) as error:
@@ -162,7 +158,7 @@ def _fetch_cost(context: Context, attempt: Attempt) -> ParseResult | None:
         return None
 
 
-def provider_for(context: Context, attempt: Attempt) -> LlamaParseClient | None:
+def provider_for(context: Context, attempt: Attempt) -> Provider | None:
     """The configured provider, if the attempt was sent to it."""
     provider = context.provider
     return provider if provider is not None and provider.base_url == attempt.base_url else None

@@ -21,7 +21,7 @@ def refresh_versions(context: Context) -> None:
     versions, cache_s = stored.versions, RETRY_S
     if context.provider is not None and context.mode() is not Mode.MOCK:
         try:
-            versions, cache_s = context.provider.versions().model_dump(mode="json"), CACHE_S
+            versions, cache_s = context.provider.get_versions(), CACHE_S
         except ParsegateError as error:
             log.warning("could not fetch the provider's versions", error=str(error))
     store_versions(versions, refresh_at=context.after(cache_s), now=context.clock())

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import closing
 from http import HTTPStatus
 from typing import Final
 
 from domain.errors import CallRefused, failure_reason
 from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.pricing import Terms
-from llamaparse.downloads import DownloadFailed
 from llamaparse.egress.address_guard import AddressGuard
+from llamaparse.provider import DownloadFailed
 from llamaparse.schemas import Job, JobStatus
 from parsegate.doctor.live_session import Differs, Observation, Sample, Session
 from parsegate.doctor.sample_xlsx import XLSX_TYPE, small_xlsx
@@ -70,7 +71,10 @@ def link(session: Session, job_id: str) -> Observation:
     key, entry = found[0]
     guard = AddressGuard(session.settings.private_hosts)
     try:
-        with session.client.downloader(guard) as downloader, downloader.open(str(entry["presigned_url"])) as file:
+        with (
+            closing(session.client.downloader(guard)) as downloader,
+            downloader.open(str(entry["presigned_url"])) as file,
+        ):
             size = sum(map(len, file.chunks))
     except DownloadFailed as error:
         if error.permanent:  # its message names the host, which may be a private one

@@ -16,11 +16,13 @@ from uuid import UUID, uuid4
 from domain.errors import CallRefused, ParsegateError, ProviderBusy, Transient
 from domain.money.pricing import Terms
 from domain.settings import Settings
+from llamaparse.adapter import TAG_KEYS, encode_tags
 from llamaparse.client import LlamaParseClient
+from llamaparse.provider import Tags
 from llamaparse.schemas import Job, ParseRequest, ParseResult, WebhookConfiguration
 
 TIER: Final = "fast"
-TAG: Final = "parsegate_attempt"
+TAG: Final = TAG_KEYS["attempt_id"]
 """The metadata entry by which Parsegate finds a job again."""
 FIRST_PAUSE_S: Final = 0.1
 MAX_PAUSE_S: Final = 5.0
@@ -67,13 +69,7 @@ class Sample:
 
 def job_metadata() -> dict[str, str]:
     """The five entries that Parsegate sends with every job, with random values of the real lengths."""
-    return {
-        "parsegate_instance": uuid4().hex,
-        "parsegate_job": str(uuid4()),
-        TAG: str(uuid4()),
-        "parsegate_document": str(uuid4()),
-        "parsegate_order": uuid4().hex,
-    }
+    return encode_tags(Tags(uuid4().hex, uuid4(), uuid4(), uuid4(), uuid4().hex))
 
 
 @dataclass

@@ -29,8 +29,9 @@ from gateway.http.bodies import ByteQuota
 from gateway.http.problems import Problem, add_error_handlers
 from gateway.webhooks.intake import WebhookIntake
 from gateway.webhooks.llamaparse import MAX_EVENT_BYTES, LlamaParseWebhook
+from llamaparse.adapter import to_provider_job
 from llamaparse.responses import JsonResponse, RawResponse, ResponsePolicy, json_object, status_error
-from llamaparse.schemas import Deleted, File, Job, JobPage, ParseResult, Versions, failure_error
+from llamaparse.schemas import Deleted, File, Job, JobPage, ParseResult, Versions
 
 JOB: Final = "0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001"
 KEY: Final = bytes(range(32))
@@ -161,7 +162,7 @@ def read_answer(body: bytes) -> None:
                 assert "\0" not in text.encode().decode()
             if isinstance(read, Job):
                 assert read.millicredits is None or read.millicredits >= 0
-                assert failure_error(read) is None or read.status == "FAILED"
+                assert to_provider_job(read).error is None or read.status == "FAILED"
     if len(raised) == 2 * len(SHAPES):
         raise raised[0]
 

@@ -16,7 +16,6 @@ import pytest
 from pydantic import SecretStr
 from standardwebhooks.webhooks import Webhook, WebhookVerificationError
 
-from actors.results.fetch import to_parsed_document
 from actors.scheduler.loop import sweep
 from actors.steps.notify import notify
 from actors.steps.retry import retry_job
@@ -30,6 +29,7 @@ from domain.money.settlement import Bill
 from domain.settings import read_settings
 from domain.wire.messages import EventMessage
 from domain.wire.signatures import callback_secret
+from llamaparse.adapter_result import to_parsed_document
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import ParseResult
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve

@@ -7,7 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from actors.results.ownership import predates_call
-from llamaparse.schemas import Created, Job
+from llamaparse.adapter import to_provider_job
+from llamaparse.schemas import Job
 
 BEGAN = datetime(2026, 3, 1, 12, 0, 0, 500_000, tzinfo=UTC)
 
@@ -39,4 +40,4 @@ def at(seconds):
 def test_a_job_is_earlier_if_it_was_created_before_the_call(status, created_s, date_s, is_earlier):
     created_at = None if created_s is None else at(created_s).isoformat()
     job = Job.model_validate({"id": "pjb-1", "project_id": "p", "status": status, "created_at": created_at})
-    assert predates_call(Created(job, at(date_s)), began=BEGAN, ended=at(0.3)) is is_earlier
+    assert predates_call(to_provider_job(job, server_date=at(date_s)), began=BEGAN, ended=at(0.3)) is is_earlier

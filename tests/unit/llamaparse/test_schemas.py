@@ -16,6 +16,7 @@ from domain.errors import (
     Permanent,
     Transient,
 )
+from llamaparse.adapter import to_provider_job
 from llamaparse.schemas import (
     Job,
     JobPage,
@@ -26,7 +27,6 @@ from llamaparse.schemas import (
     TextPage,
     Versions,
     WebhookConfiguration,
-    failure_error,
 )
 
 
@@ -197,15 +197,17 @@ def test_what_is_final() -> None:
 
 @pytest.mark.parametrize("reason", PERMANENT_FAILURES)
 def test_a_permanent_failure(reason: str) -> None:
-    error = failure_error(job(status="FAILED", error_message=f"{reason}: see the documentation"))
+    error = to_provider_job(job(status="FAILED", error_message=reason)).error
     assert isinstance(error, DocumentRefused)
     assert error.reason == reason
     assert str(error) == PERMANENT_FAILURES[reason]
+    detailed = to_provider_job(job(status="FAILED", error_message=f"{reason}: see page 3")).error
+    assert (detailed.reason, str(detailed)) == (reason, f"{reason}: see page 3")
 
 
 @pytest.mark.parametrize("reason", TRANSIENT_FAILURES)
 def test_a_transient_failure(reason: str) -> None:
-    error = failure_error(job(status="FAILED", error_message=reason))
+    error = to_provider_job(job(status="FAILED", error_message=reason)).error
     assert isinstance(error, Transient)
     assert not isinstance(error, Permanent)
     assert error.reason == reason
@@ -213,7 +215,7 @@ def test_a_transient_failure(reason: str) -> None:
 
 @pytest.mark.parametrize("message", [None, "", "the moon\nis full " + "x" * 500])
 def test_an_unknown_failure_is_permanent_and_keeps_its_evidence(message: str | None) -> None:
-    error = failure_error(job(status="FAILED", error_message=message))
+    error = to_provider_job(job(status="FAILED", error_message=message)).error
     assert isinstance(error, DocumentRefused)
     assert error.reason == "UNKNOWN"
     assert "\n" not in str(error)
@@ -223,7 +225,7 @@ def test_an_unknown_failure_is_permanent_and_keeps_its_evidence(message: str | N
 
 @pytest.mark.parametrize("status", [status for status in JobStatus if status is not JobStatus.FAILED])
 def test_no_other_job_has_failed(status: JobStatus) -> None:
-    assert failure_error(job(status=status.value, error_message="PDF_IS_BROKEN")) is None
+    assert to_provider_job(job(status=status.value, error_message="PDF_IS_BROKEN")).error is None
 
 
 # Requests

@@ -1,0 +1,142 @@
+"""The adapter's `ProviderResult`: a LlamaParse response as pages, storable parts and linked files."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Final
+
+import structlog
+
+from domain.errors import CallRefused, Misconfigured, OddAnswer, Transient
+from domain.job.artifacts import LINK_FIELD, Artifact, describe, find_links, has_links
+from domain.job.documents import ParsedDocument, ParsedPage
+from llamaparse.downloads import Downloader, media_type
+from llamaparse.expansions import ResultRequest
+from llamaparse.provider import Download, DownloadFailed, ProviderJob
+from llamaparse.result_body import FullResult
+from llamaparse.schemas import ParseResult
+
+_ECHOES_REQUEST: Final = frozenset({"job_metadata", "raw_parameters"})
+
+log = structlog.get_logger(__name__)
+
+
+@dataclass
+class LlamaParseResult:
+    """See `llamaparse.provider.ProviderResult`.
+
+    Args:
+        expand: the expansions that the provider accepted.
+        fetch: requests expansions of the same job again.
+    """
+
+    job: ProviderJob
+    body: FullResult
+    request: ResultRequest
+    expand: frozenset[str]
+    fetch: Callable[[Sequence[str]], FullResult]
+    downloader: Downloader
+    _may_renew: bool = True
+
+    @property
+    def lacking(self) -> Sequence[str]:
+        return self.request.lacking(self.expand)
+
+    @property
+    def files(self) -> Sequence[Artifact]:
+        return self._links.files
+
+    @property
+    def parts(self) -> Mapping[str, bytes | memoryview]:
+        return {name: self._storable_part(name) for name in self.body.parts}
+
+    def document(self) -> ParsedDocument:
+        return to_parsed_document(self.body, self.request.tier)
+
+    @contextmanager
+    def download(self, file: Artifact) -> Iterator[Download]:
+        size, announced_type = file.attributes.get("size_bytes"), file.attributes.get("content_type")
+        url = self._links.urls[file.name]
+        try:
+            with self.downloader.open(url, expected_bytes=size if isinstance(size, int) else None) as download:
+                yield Download(download.content_type or media_type(announced_type), download.chunks)
+        except DownloadFailed as error:
+            if error.expired and self._may_renew:
+                self._renew_links()
+            raise
+        self._may_renew = True
+
+    @cached_property
+    def _links(self) -> _Links:
+        return _Links(self.body)
+
+    def _renew_links(self) -> None:
+        # Not again until a download has succeeded: the links may fail for another reason.
+        self._may_renew = False
+        try:
+            self._links.urls |= _Links(self.fetch(sorted(filter(has_links, self.expand)))).urls
+        except (Transient, Misconfigured, CallRefused) as error:
+            log.warning("could not renew download links", error=str(error))
+
+    def _storable_part(self, name: str) -> bytes | memoryview:
+        if has_links(name):
+            return json.dumps(self._links.blanked[name]).encode()
+        if name in _ECHOES_REQUEST:
+            return json.dumps(_without_private_fields(self.body.decoded(name))).encode()
+        return self.body.encoded(name)
+
+
+class _Links:
+    """A response's linked files, their URLs by file name, and the parts that describe them with null for each URL."""
+
+    def __init__(self, body: FullResult) -> None:
+        self.files, self.urls = list[Artifact](), dict[str, str]()
+        self.blanked: dict[str, Any] = {name: body.decoded(name) for name in sorted(filter(has_links, body.parts))}
+        used_names = set[str]()
+        for name, part in self.blanked.items():
+            for pointer, entry in find_links(part, (name,)):
+                if entry.get("exists") is not False:
+                    self.files.append(describe(pointer, entry, used_names))
+                    self.urls[self.files[-1].name] = entry[LINK_FIELD]
+                entry[LINK_FIELD] = None
+
+
+def _without_private_fields(value: object) -> object:
+    """Drop our webhook settings and ids where the provider echoes the request."""
+    if not isinstance(value, dict):
+        return value
+    return {
+        key: _without_private_fields(child)
+        for key, child in value.items()
+        if "webhook" not in key.lower() and key != "user_metadata"
+    }
+
+
+def to_parsed_document(result: ParseResult, tier: str) -> ParsedDocument:
+    """Convert the pages. Raises `OddAnswer` if there are none, one appears twice, or text or Markdown is missing."""
+    markdown_pages, text_pages = result.markdown_pages, result.text_pages
+    if text_pages is None or (markdown_pages is None and tier != "fast"):
+        raise OddAnswer("The provider job completed, but part of its result is missing.")
+    texts = {page.page_number: page.text for page in text_pages}
+    if not texts and not markdown_pages:
+        raise OddAnswer("The provider job completed, but its result has no pages.")
+    if markdown_pages is None:
+        pages = {number: ParsedPage(number, text=text) for number, text in texts.items()}
+    else:
+        pages = {
+            page.page_number: ParsedPage(
+                page.page_number,
+                markdown=page.markdown or "",
+                text=texts.get(page.page_number, "") if page.success else "",
+                success=page.success,
+                error=page.error,
+            )
+            for page in markdown_pages
+        }
+    if len(pages) != len(text_pages if markdown_pages is None else markdown_pages):
+        raise OddAnswer("The provider's result contains the same page twice.")
+    return ParsedDocument(tuple(pages[number] for number in sorted(pages)))
