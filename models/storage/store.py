@@ -1,10 +1,14 @@
-"""The file store for documents and results: any fsspec URL, a local folder by default. Writes are atomic."""
+"""The file store for documents and results: any fsspec URL, a local folder by default.
+
+A file is written once, under a unique name in `staging`, and moved to its final path in the transaction that records
+it. Only that move makes it visible and durable.
+"""
 
 from __future__ import annotations
 
 import glob
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from datetime import datetime
 from hashlib import sha256
@@ -73,21 +77,24 @@ class Store:
         return Path(self._root) if self._local else None
 
     def write(self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None) -> StoredFile:
-        """Write a file atomically and return its hash and size. Raises `OrderRefused` if it is empty or too large."""
+        """Write a file and return its hash and size. Raises `OrderRefused` if it is empty or too large."""
         with self.writing(path, max_bytes=max_bytes) as writer:
             for chunk in chunks:
                 writer.write(chunk)
         return writer.content
 
     def write_bytes(self, path: str, data: bytes) -> StoredFile:
-        """Write a file atomically. It may be empty."""
-        with self.writing(path, allow_empty=True) as writer:
+        """Write a file atomically and durably, even in `staging`. It may be empty."""
+        writer = self._writer(path, None, allow_empty=True, in_place=False)
+        try:
             writer.write(data)
-        return writer.content
+            return writer.commit()
+        finally:
+            writer.discard()
 
     @contextmanager
     def writing(self, path: str, *, max_bytes: int | None = None, allow_empty: bool = False) -> Iterator[Writer]:
-        """A writer whose file appears at `path` only if the block succeeds."""
+        """A writer whose file is kept only if the block succeeds."""
         writer = self.new_writer(path, max_bytes=max_bytes, allow_empty=allow_empty)
         try:
             yield writer
@@ -96,8 +103,14 @@ class Store:
             writer.discard()
 
     def new_writer(self, path: str, *, max_bytes: int | None = None, allow_empty: bool = False) -> Writer:
-        """A writer that the caller must always `discard`, after `commit` if the file is to be kept."""
-        part = f"{self._root}/{STAGING}/{uuid4().hex}.part" if self._local else None
+        """A writer that the caller must always `discard`, after `commit` if the file is to be kept.
+
+        A path in `staging` must be new. It is written in place, because nothing reads it before it is moved.
+        """
+        return self._writer(path, max_bytes, allow_empty=allow_empty, in_place=path.startswith(f"{STAGING}/"))
+
+    def _writer(self, path: str, max_bytes: int | None, *, allow_empty: bool, in_place: bool) -> Writer:
+        part = f"{self._root}/{path if in_place else f'{STAGING}/{uuid4().hex}.part'}" if self._local else None
         return Writer(self._files, f"{self._root}/{path}", part, max_bytes, allow_empty)
 
     def delete_stale_staged(self, now: datetime) -> int:
@@ -125,7 +138,8 @@ class Store:
     def open(self, path: str) -> Iterator[BinaryIO]:
         """Open a seekable file for reading. Raises `NotFound` if it is missing."""
         with self._store_errors("read"), _must_exist(path):
-            opened = self._files.open(f"{self._root}/{path}", "rb")
+            # fsspec's wrapper of a local file costs more than reading a small document.
+            opened = (open if self._local else self._files.open)(f"{self._root}/{path}", "rb")
         with opened:
             yield cast(BinaryIO, opened)
 
@@ -142,7 +156,7 @@ class Store:
         old, new = f"{self._root}/{source}", f"{self._root}/{target}"
         with self._store_errors("written"), _must_exist(source):
             if self._local:
-                os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
+                _make_parent(new)
                 os.link(old, new)
                 # Staged files are deleted by age.
                 os.utime(new)
@@ -151,16 +165,24 @@ class Store:
 
     def move(self, source: str, target: str) -> None:
         """Move a file, replacing `target`. Atomic on a local disk. Raises `NotFound` if `source` is missing."""
-        old, new = f"{self._root}/{source}", f"{self._root}/{target}"
+        self.move_all({source: target})
+
+    def move_all(self, targets: Mapping[str, str]) -> None:
+        """`move` each key to its value, in order, and then sync each target folder once."""
         # A remote move is a copy, which can take long.
-        with nullcontext() if self._local else allow_long_idle(), self._store_errors("written"), _must_exist(source):
+        with nullcontext() if self._local else allow_long_idle(), self._store_errors("written"):
+            for source, target in targets.items():
+                old, new = f"{self._root}/{source}", f"{self._root}/{target}"
+                with _must_exist(source):
+                    if self._local:
+                        _make_parent(new)
+                        os.replace(old, new)
+                    else:
+                        self._files.makedirs(os.path.dirname(new), exist_ok=True)
+                        self._files.mv(old, new)
             if self._local:
-                os.makedirs(os.path.dirname(new), mode=0o700, exist_ok=True)
-                os.replace(old, new)
-                _sync_folder(os.path.dirname(new))
-            else:
-                self._files.makedirs(os.path.dirname(new), exist_ok=True)
-                self._files.mv(old, new)
+                for folder in {os.path.dirname(target) for target in targets.values()}:
+                    _sync_folder(f"{self._root}/{folder}")
 
     def delete(self, path: str) -> None:
         """Delete a file if it exists."""
@@ -184,7 +206,7 @@ def _must_exist(path: str) -> Iterator[None]:
 
 
 class Writer:
-    """A file being written. It is not visible before `commit`."""
+    """A file being written. On a local disk the bytes go to `part`, which `commit` renames to `path` if they differ."""
 
     def __init__(self, files: Any, path: str, part: str | None, max_bytes: int | None, allow_empty: bool) -> None:
         self._files, self._path, self._part = files, path, part
@@ -198,8 +220,7 @@ class Writer:
                 # A remote file appears atomically when it is committed.
                 self._file = files.open(path, "wb", autocommit=False)
             else:
-                for folder in (os.path.dirname(path), os.path.dirname(part)):
-                    os.makedirs(folder, mode=0o700, exist_ok=True)
+                _make_parent(part)
                 self._file = os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
 
     def _store_errors(self, action: str) -> AbstractContextManager[None]:
@@ -220,7 +241,7 @@ class Writer:
             self._file.write(chunk)
 
     def commit(self) -> StoredFile:
-        """Make the file durable and visible. Raises `OrderRefused` if it is empty."""
+        """Finish the file and sync its content. Raises `OrderRefused` if it is empty."""
         if not self._size and not self._allow_empty:
             raise OrderRefused("The file is empty.", reason="file_empty")
         with self._store_errors("written"):
@@ -231,8 +252,10 @@ class Writer:
             self._file.flush()
             os.fsync(self._file.fileno())
             self._file.close()
-            os.replace(self._part, self._path)
-            _sync_folder(os.path.dirname(self._path))
+            if self._part != self._path:
+                _make_parent(self._path)
+                os.replace(self._part, self._path)
+                _sync_folder(os.path.dirname(self._path))
         self._part = None
         return self.content
 
@@ -248,8 +271,13 @@ class Writer:
                 # Closing flushes the buffer, which fails on a full disk. Delete the file anyway.
                 with suppress(OSError):
                     self._file.close()
-                os.unlink(self._part)
+                Path(self._part).unlink(missing_ok=True)  # Erasing the document may have deleted it.
         self._part = None
+
+
+def _make_parent(path: str) -> None:
+    if not os.path.isdir(folder := os.path.dirname(path)):
+        os.makedirs(folder, mode=0o700, exist_ok=True)
 
 
 def _sync_folder(folder: str) -> None:

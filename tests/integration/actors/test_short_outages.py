@@ -55,16 +55,16 @@ def test_no_budget_is_locked_while_a_result_is_put_in_place(
     simulator: RunningSimulator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A store elsewhere copies it, for as long as that takes."""
-    move, free = Store.move, list[int]()
+    move_all, free = Store.move_all, list[int]()
 
-    def looking(store: Store, source: str, target: str) -> None:
+    def looking(store, targets):
         with psycopg.connect(url) as other:
             free.append(other.execute("SELECT FROM budget_window FOR UPDATE SKIP LOCKED").rowcount)
-        move(store, source, target)
+        move_all(store, targets)
 
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
         set_budget(GLOBAL_DAY, Millicredits(10**9), who="test", now=world.now(), zone=ZoneInfo("UTC"))
         job = world.order_sample()
-        monkeypatch.setattr(Store, "move", looking)
+        monkeypatch.setattr(Store, "move_all", looking)
         assert world.run_until(job).cost
-    assert free[-2:] == [1, 1]
+    assert free[-1] == 1

@@ -1,4 +1,4 @@
-"""The store's own housekeeping."""
+"""The file store: staging, durability, clean-up and errors."""
 
 from __future__ import annotations
 
@@ -7,11 +7,39 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import NoReturn
+from uuid import uuid4
 
 import pytest
 
 from domain.errors import BadSetting, StoreUnavailable
-from models.storage.store import MAX_STAGED_AGE_S, STAGING, Store
+from models.storage.store import MAX_STAGED_AGE_S, STAGING, Store, staged_path
+
+
+def test_staged_files_are_synced_once_each_and_their_folder_once(tmp_path, monkeypatch):
+    store, synced = Store(str(tmp_path)), []
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
+    targets = {staged_path(uuid4()): f"files/{name}" for name in "ab"}
+    for staged in targets:
+        store.write(staged, [b"content"])
+    store.move_all(targets)
+    assert synced == [(tmp_path / path).stat().st_ino for path in ("files/a", "files/b", "files")]
+    assert not list((tmp_path / STAGING).iterdir())
+
+
+def test_erasure_removes_a_staged_file_that_is_still_being_written(tmp_path):
+    store, job_id = Store(str(tmp_path)), uuid4()
+    writer = store.new_writer(staged_path(job_id))
+    writer.write(b"content")
+    store.delete_staged(str(job_id))
+    assert not list((tmp_path / STAGING).iterdir())
+    writer.discard()
+
+
+def test_write_bytes_replaces_a_staged_file(tmp_path):
+    store = Store(str(tmp_path))
+    for content in (b"first", b"second"):
+        store.write_bytes(f"{STAGING}/event", content)
+    assert [path.read_bytes() for path in (tmp_path / STAGING).iterdir()] == [b"second"]
 
 
 def test_what_was_cut_off_is_removed_after_a_day(tmp_path: Path) -> None:
