@@ -21,7 +21,7 @@ from actors.admission.page_plans import min_reservation
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
 from actors.steps.finish import fail_job, reject_job
-from actors.steps.reuse import find_result, work_key_of
+from actors.steps.reuse import find_duplicates, work_key_of
 from domain.errors import NotFound, OrderRefused, Permanent, Waiting
 from domain.job.documents import PageCount
 from domain.job.options import check_options
@@ -142,7 +142,7 @@ def _check_fits_a_window(context: Context, job: Job, plan: PagePlan) -> None:
     for balance in budgets.find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone):
         if balance.limit is None or plan.estimate <= balance.limit:
             continue
-        if find_result(context, job) is None:
+        if find_duplicates(context, job).result_id is None:
             raise over_a_whole_window(context, plan, balance.key, balance.limit)
 
 

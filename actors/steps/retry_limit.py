@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from actors.context import Context
-from actors.steps.reuse import find_duplicate
+from actors.steps.reuse import lock_duplicates
 from domain.errors import CredentialRefused, DocumentRefused, OddAnswer, ParsegateError, ProviderUnavailable
 from models.jobs import attempts
 from models.recovery.sent_attempts import any_created_between, failed_since_last_accepted
@@ -54,7 +54,7 @@ def apply_call_limit(context: Context, job: Job, error: ParsegateError) -> Parse
 def attempt_limit_error(context: Context, job: Job) -> DocumentRefused | None:
     """Return a permanent error if too many of the job's attempts created nothing. Call it when closing the last one."""
     count = sum(map(_accepted_others, attempts.never_made_at(job.job_id)))
-    if count < MAX_ATTEMPTS or find_duplicate(context, job) is not None:
+    if count < MAX_ATTEMPTS or lock_duplicates(context, job).job_id is not None:
         return None
     return _limit_error(f"{count} attempts. Check the file, then retry the job.")
 

@@ -24,6 +24,7 @@ from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
 from models.db.database import reading, transaction
 from models.jobs import attempts, duplicates, records
+from models.jobs.duplicates import Duplicates
 from models.jobs.queue import requeue
 from models.storage.result_archive import open_archive
 from models.storage.store import staged_path
@@ -43,10 +44,24 @@ def work_key_of(context: Context, job: Job) -> str | None:
     return work_key_for(context.settings, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
 
 
+def find_duplicates(context: Context, job: Job, *, lock_leader: bool = False) -> Duplicates:
+    """Find the other jobs that have done or are doing the same work, in one statement."""
+    return duplicates.find_duplicates(job.work_key, context.settings, context.clock(), job=job, lock_leader=lock_leader)
+
+
+def lock_duplicates(context: Context, job: Job) -> Duplicates:
+    """`find_duplicates` for the transaction that claims the create call, so that two duplicates cannot both find none.
+
+    Admission's check is not enough, because a restored database adopts provider jobs without admitting them.
+    """
+    duplicates.lock_work_key(job)
+    return find_duplicates(context, job)
+
+
 def find_result(context: Context, job: Job) -> Job | None:
     """Find a job whose result `job` can reuse."""
-    seconds = context.settings.reuse_seconds
-    return duplicates.find_result(job, context.clock() - timedelta(seconds=seconds)) if seconds else None
+    result_id = find_duplicates(context, job).result_id
+    return None if result_id is None else records.find_job(result_id)
 
 
 def completed_work_keys(context: Context, waiting: Sequence[Job]) -> set[str]:
@@ -57,18 +72,6 @@ def completed_work_keys(context: Context, waiting: Sequence[Job]) -> set[str]:
         if seconds and keys
         else set()
     )
-
-
-def find_duplicate(context: Context, job: Job) -> UUID | None:
-    """Find another job that has done or is doing the same work.
-
-    Call it in the transaction that claims the create call: it takes a lock, so that two duplicates cannot both find
-    none. Admission's check is not enough, because a restored database adopts provider jobs without admitting them.
-    """
-    if not context.settings.reuse_seconds or job.work_key is None:
-        return None
-    duplicates.lock_work_key(job)
-    return duplicates.find_duplicate(job.work_key, context.settings, context.clock(), exclude=job.job_id)
 
 
 def find_abandoned(context: Context, job: Job) -> Sequence[Attempt]:

@@ -26,7 +26,7 @@ from actors.steps.finish import fail_job
 from actors.steps.parse_locally import parse_locally
 from actors.steps.quota import handle_exhausted_credits
 from actors.steps.retry_limit import NEVER_TAKEN, apply_call_limit, blame_api_key, is_document_fault
-from actors.steps.reuse import find_abandoned, find_duplicate, reuse_result
+from actors.steps.reuse import find_abandoned, lock_duplicates, reuse_result
 from domain.clock import boot_seconds
 from domain.errors import (
     AnswerLost,
@@ -162,7 +162,7 @@ def _claim(context: Context, job: Job, attempt: Attempt, key_id: str, checked: S
     with records.lock_job(job.job_id) as locked:
         if not attempts.is_active(attempt):
             return False
-        duplicate_id = find_duplicate(context, locked)
+        duplicate_id = lock_duplicates(context, locked).job_id
         if duplicate_id is not None:
             _wait_for_duplicate(locked, attempt, duplicate_id, now)
             return False
@@ -345,7 +345,7 @@ def _handle_send_error(context: Context, job: Job, attempt: Attempt, error: Pars
         with records.lock_job(job.job_id) as locked:
             # A duplicate job may still provide a result.
             may_wait = error.reason == NEVER_TAKEN and attempts.is_active(attempt)
-            duplicate_id = find_duplicate(context, locked) if may_wait else None
+            duplicate_id = lock_duplicates(context, locked).job_id if may_wait else None
             if duplicate_id is not None:
                 _wait_for_duplicate(locked, attempt, duplicate_id, now)
             elif attempts.never_made(attempt, AttemptState.OPEN, why=str(error), now=now):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from peewee import fn
+from peewee import Select, fn
 
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from domain.settings import Settings
@@ -16,7 +16,7 @@ from models.db.database import database, is_postgres, reading
 from models.jobs.records import WAITING, message_columns
 from models.tables import Attempt, Document, Job
 
-NO_JOB: Final = UUID(int=0)
+NO_ID: Final = UUID(int=0)
 LEADING: Final = (
     JobState.RESERVED,
     JobState.SUBMITTING,
@@ -25,112 +25,107 @@ LEADING: Final = (
     JobState.INGESTING,
 )
 """The states of a job that is doing the work. When it leaves them, its duplicates become due."""
+_MAY_BE_PAID: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED)
 
 
-_RESULT: Final[Prepared[Job]] = Prepared(
-    lambda work_key, job_id, since: (
-        Job.select(Job, Document)
-        .join(Document)
-        .where(
-            Job.work_key == work_key,
-            Job.job_id != job_id,
-            Job.state == JobState.COMPLETED,
-            Job.provenance.in_([Provenance.REAL, Provenance.CACHED]),
-            # Only originals count, so that copying does not extend the reuse period.
-            Job.reused_from.is_null(),
-            Job.finished_at >= since,
-            ~Job.truncated,
-            Document.deleted_at.is_null(),
-        )
-        .order_by(Job.finished_at.desc())
-        .limit(1)
-    ),
-    Job.work_key,
-    Job.job_id,
-    Job.finished_at,
-)
+class Duplicates(NamedTuple):
+    """What other jobs have done about the same work.
+
+    Attributes:
+        result_id: the latest job with a reusable result.
+        leader_id: a job that is doing the work now.
+        has_abandoned: whether `abandoned_attempts` would find any.
+    """
+
+    result_id: UUID | None = None
+    leader_id: UUID | None = None
+    has_abandoned: bool = False
+
+    @property
+    def job_id(self) -> UUID | None:
+        """A job whose result can be copied, now or when it ends."""
+        return self.leader_id or self.result_id
 
 
-def _in_progress(work_key: Any, job_id: Any, since: Any) -> Any:
-    # A job that may be paid for leads until it ends. An unsent job leads only while it makes progress.
-    leads = Job.state.in_(LEADING) & ((Job.state != JobState.RESERVED) | (Job.updated_at >= since))
-    # A local result is of no use to a job that wants the provider's.
-    mocked = Attempt.select(Attempt.attempt_id).where(
+def find_duplicates(
+    work_key: str | None, settings: Settings, now: datetime, *, job: Job | None = None, lock_leader: bool = False
+) -> Duplicates:
+    """Find the duplicates of some work, other than `job`. One statement, so a job that is completing is not missed.
+
+    Args:
+        lock_leader: keep the leader from ending before the transaction does, so that it wakes a job that waits for it.
+    """
+    if work_key is None or not settings.reuse_seconds:
+        return Duplicates()
+    job_id, document_id = (NO_ID, NO_ID) if job is None else (job.job_id, job.document_id)
+    finished_since = now - timedelta(seconds=settings.reuse_seconds)
+    active_since = now - timedelta(seconds=settings.stuck_after_seconds)
+    with reading():
+        while True:
+            [(*ids, has_abandoned)] = _DUPLICATES.rows(work_key, job_id, document_id, finished_since, active_since)
+            result_id, leader_id = map(Job.job_id.python_value, ids)
+            if leader_id is None or not lock_leader or _LOCK_LEADER.first(leader_id):
+                return Duplicates(result_id, leader_id, bool(has_abandoned))
+
+
+def _duplicates(work_key: Any, job_id: Any, document_id: Any, finished_since: Any, active_since: Any) -> Any:
+    others = Job.select(Job.job_id).where(Job.work_key == work_key, Job.job_id != job_id).limit(1)
+    result = others.join(Document).where(
+        Job.state == JobState.COMPLETED,
+        Job.provenance.in_([Provenance.REAL, Provenance.CACHED]),
+        # Only originals count, so that copying does not extend the reuse period.
+        Job.reused_from.is_null(),
+        Job.finished_at >= finished_since,
+        ~Job.truncated,
+        Document.deleted_at.is_null(),
+    )
+    is_local = Attempt.select(Attempt.attempt_id).where(
         Attempt.job == Job.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)), Attempt.provenance == Provenance.MOCK
     )
-    query = Job.select(Job.job_id).where(Job.work_key == work_key, Job.job_id != job_id, leads)
-    return query.where(~fn.EXISTS(mocked)).limit(1)
+    leader = others.where(
+        Job.state.in_(LEADING),
+        # A job that may be paid for leads until it ends. An unsent job leads only while it makes progress.
+        (Job.state != JobState.RESERVED) | (Job.updated_at >= active_since),
+        # A local result is of no use to a job that wants the provider's.
+        ~fn.EXISTS(is_local),
+    )
+    abandoned = _abandoned(work_key, document_id, finished_since).order_by()
+    columns = [result.order_by(Job.finished_at.desc()), leader, fn.EXISTS(abandoned)]
+    return Select(columns=columns).bind(database).tuples()
 
 
-def _leader(work_key: Any, job_id: Any, since: Any) -> Any:
-    query = _in_progress(work_key, job_id, since)
+def _lock_leader(job_id: Any) -> Any:
+    query = Job.select(Job.job_id).where(Job.job_id == job_id, Job.state.in_(LEADING)).tuples()
     return query.for_update("FOR SHARE") if is_postgres() else query
 
 
-_IN_PROGRESS: Final[Prepared[Job]] = Prepared(_in_progress, Job.work_key, Job.job_id, Job.updated_at)
-_LEADER: Final[Prepared[Job]] = Prepared(_leader, Job.work_key, Job.job_id, Job.updated_at)
+def _abandoned(work_key: Any, document_id: Any, since: Any) -> Any:
+    named_by_webhook = (Attempt.state == AttemptState.NEVER_MADE) & Attempt.told_of.is_null(False)
+    query = Attempt.select().join(Job).order_by(Attempt.created_at)
+    return query.where(
+        Job.work_key == work_key,
+        Job.document != document_id,
+        Job.state.in_([JobState.CANCELLED, JobState.FAILED]),
+        Job.finished_at >= since,
+        Attempt.provenance == Provenance.REAL,
+        Attempt.state.in_(_MAY_BE_PAID) | named_by_webhook,
+    )
 
 
-def find_result(job: Job, since: datetime) -> Job | None:
-    """Find the latest job finished after `since` with an untruncated provider result for the same work."""
-    if job.work_key is None:
-        return None
-    with reading():
-        return _RESULT.first(job.work_key, job.job_id, since)
+_DUPLICATES: Final[Prepared[tuple[Any, Any, Any]]] = Prepared(
+    _duplicates, Job.work_key, Job.job_id, Job.document, Job.finished_at, Job.updated_at
+)
+_LOCK_LEADER: Final[Prepared[tuple[UUID]]] = Prepared(_lock_leader, Job.job_id)
+_ABANDONED: Final[Prepared[Attempt]] = Prepared(_abandoned, Job.work_key, Job.document, Job.finished_at)
 
 
 def completed_work_keys(work_keys: Sequence[str], since: datetime) -> set[str]:
-    """The given keys with a job completed after `since`. `find_result` decides whether its result is reusable."""
+    """The given keys with a job completed after `since`. Its result may still not be reusable."""
     query: Any = Job.select(Job.work_key).where(
         Job.work_key.in_(list(work_keys)), Job.state == JobState.COMPLETED, Job.finished_at >= since, ~Job.truncated
     )
     with reading():
         return {work_key for (work_key,) in query.distinct().tuples()}
-
-
-def find_leader(job: Job, since: datetime) -> UUID | None:
-    """Find the job that is doing the same work. Call it during admission.
-
-    On PostgreSQL the leader is locked until the transaction ends, so that it sees this job when it wakes its
-    duplicates. An unsent job that has made no progress after `since` does not lead.
-    """
-    if job.work_key is None:
-        return None
-    with reading():
-        found = _LEADER.first(job.work_key, job.job_id, since)
-    return None if found is None else found.job_id
-
-
-def find_duplicate(work_key: str, settings: Settings, now: datetime, *, exclude: UUID = NO_JOB) -> UUID | None:
-    """Find a job, other than `exclude`, that has produced or is producing a result for this work.
-
-    It takes no lock, so the answer may be stale.
-    """
-    with reading():
-        # Check running jobs first, so that one that completes between the queries is not missed.
-        found = _IN_PROGRESS.first(work_key, exclude, now - timedelta(seconds=settings.stuck_after_seconds))
-        found = found or _RESULT.first(work_key, exclude, now - timedelta(seconds=settings.reuse_seconds))
-    return None if found is None else found.job_id
-
-
-_MAY_BE_PAID: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED)
-_NAMED_BY_WEBHOOK: Final[Any] = (Attempt.state == AttemptState.NEVER_MADE) & Attempt.told_of.is_null(False)
-_ABANDONED: Final[Prepared[Attempt]] = Prepared(
-    lambda work_key, document_id, since: (
-        Attempt.select()
-        .join(Job)
-        .where(
-            Job.work_key == work_key,
-            Job.document != document_id,
-            Job.state.in_([JobState.CANCELLED, JobState.FAILED]),
-            Job.finished_at >= since,
-            Attempt.provenance == Provenance.REAL,
-            Attempt.state.in_(_MAY_BE_PAID) | _NAMED_BY_WEBHOOK,
-        )
-        .order_by(Attempt.created_at)
-    ),
-    *(Job.work_key, Job.document, Job.finished_at),
-)
 
 
 def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
@@ -160,3 +155,40 @@ def disable_reuse(job_id: UUID | None) -> None:
     """Exclude a job's result from reuse. Call it in a transaction."""
     if job_id is not None:
         Job.update(work_key=None).where(Job.job_id == job_id).execute()
+
+
+def _in_progress(work_key: Any, job_id: Any, since: Any) -> Any:
+    # A job that may be paid for leads until it ends. An unsent job leads only while it makes progress.
+    leads = Job.state.in_(LEADING) & ((Job.state != JobState.RESERVED) | (Job.updated_at >= since))
+    # A local result is of no use to a job that wants the provider's.
+    mocked = Attempt.select(Attempt.attempt_id).where(
+        Attempt.job == Job.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)), Attempt.provenance == Provenance.MOCK
+    )
+    query = Job.select(Job.job_id).where(Job.work_key == work_key, Job.job_id != job_id, leads)
+    return query.where(~fn.EXISTS(mocked)).limit(1)
+
+
+def _leader(work_key: Any, job_id: Any, since: Any) -> Any:
+    query = _in_progress(work_key, job_id, since)
+    return query.for_update("FOR SHARE") if is_postgres() else query
+
+
+_LEADER: Final[Prepared[Job]] = Prepared(_leader, Job.work_key, Job.job_id, Job.updated_at)
+
+
+def find_leader(job: Job, since: datetime) -> UUID | None:
+    """Find the job that is doing the same work. Call it during admission.
+
+    On PostgreSQL the leader is locked until the transaction ends, so that it sees this job when it wakes its
+    duplicates. An unsent job that has made no progress after `since` does not lead.
+    """
+    if job.work_key is None:
+        return None
+    with reading():
+        found = _LEADER.first(job.work_key, job.job_id, since)
+    return None if found is None else found.job_id
+
+
+def find_duplicate(work_key: str, settings: Settings, now: datetime) -> UUID | None:
+    """Find a job that has produced or is producing a result for this work."""
+    return find_duplicates(work_key, settings, now).job_id
