@@ -57,12 +57,6 @@ class SimulatorSettings:
     """File uploads for each project (each key)."""
     latency_s: float = 0.2
     """Median time from a job's creation to its end."""
-    max_running_jobs: int | None = None
-    """How many jobs run at once; the rest stay PENDING and start in the order of creation. None: no limit."""
-    link_lifetime_s: float = 3600.0
-    """How long a presigned URL works."""
-    image_bytes: int = 0
-    """Fill every image up to this size. The bytes are generated while they are sent."""
     usage_delay_s: float = 0.0
     """How long after a job's end `usage.credits` stays null."""
     list_lag_s: float = 0.0
@@ -95,6 +89,12 @@ class SimulatorSettings:
     """Fault `list-lag`: how long the struck job is missing from the list."""
     webhook_before_answer_wait_s: float = 5.0
     """Fault `webhook-before-answer`: how long the create call waits for the job's webhooks at most."""
+    max_running_jobs: int | None = None
+    """How many jobs run at once; the rest stay PENDING and start in the order of creation. None: no limit."""
+    link_lifetime_s: float = 3600.0
+    """How long a presigned URL works."""
+    image_bytes: int = 0
+    """Fill every image up to this size. The bytes are generated while they are sent."""
 
     def __post_init__(self) -> None:
         Limit.parse(self.parse_limit)
