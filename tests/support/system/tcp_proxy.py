@@ -71,11 +71,15 @@ class Line:
         theirs, ours = found
         self._open |= {writer, ours}
         try:
-            await asyncio.gather(_pump(reader, ours), _pump(theirs, writer))
+            await asyncio.gather(self.pump_requests(reader, ours), _pump(theirs, writer))
         finally:
             self._open -= {writer, ours}
             for end in (writer, ours):
                 end.transport.abort()
+
+    async def pump_requests(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Forward what a client sends."""
+        await _pump(reader, writer)
 
     async def _first(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
         for port in self._ports:
