@@ -13,13 +13,14 @@ from typing import Final
 
 import structlog
 
-from bench import ceilings, flight, growth, latency, memory, pace, path, scale, start, webhooks
+from bench import ceilings, database, flight, growth, latency, memory, pace, path, scale, start, webhooks
 from bench.kit import QUICK_S, Table, machine, publish, wait_for_quiet
 
 Comparison = Callable[[Path, int, float, Callable[[str], None]], Table]
 COMPARISONS: Final[Mapping[str, Comparison]] = {
     "webhooks": webhooks.run,
     "path": path.run,
+    "database": database.run,
     "pace": pace.run,
     "latency": latency.run,
     "growth": growth.run,

@@ -13,6 +13,7 @@ LIMIT_S = 240.0
 HOLDS = {
     "webhooks": ["| Parsegate |", "| bare publishing, no HTTP |"],
     "path": ["| Parsegate |", "| plain Dramatiq, PostgreSQL |", "| four messages and", "| provider calls only,"],
+    "database": ["| none |", "| 5 ms |"],
     "pace": ["- Reached: no answer of 429: 0", "- Reached: nothing paid twice: 0"],
     "latency": ["| Parsegate, idle |", "| Parsegate, at half load |", "| SDK, polling |"],
     "scale": ["| 1 worker |", "| 2 gateways |", "- Reached: jobs in flight cost no thread: +0"],
