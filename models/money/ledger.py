@@ -19,7 +19,7 @@ from typing import Any, Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from peewee import Case, Value
+from peewee import Case, IntegrityError, Select, Value
 
 from domain.errors import Misconfigured, ParsegateError
 from domain.money.amounts import Millicredits, from_usd
@@ -28,7 +28,6 @@ from models.db.compiled_queries import Prepared, create
 from models.db.database import database, is_postgres, reading, transaction
 from models.tables import Budget, BudgetWindow, LedgerEntry
 
-CLOSING: Final = ("settle", "release")
 _POSTING: Final = 0x6C656467
 """The key of PostgreSQL's advisory lock for postings (an arbitrary constant)."""
 
@@ -90,41 +89,32 @@ def reserve(
     why: str,
     usd_per_credit: Decimal | None = None,
 ) -> Refusal | None:
-    """Hold `amount` in the current window of every budget of `keys` that is set, or in none.
+    """Reserve `amount` in the current window of every budget in `keys` that is set. An attempt reserves once.
 
-    Call it in a transaction that is rolled back if it answers a refusal: what was held before that was met goes too.
-    Repeating it changes nothing.
-
-    Args:
-        usd_per_credit: see `open_window`.
-
-    Raises:
-        ClosedAttempt: the attempt was settled or released before.
-        Misconfigured: no budget at all is set, so nothing may be spent.
+    If a budget refuses, the caller must roll back its transaction, which undoes the other reservations. Raises
+    `ClosedAttempt` if the attempt has reserved before, and `Misconfigured` if no budget is set at all. For
+    `usd_per_credit`, see `open_window`.
     """
     _lock_shared()
-    known = entries(attempt_id)
-    if any(entry.kind in CLOSING for entry in known) and not _open_reservations(known):
-        raise ClosedAttempt(f"Attempt {attempt_id} was already settled or released and has no reservation.")
-    if known:
-        return None
-    in_force = active_budgets(keys)
-    if not in_force:
+    budgets = active_budgets(keys)
+    if not budgets:
         raise Misconfigured("No budget is set. Set PARSEGATE_DAILY_BUDGET_USD to dollars per day, or to 'unlimited'.")
-    for key in in_force:
-        refusal = _reserve_in(attempt_id, amount, key, now=now, zone=zone, why=why, usd_per_credit=usd_per_credit)
+    for key in budgets:
+        try:
+            refusal = _reserve_in(attempt_id, amount, key, now=now, zone=zone, why=why, usd_per_credit=usd_per_credit)
+        except IntegrityError as error:
+            if "unique" not in str(error).lower():
+                raise
+            raise ClosedAttempt(f"Attempt {attempt_id} has already had its reservation.") from error
         if refusal is not None:
             return refusal
     return None
 
 
 def settle(attempt_id: UUID, billed: Millicredits, *, now: datetime, why: str) -> bool:
-    """Close every reservation of an attempt at what was billed; False if it holds nothing (any more).
-
-    More than was reserved is marked as a drift. Call it in the transaction that settles the attempt.
-    """
+    """Close an attempt's reservations at the billed amount, marking an excess as a drift. False if it has none."""
     _lock_shared()
-    reservations = _open_reservations(entries(attempt_id))
+    reservations = open_reservations(attempt_id)
     for reservation in reservations:
         posting = _closing(reservation, "settle", billed, spent_change=billed, drift=billed > reservation.amount)
         _post(posting, now=now, why=why)
@@ -132,25 +122,19 @@ def settle(attempt_id: UUID, billed: Millicredits, *, now: datetime, why: str) -
 
 
 def release(attempt_id: UUID, *, now: datetime, why: str) -> bool:
-    """Give back every reservation of an attempt: it is proved that nothing was billed. False if it holds nothing.
-
-    Call it in the transaction that closes the attempt.
-    """
+    """Release an attempt's reservations, on proof that nothing was billed. False if it has none."""
     _lock_shared()
-    reservations = _open_reservations(entries(attempt_id))
+    reservations = open_reservations(attempt_id)
     for reservation in reservations:
         _post(_closing(reservation, "release", reservation.amount), now=now, why=why)
     return bool(reservations)
 
 
 def adjust(attempt_id: UUID, change: int, *, now: datetime, why: str) -> None:
-    """Correct what a settled attempt has spent, up or down, in the windows where that stands.
-
-    In a budget that was set later it stands as an adjustment (`models.money.budgets`).
-    """
+    """Correct a settled attempt's cost, up or down, in every window where it was booked."""
     _lock_shared()
-    places = {(entry.budget, entry.window_name) for entry in entries(attempt_id) if entry.kind in {"settle", "adjust"}}
-    for budget, window_name in sorted(places):
+    windows = {(entry.budget, entry.window_name) for entry in entries(attempt_id) if entry.kind in {"settle", "adjust"}}
+    for budget, window_name in sorted(windows):
         posting = _Posting(
             attempt=attempt_id,
             budget=budget,
@@ -170,20 +154,13 @@ def move(
     zone: ZoneInfo,
     usd_per_credit: Decimal | None = None,
 ) -> Refusal | None:
-    """Move holds that were taken in a window that has ended to the current one, and let each be `amount`.
-
-    Call it in a transaction that is rolled back if it answers a refusal.
-
-    Args:
-        amount: what is held from now on, in millicredits: the price may have changed with the window.
-        usd_per_credit: see `open_window`.
-    """
+    """Replace an attempt's reservations that are in a past window, or for another amount. Refuses like `reserve`."""
     _lock_shared()
     why = "moved to the budget window in which the job is sent"
-    for reservation in _open_reservations(entries(attempt_id)):
-        key = parse_budget_key(reservation.budget)
-        if window_at(key.period, now, zone).name == reservation.window_name and reservation.amount == amount:
+    for reservation in open_reservations(attempt_id):
+        if is_current(reservation, amount, now, zone):
             continue
+        key = parse_budget_key(reservation.budget)
         freed = _post(_closing(reservation, "release", reservation.amount), now=now, why=why)
         refusal = _reserve_in(
             attempt_id, amount, key, now=now, zone=zone, why=why, usd_per_credit=usd_per_credit, follows=freed
@@ -195,7 +172,10 @@ def move(
 
 def open_reservations(attempt_id: UUID) -> list[LedgerEntry]:
     """An attempt's reservations that are neither settled nor released, in lock order."""
-    return _open_reservations(entries(attempt_id))
+    known = entries(attempt_id)
+    closed = {entry.closes for entry in known}
+    still_open = [entry for entry in known if entry.kind == "reserve" and entry.entry_id not in closed]
+    return sorted(still_open, key=lambda entry: str(entry.budget))
 
 
 def is_current(reservation: LedgerEntry, amount: Millicredits, now: datetime, zone: ZoneInfo) -> bool:
@@ -206,7 +186,7 @@ def is_current(reservation: LedgerEntry, amount: Millicredits, now: datetime, zo
 
 def is_reserved(attempt_id: UUID) -> bool:
     """True while an attempt has a reservation that is neither settled nor released."""
-    return bool(_open_reservations(entries(attempt_id)))
+    return bool(open_reservations(attempt_id))
 
 
 _OF_ATTEMPT: Final[Prepared[LedgerEntry]] = Prepared(
@@ -222,12 +202,12 @@ def entries(attempt_id: UUID) -> Sequence[LedgerEntry]:
 
 
 def active_budgets(keys: Sequence[BudgetKey]) -> Sequence[BudgetKey]:
-    """Those of `keys` that are set, in the order in which they are locked."""
+    """The budgets in `keys` that are set, in lock order."""
     return [parse_budget_key(row.budget) for row in find_budgets(keys)]
 
 
 def find_budgets(keys: Sequence[BudgetKey]) -> Sequence[Budget]:
-    """The budgets of `keys` that are set, by name."""
+    """The rows of the budgets in `keys` that are set, sorted by name."""
     if not keys:
         return []
     with reading():
@@ -237,23 +217,20 @@ def find_budgets(keys: Sequence[BudgetKey]) -> Sequence[Budget]:
 
 @cache
 def _named(count: int) -> Prepared[Budget]:
-    """A query of so many budgets, by their names."""
+    """A query for `count` budgets by name."""
     return Prepared(lambda *names: Budget.select().where(Budget.budget.in_(names)), *[Budget.budget] * count)
 
 
 def limit_at(now: datetime) -> Any:
-    """The limit of a `BudgetWindow` row at a moment, as SQL: NULL is unlimited."""
+    """An SQL expression for a `BudgetWindow` row's limit at a time. NULL is unlimited."""
     return BudgetWindow.amount + Case(None, [(BudgetWindow.extra_until > now, BudgetWindow.extra)], Value(0))
 
 
 def open_window(budget: str, window_name: str, usd_per_credit: Decimal | None = None) -> None:
-    """Make a budget's window, with the budget's limit, unless it is there.
+    """Create a budget's window with the budget's limit, unless it exists.
 
-    The budget's row is locked against a change of the limit at the same moment, which would miss the new window.
-
-    Args:
-        usd_per_credit: the window's price, in dollars: a limit that was written in dollars is what they buy of it.
-            None: the limit as it stands.
+    The budget's row is locked, or a concurrent change of the limit would miss the new window. If `usd_per_credit` is
+    given, a limit that was entered in dollars is converted at that price.
     """
     if BudgetWindow.select().where(_is_window(budget, window_name)).exists():
         return
@@ -288,12 +265,12 @@ def _reserve_in(
         amount=amount,
         reserved_change=amount,
         follows=follows,
-        # It takes nothing, and gives a bill its place: what the provider has made already is beyond refusal.
+        # An empty reservation is for a provider job that exists already, so it cannot be refused.
         carried=not amount,
     )
     if _post(posting, now=now, why=why) is not None:
         return None
-    # It may be the first one of a new day or month.
+    # This may be the first reservation of a new day or month.
     open_window(str(key), window.name, usd_per_credit)
     limit = limit_at(now)
     while _post(posting, now=now, why=why) is None:
@@ -303,7 +280,7 @@ def _reserve_in(
             .dicts()
             .get()
         )
-        if row["limit_then"] is not None:  # else it was lifted a moment ago
+        if row["limit_then"] is not None:  # Otherwise the limit was removed a moment ago.
             free = row["limit_then"] - row["reserved"] - row["spent"]
             return Refusal(key, Millicredits(row["limit_then"]), Millicredits(max(0, free)), window)
     return None
@@ -325,51 +302,71 @@ def _closing(
     )
 
 
-def _open_reservations(known: Sequence[LedgerEntry]) -> list[LedgerEntry]:
-    closed = {entry.closes for entry in known}
-    still_open = [entry for entry in known if entry.kind == "reserve" and entry.entry_id not in closed]
-    return sorted(still_open, key=lambda entry: str(entry.budget))
-
-
 def _is_window(budget: str, window_name: str) -> Any:
     return (BudgetWindow.budget == budget) & (BudgetWindow.window_name == window_name)
 
 
 def _post(posting: _Posting, *, now: datetime, why: str) -> int | None:
-    """Change a window's balances and add the entry; answers its id. None if there is no window, or no room in it."""
-    changes, place = (posting.reserved_change, posting.spent_change), (posting.budget, posting.window_name)
-    if posting.kind == "reserve":
-        balances = _RESERVE.first(*changes, *place, posting.amount, now)
-    else:
-        balances = _CLOSE.first(*changes, *place)
-    if balances is None:
-        return None
-    return int(create(LedgerEntry, **vars(posting), **balances, at=now, why=why[:500]).entry_id)
+    """Change a window's balances and add the entry. Returns its id, or None if the window is missing or too full."""
+    entry = {**vars(posting), "at": now, "why": why[:500]}
+    if is_postgres():
+        # One statement, because the window's row stays locked until the commit and every job needs it.
+        added = _post_at_once(posting.kind).first(*(entry[name] for name in _ENTRY))
+        return None if added is None else int(added[0])
+    balances = _change_window(posting.kind).first(*(entry[name] for name in _inputs(posting.kind)))
+    return None if balances is None else int(create(LedgerEntry, **entry, **balances).entry_id)
 
 
-def _close(reserved_change: Any, spent_change: Any, budget: Any, window_name: Any) -> Any:
-    update = BudgetWindow.update(
-        reserved=BudgetWindow.reserved + reserved_change, spent=BudgetWindow.spent + spent_change
+def _balances_after(kind: str, entry: Mapping[str, Any]) -> Any:
+    """The UPDATE of a posting's window. The limit is part of it; an empty reservation always fits."""
+    window, limit = BudgetWindow, Value(None, converter=False).cast("BIGINT")
+    query = window.update(
+        reserved=window.reserved + entry["reserved_change"], spent=window.spent + entry["spent_change"]
+    ).where(_is_window(entry["budget"], entry["window_name"]))
+    if kind == "reserve":
+        amount, limit = entry["amount"], limit_at(entry["at"])
+        query = query.where((amount == 0) | limit.is_null() | (window.spent + window.reserved + amount <= limit))
+    return query.returning(
+        *(value.alias(name) for name, value in zip(_AFTER, (window.reserved, window.spent, limit), strict=True))
     )
-    return update.where(_is_window(budget, window_name)).returning(*_AFTER, Value(None).alias("limit_then")).dicts()
 
 
-def _reserve_if_it_fits(
-    reserved_change: Any, spent_change: Any, budget: Any, window_name: Any, amount: Any, now: Any
-) -> Any:
-    """The limit is part of the UPDATE that reserves. What takes nothing always fits."""
-    limit = limit_at(now)
-    fits = (amount == 0) | limit.is_null() | (BudgetWindow.spent + BudgetWindow.reserved + amount <= limit)
-    query = _close(reserved_change, spent_change, budget, window_name).where(fits)
-    return query.returning(*_AFTER, limit.alias("limit_then")).dicts()
+def _inputs(kind: str) -> tuple[str, ...]:
+    return (
+        "reserved_change",
+        "spent_change",
+        "budget",
+        "window_name",
+        *(("amount", "at") if kind == "reserve" else ()),
+    )
 
 
-_AFTER: Final = (BudgetWindow.reserved.alias("reserved_after"), BudgetWindow.spent.alias("spent_after"))
-_POSTED: Final = (
-    *(BudgetWindow.reserved, BudgetWindow.spent),
-    *(BudgetWindow.budget, BudgetWindow.window_name),
-)
-_CLOSE: Final[Prepared[Mapping[str, Any]]] = Prepared(_close, *_POSTED)
-_RESERVE: Final[Prepared[Mapping[str, Any]]] = Prepared(
-    _reserve_if_it_fits, *_POSTED, BudgetWindow.reserved, BudgetWindow.extra_until
-)
+@cache
+def _change_window(kind: str) -> Prepared[Mapping[str, Any]]:
+    names = _inputs(kind)
+    return Prepared(
+        lambda *values: _balances_after(kind, dict(zip(names, values, strict=True))).dicts(), *_fields(names)
+    )
+
+
+@cache
+def _post_at_once(kind: str) -> Prepared[tuple[int]]:
+    def build(*values: Any) -> Any:
+        after = _balances_after(kind, dict(zip(_ENTRY, values, strict=True))).cte("balances")
+        row = Select([after], [*values, *(after.c[name] for name in _AFTER)])
+        return (
+            LedgerEntry.insert_from(row, _fields((*_ENTRY, *_AFTER)))
+            .with_cte(after)
+            .returning(LedgerEntry.entry_id)
+            .tuples()
+        )
+
+    return Prepared(build, *_fields(_ENTRY))
+
+
+def _fields(names: Sequence[str]) -> list[Any]:
+    return [getattr(LedgerEntry, name) for name in names]
+
+
+_ENTRY: Final = (*_Posting.__annotations__, "at", "why")
+_AFTER: Final = ("reserved_after", "spent_after", "limit_then")
