@@ -15,10 +15,11 @@ from domain.wire.messages import Message
 from models.admin import rejected_webhooks
 from models.admin.rejected_webhooks import Rejection
 from models.db.database import transaction
-from models.jobs import attempts, records
+from models.jobs import records
 from models.money import drifts, ledger
 from models.money.budgets import grant_extra, set_budget
 from models.tables import Attempt, Document
+from tests.support import arrange
 from tests.support.database import an_order
 from tests.support.dead_letters import Graves
 from tests.support.money import a_job, attempt_of
@@ -40,7 +41,7 @@ def spend(credits_amount: float, at: datetime, *, settle: bool = True, zone: Zon
     with transaction():
         assert ledger.reserve(attempt.attempt_id, amount, keys, now=at, zone=zone, why="estimated cost") is None
     if settle:
-        attempts.settle(attempt, amount, now=at, why="billed by the provider")
+        arrange.settle(attempt, amount, now=at, why="billed by the provider")
     return attempt
 
 
@@ -52,7 +53,7 @@ def drifted(
     told = None if billed is None else Millicredits(round(billed * 1000))
     is_assumed = kind in {DriftKind.UNEXPLAINED_ZERO, DriftKind.NEVER_TOLD}
     amount = Millicredits(attempt.estimate) if told is None or is_assumed else told
-    attempts.settle(attempt, amount, now=at, why="billed by the provider", assumed=is_assumed)
+    arrange.settle(attempt, amount, now=at, why="billed by the provider", assumed=is_assumed)
     drifts.record_drift(attempt, kind, told, now=at)
     return attempt
 

@@ -32,6 +32,7 @@ from models.jobs import attempts, records
 from models.money import budgets, ledger, ledger_check
 from models.money.ledger import Refusal
 from models.tables import TABLES, Attempt, BudgetWindow, LedgerEntry
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 
 ZONE: Final = ZoneInfo("Europe/Berlin")
@@ -162,8 +163,8 @@ class Ledger(RuleBasedStateMachine):
     def settle(self, data: st.DataObject, billed: Millicredits, twice: bool, assumed: bool) -> None:
         attempt, held = self.some_held(data)
         held.assumed = assumed
-        assert attempts.settle(attempt, billed, now=self.now, why="billed", assumed=assumed)
-        assert not (twice and attempts.settle(attempt, billed, now=self.now, why="billed again"))
+        assert arrange.settle(attempt, billed, now=self.now, why="billed", assumed=assumed)
+        assert not (twice and arrange.settle(attempt, billed, now=self.now, why="billed again"))
         for place in held.windows.items():
             self.reserved[place] -= held.amount
             self.spent[place] = self.spent.get(place, 0) + billed
@@ -179,9 +180,9 @@ class Ledger(RuleBasedStateMachine):
         known = [attempt_id for attempt_id, held in self.held.items() if held.assumed]
         attempt = attempts.get_attempt(data.draw(st.sampled_from(known)))
         held, change = self.held[attempt.attempt_id], billed - (attempt.billed or 0)
-        assert attempts.correct(attempt, billed, now=self.now, why="told late")
+        assert arrange.correct(attempt, billed, now=self.now, why="told late")
         again = attempts.get_attempt(attempt.attempt_id)
-        assert not (twice and attempts.correct(again, Millicredits(7), now=self.now, why="told again"))
+        assert not (twice and arrange.correct(again, Millicredits(7), now=self.now, why="told again"))
         for place in held.windows.items():
             self.spent[place] += change
         held.assumed = False
@@ -190,8 +191,8 @@ class Ledger(RuleBasedStateMachine):
     @rule(data=st.data())
     def give_back(self, data: st.DataObject) -> None:
         attempt, held = self.some_held(data)
-        assert attempts.never_made(attempt, AttemptState.OPEN, why="nothing was made", now=self.now)
-        assert not attempts.settle(attempt, Millicredits(1), now=self.now, why="too late")
+        assert arrange.never_made(attempt, AttemptState.OPEN, why="nothing was made", now=self.now)
+        assert not arrange.settle(attempt, Millicredits(1), now=self.now, why="too late")
         for place in held.windows.items():
             self.reserved[place] -= held.amount
         held.settled = True
@@ -293,7 +294,7 @@ def _reserve(job: Any, amount: Millicredits, keys: Any, now: datetime) -> tuple[
     attempt_id = uuid4()
     try:
         with transaction():
-            attempt = attempts.open_attempt(job, provenance=Provenance.REAL, estimate=amount, now=now)
+            attempt = arrange.open_attempt(job, provenance=Provenance.REAL, estimate=amount, now=now)
             assert attempt is not None
             attempt_id = attempt.attempt_id
             refusal = ledger.reserve(attempt_id, amount, keys, now=now, zone=ZONE, why="t")
@@ -302,7 +303,8 @@ def _reserve(job: Any, amount: Millicredits, keys: Any, now: datetime) -> tuple[
     except _RolledBack:
         assert not LedgerEntry.select().where(LedgerEntry.attempt == attempt_id).exists()
     else:
-        assert ledger.reserve(attempt_id, amount, keys, now=now, zone=ZONE, why="again") is None
+        with pytest.raises(ledger.ClosedAttempt), transaction():
+            ledger.reserve(attempt_id, Millicredits(0), keys, now=now, zone=ZONE, why="again")
     return refusal, attempt_id
 
 

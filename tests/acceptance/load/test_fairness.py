@@ -14,9 +14,9 @@ import pytest
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
 from models.db.database import close_connection, open_database, server_now, transaction
-from models.jobs import queue
 from models.jobs.records import StoredFile, accept_submission
 from models.tables import Document, History, Job, TenantTurn
+from tests.support import arrange
 from tests.support.database import an_order
 from tests.support.system.installation import Start, installation, run_to_end
 
@@ -37,7 +37,7 @@ def let_them_wait(count: int, raw: StoredFile, raw_path: str) -> None:
             an_order(tenant="busy", filename="note.txt"), who="test", now=now, due_at=now, content=raw
         ).job
         Document.update(raw_path=raw_path).where(Document.document_id == job.document_id).execute()
-        queue.enqueue(job, pages=1, pages_guessed=True, estimate=Millicredits(1000), work_key=None, due_at=now)
+        arrange.enqueue(job, pages=1, pages_guessed=True, estimate=Millicredits(1000), work_key=None, due_at=now)
         document, first = (row_of(Document, job.document_id), row_of(Job, job.job_id))
         ids = [uuid4() for _ in range(count - 1)]
         documents = [document | {"document_id": one, "order_sha256": f"test {one}"} for one in ids]

@@ -27,13 +27,13 @@ from domain.money.settlement import DriftKind
 from gateway.dependencies import host_now
 from models.admin.tokens import Scope
 from models.db.database import transaction
-from models.jobs import attempts
 from models.jobs.records import get_job
 from models.money import drifts
 from models.outbox import deliveries, endpoints
 from models.storage.result_archive import write_archive
 from models.tables import Job
 from tests.acceptance.usage.signing import SECRET_003
+from tests.support import arrange
 from tests.support.database import state_of
 from tests.support.dead_letters import graves_of
 from tests.support.gateway_harness import Gateway, complete, end, running_gateway, settings_of, uuid_of, walk
@@ -150,7 +150,7 @@ def drifted() -> list[int]:
     """Bills that nobody has explained."""
     for _ in range(3):
         attempt, now = hold(30), host_now()
-        attempts.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
+        arrange.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
         assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
     return [drift.drift_id for drift in drifts.list_drifts(10, include_explained=True)]
 

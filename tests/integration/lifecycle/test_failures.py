@@ -41,6 +41,7 @@ from models.money.budgets import set_budget
 from models.storage.store import Store
 from models.tables import Attempt, Delivery, Drift, Job
 from parsegate.demo.documents import SAMPLES, sample_path
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.provider.simulator_control import Receiver
 from tests.support.world import KEY, SECRET_KEY, World, world_of
@@ -304,11 +305,11 @@ def test_a_worker_that_was_frozen_leaves_the_next_attempt_alone(world: World) ->
         )
         following = attempts.active_attempt(job.job_id)
         assert following is not None
-        assert attempts.step_attempt(
+        assert arrange.step_attempt(
             following, AttemptState.OPEN, AttemptState.SUBMITTING, why="paid call", now=now, submitted_at=now
         )
         before, after = JobState.RESERVED, JobState.SUBMITTING
-        assert records.step(job.job_id, before, after, who="another", why="paid call", now=now, due_at=now)
+        assert arrange.step(job.job_id, before, after, who="another", why="paid call", now=now, due_at=now)
 
     world.services = replace(world.services, clock=freezing)
     world.handle(world.queue.popleft())

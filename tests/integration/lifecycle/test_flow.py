@@ -28,6 +28,7 @@ from models.jobs.cancel import cancel_job
 from models.jobs.redo import create_retry
 from models.tables import Attempt, Delivery, Job, Result
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.system.raw_server import RawServer
 from tests.support.world import World, world_of
@@ -231,7 +232,7 @@ def test_the_doubt_begins_when_the_answer_is_lost(world: World) -> None:
     world.faults(create_500_before=0.0)
     attempt = Attempt.get()
     assert attempt.submitted_at is not None
-    attempts.set_attempt(attempt, submitted_at=attempt.submitted_at - timedelta(seconds=80))
+    arrange.set_attempt(attempt, submitted_at=attempt.submitted_at - timedelta(seconds=80))
     lost_at = attempts.in_doubt_since(attempt)
     for seconds, in_doubt in ((-30, True), (0, False)):
         world.ahead += lost_at + timedelta(seconds=world.services.settings.doubt_seconds + seconds) - world.now()

@@ -17,11 +17,12 @@ from domain.job.states import AttemptState, JobState
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from models.db.database import transaction
-from models.jobs import attempts, batches, records
+from models.jobs import batches, records
 from models.jobs.redo import create_retry
 from models.money import budgets, thresholds
 from models.storage import erasures
 from models.tables import Attempt, Budget, Job, LedgerEntry
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.gateway_harness import end
 from tests.support.money import a_job, attempt_of, hold, limit
@@ -92,7 +93,7 @@ def test_a_hold_is_given_back_once() -> None:
     closed: list[bool] = []
 
     def close() -> None:
-        closed.append(attempts.never_made(attempt, AttemptState.OPEN, why="not sent", now=NOW))
+        closed.append(arrange.never_made(attempt, AttemptState.OPEN, why="not sent", now=NOW))
 
     overtaken(close, close)
     assert closed == [True, False]
@@ -151,7 +152,7 @@ def test_a_job_takes_two_steps_while_its_deletion_waits_for_it() -> None:
     job = records.accept_submission(an_order(), who="me", now=NOW, due_at=NOW).job
 
     def step(before: JobState, after: JobState) -> None:
-        assert records.step(job.job_id, before, after, who="me", why="on", now=NOW, due_at=NOW)
+        assert arrange.step(job.job_id, before, after, who="me", why="on", now=NOW, due_at=NOW)
 
     overtaken(
         lambda: erase(job),

@@ -31,11 +31,12 @@ from domain.money.settlement import Bill
 from domain.wire.messages import STAGED_003, Event003Message, EventMessage
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
-from models.jobs import attempts, queue, records
+from models.jobs import attempts, records
 from models.jobs.records import StoredFile
 from models.money import budgets, ledger_check
 from models.tables import Attempt, Document, Job
 from parsegate.demo.documents import SAMPLES, sample_path
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.time_zone import noon_zone
 from tests.support.world import World, world_of
@@ -97,9 +98,9 @@ def admitted_anew(world: World, attempt: Attempt) -> Attempt:
     now = world.now()
     with records.lock_job(attempt.job_id) as job:
         before, after = JobState.RESERVED, JobState.DEFERRED
-        assert records.step(job.job_id, before, after, who="another", why="no room", now=now, due_at=now)
-        assert attempts.never_made(attempt, AttemptState.OPEN, why="not sent", now=now)
-        queue.requeue(job)
+        assert arrange.step(job.job_id, before, after, who="another", why="no room", now=now, due_at=now)
+        assert arrange.never_made(attempt, AttemptState.OPEN, why="not sent", now=now)
+        arrange.requeue(job, now=now)
     check_budget(world.services, attempt.job_id)
     following = attempts.active_attempt(attempt.job_id)
     assert following is not None
@@ -282,9 +283,9 @@ def test_who_finishes_a_copy_leaves_the_next_attempt_alone(world: World, monkeyp
     Job.update(work_key=None).execute()
     with records.lock_job(job.job_id) as owned:
         before, after = JobState.INGESTING, JobState.DEFERRED
-        assert attempts.never_made(attempt, AttemptState.OPEN, why="its source was deleted", now=now)
-        assert records.step(job.job_id, before, after, who="another", why="parsed after all", now=now, due_at=now)
-        queue.requeue(owned, reused_from=None)
+        assert arrange.never_made(attempt, AttemptState.OPEN, why="its source was deleted", now=now)
+        assert arrange.step(job.job_id, before, after, who="another", why="parsed after all", now=now, due_at=now)
+        arrange.requeue(owned, now=now, reused_from=None)
     world.run_until(found, JobState.PARSING)
     following = attempts.active_attempt(job.job_id)
     assert following is not None

@@ -14,6 +14,7 @@ from gateway.dependencies import host_now
 from models.jobs import records
 from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.tables import History, Job
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import settings_of
 from tests.support.money import a_job
@@ -80,5 +81,5 @@ def test_a_permit_keeps_a_later_message(rate_limited):
 def test_a_permit_keeps_the_message_of_a_later_transition(rate_limited):
     job, grant = rate_limited
     due = {"now": job.due_at, "due_at": job.due_at}
-    assert records.step(job.job_id, JobState.RESERVED, JobState.DEFERRED, who="t", why="t", message="no budget", **due)
+    assert arrange.step(job.job_id, JobState.RESERVED, JobState.DEFERRED, who="t", why="t", message="no budget", **due)
     assert grant() == "no budget"

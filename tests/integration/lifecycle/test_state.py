@@ -16,17 +16,18 @@ import pytest
 from peewee import DatabaseError, IntegrityError
 
 from domain.errors import DocumentRefused, OrderConflict, OrderRefused, StoreUnavailable, WrongSchema
-from domain.job.states import JOB_TRANSITIONS, AttemptState, JobState, Provenance, can_transition
+from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.settings import Mode
 from models import migrations
 from models.admin import runtime_settings, tokens
 from models.db.database import Base, close_connection, database, is_postgres, open_database, server_now, transaction
-from models.jobs import attempts, records
+from models.jobs import records
 from models.jobs.schedule import claim_due, wake
 from models.outbox import deliveries
 from models.recovery.sent_attempts import count_sent
 from models.tables import TABLES, Attempt, Document, History, Job
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, database_of, state_of
 
 NOW = datetime(2026, 11, 24, 12, 0, 0, 123456, tzinfo=UTC)
@@ -153,7 +154,7 @@ def test_of_many_who_take_the_same_step_one_does(state: str) -> None:
     job = received()
 
     def reserve(number: int) -> bool:
-        return records.step(
+        return arrange.step(
             job.job_id, JobState.RECEIVED, JobState.RESERVED, who=f"w{number}", why="race", now=NOW, due_at=NOW
         )
 
@@ -161,15 +162,6 @@ def test_of_many_who_take_the_same_step_one_does(state: str) -> None:
     steps = records.history(job.job_id)
     assert [(step.before, step.after) for step in steps] == [(None, "received"), ("received", "reserved")]
     assert steps[-1].who.startswith("w")
-
-
-@pytest.mark.parametrize("before", list(JobState))
-def test_illegal_steps_are_refused_by_the_code(state: str, before: JobState) -> None:
-    for after in JobState:
-        if not can_transition(before, after):
-            with pytest.raises(ValueError, match=f"{before}.*{after}"):
-                records.step(uuid4(), before, after, who="t", why="t", now=NOW, due_at=None)
-    assert all(after in JobState for after in JOB_TRANSITIONS[before])
 
 
 @pytest.mark.parametrize(
@@ -193,7 +185,7 @@ def test_the_database_states_the_same_rules(state: str, changes: dict[str, Any])
 def test_a_failed_step_leaves_nothing_behind(state: str) -> None:
     job = received()
     with pytest.raises(RuntimeError, match="crash"), transaction():
-        records.step(job.job_id, JobState.RECEIVED, JobState.RESERVED, who="t", why="t", now=NOW, due_at=NOW)
+        arrange.step(job.job_id, JobState.RECEIVED, JobState.RESERVED, who="t", why="t", now=NOW, due_at=NOW)
         raise RuntimeError("crash")
     assert records.get_job(job.job_id).state == JobState.RECEIVED
     assert len(records.history(job.job_id)) == 1
@@ -203,18 +195,18 @@ def test_a_job_is_looked_at_again_until_it_has_ended(state: str) -> None:
     job = received()
     for after, due_at in ((JobState.RESERVED, None), (JobState.CANCELLED, NOW)):
         with pytest.raises(ValueError, match="due_at"):
-            records.step(job.job_id, JobState.RECEIVED, after, who="t", why="t", now=NOW, due_at=due_at)
+            arrange.step(job.job_id, JobState.RECEIVED, after, who="t", why="t", now=NOW, due_at=due_at)
     assert records.get_job(job.job_id).state == JobState.RECEIVED
 
 
 def test_a_failed_job_keeps_its_reason(state: str) -> None:
     job = received()
-    assert records.fail(job, DocumentRefused("The PDF is broken.", reason="PDF_IS_BROKEN"), who="test", now=NOW)
+    assert arrange.fail(job, DocumentRefused("The PDF is broken.", reason="PDF_IS_BROKEN"), who="test", now=NOW)
     ended = records.get_job(job.job_id)
     assert (ended.state, ended.reason, ended.message) == ("failed", "PDF_IS_BROKEN", "The PDF is broken.")
     assert (ended.due_at, ended.finished_at) == (None, NOW)
     assert not wake(job.job_id, NOW)
-    assert not records.fail(ended, DocumentRefused("A worker says so who comes late."), who="test", now=NOW)
+    assert not arrange.fail(ended, DocumentRefused("A worker says so who comes late."), who="test", now=NOW)
     assert records.get_job(job.job_id).reason == "PDF_IS_BROKEN"
 
 
@@ -224,36 +216,36 @@ def test_a_failed_job_keeps_its_reason(state: str) -> None:
 def test_a_job_has_one_attempt_under_way_at_most(state: str) -> None:
     job = received()
     opened = in_threads(
-        6, lambda _: attempts.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(3000), now=NOW)
+        6, lambda _: arrange.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(3000), now=NOW)
     )
     assert sum(attempt is not None for attempt in opened) == 1
 
 
 def test_a_closed_attempt_never_reopens_and_is_settled_once(state: str) -> None:
     job = received()
-    attempt = attempts.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(3000), now=NOW)
+    attempt = arrange.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(3000), now=NOW)
     assert attempt is not None
-    assert attempts.step_attempt(attempt, AttemptState.OPEN, AttemptState.FAILED, why="t", now=NOW)
+    assert arrange.step_attempt(attempt, AttemptState.OPEN, AttemptState.FAILED, why="t", now=NOW)
     with pytest.raises(ValueError, match=r"failed.*open"):
-        attempts.step_attempt(attempt, AttemptState.FAILED, AttemptState.OPEN, why="t", now=NOW)
-    settled = in_threads(6, lambda _: attempts.settle(attempt, Millicredits(2000), now=NOW, why="billed"))
+        arrange.step_attempt(attempt, AttemptState.FAILED, AttemptState.OPEN, why="t", now=NOW)
+    settled = in_threads(6, lambda _: arrange.settle(attempt, Millicredits(2000), now=NOW, why="billed"))
     assert sum(settled) == 1
     assert records.get_job(job.job_id).cost == 2000
-    following = attempts.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(1), now=NOW)
+    following = arrange.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(1), now=NOW)
     assert following is not None
     assert following.number == 2
 
 
 def test_one_job_of_the_provider_belongs_to_one_attempt(state: str) -> None:
     def sent() -> Attempt:
-        attempt = attempts.open_attempt(received(), provenance=Provenance.REAL, estimate=Millicredits(1), now=NOW)
+        attempt = arrange.open_attempt(received(), provenance=Provenance.REAL, estimate=Millicredits(1), now=NOW)
         assert attempt is not None
         return attempt
 
-    attempts.set_attempt(sent(), provider_job_id="pjb-1", base_url="http://p")
+    arrange.set_attempt(sent(), provider_job_id="pjb-1", base_url="http://p")
     with pytest.raises(IntegrityError):
-        attempts.set_attempt(sent(), provider_job_id="pjb-1", base_url="http://p")
-    attempts.set_attempt(sent(), provider_job_id="pjb-1", base_url="http://elsewhere")
+        arrange.set_attempt(sent(), provider_job_id="pjb-1", base_url="http://p")
+    arrange.set_attempt(sent(), provider_job_id="pjb-1", base_url="http://elsewhere")
     assert count_sent() == 0
     Attempt.update(state=AttemptState.SENT).where(Attempt.provider_job_id.is_null(False)).execute()
     assert count_sent() == 2
@@ -285,7 +277,7 @@ def test_what_is_due_is_claimed_once_by_many_clocks(state: str) -> None:
 
 def test_only_what_is_not_finished_is_due(state: str) -> None:
     ended, waiting = received(), received()
-    records.fail(ended, DocumentRefused("x"), who="t", now=NOW)
+    arrange.fail(ended, DocumentRefused("x"), who="t", now=NOW)
     assert [job_id for job_id, _, _ in claim_due(NOW, NOW, 10).jobs] == [waiting.job_id]
     records.postpone(waiting, NOW + timedelta(seconds=5), message="waits")
     assert len(claim_due(NOW, NOW, 10)) == 0

@@ -23,6 +23,7 @@ from models.money import ledger, ledger_check
 from models.money.budgets import get_balance, set_budget
 from models.money.ledger import ClosedAttempt
 from models.tables import Attempt, Budget, BudgetWindow, Job, LedgerEntry
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.races import overtaken
 
@@ -45,7 +46,7 @@ def is_one_fault(faults, *values):
 
 def an_attempt(estimate: int = 3000) -> Attempt:
     job = records.accept_submission(an_order(), who="test", now=NOW, due_at=NOW).job
-    attempt = attempts.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(estimate), now=NOW)
+    attempt = arrange.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(estimate), now=NOW)
     assert attempt is not None
     return attempt
 
@@ -216,7 +217,7 @@ def test_a_budget_that_is_set_meanwhile_counts_what_is_being_held_and_closed(sta
     holding = an_attempt(5000)
 
     def close_and_hold() -> None:
-        attempts.settle(attempts.get_attempt(settling.attempt_id), Millicredits(1000), now=NOW, why="billed")
+        arrange.settle(attempts.get_attempt(settling.attempt_id), Millicredits(1000), now=NOW, why="billed")
         ledger.reserve(holding.attempt_id, Millicredits(5000), THREE, now=NOW, zone=ZONE, why="test")
 
     overtaken(set_tenants_budget, close_and_hold)
@@ -230,7 +231,7 @@ def test_who_posts_while_a_budget_is_set_knows_of_it(state: str) -> None:
 
     def close_and_hold() -> None:
         with transaction():
-            attempts.settle(attempts.get_attempt(closing.attempt_id), Millicredits(1000), now=NOW, why="billed")
+            arrange.settle(attempts.get_attempt(closing.attempt_id), Millicredits(1000), now=NOW, why="billed")
             attempts.set_attempt(holding, due_at=NOW)
             ledger.reserve(holding.attempt_id, Millicredits(5000), THREE, now=NOW, zone=ZONE, why="test")
 

@@ -16,9 +16,10 @@ from domain.money.amounts import Millicredits
 from domain.ratelimit.policy import Route, configured_limits
 from models.admin.tokens import Scope
 from models.db.database import server_now
-from models.jobs import queue, records
+from models.jobs import records
 from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.tables import Job
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
 
@@ -36,7 +37,7 @@ def ordered(*, waits: bool = True, **said: Any) -> UUID:
     now = server_now()
     job = records.accept_submission(an_order(**said), who="test", now=now, due_at=now).job
     if waits:
-        queue.enqueue(
+        arrange.enqueue(
             job, pages=1, pages_guessed=False, estimate=Millicredits(3000), work_key=None, due_at=server_now()
         )
     return job.job_id

@@ -20,6 +20,7 @@ from models.money.settled_sums import spent_by_day, spent_by_hour
 from models.money.usage import recent_days
 from models.service_tables import SettledSum
 from models.tables import Attempt
+from tests.support import arrange
 from tests.support.database import KINDS, database_of, state_of
 from tests.support.money import a_job, attempt_of
 
@@ -38,7 +39,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 def settle(amount: int, at: datetime, token: str | None = None, **said: object) -> Attempt:
     attempt = attempt_of(a_job(at, token=token, **said), amount, at)
-    assert attempts.settle(attempt, Millicredits(amount), now=at, why="test", assumed=True)
+    assert arrange.settle(attempt, Millicredits(amount), now=at, why="test", assumed=True)
     return attempts.get_attempt(attempt.attempt_id)
 
 
@@ -85,7 +86,7 @@ def test_an_upgrade_sums_up_what_was_settled_before(kind: str, tmp_path: Path) -
 @pytest.mark.usefixtures("state")
 @pytest.mark.parametrize("told", [0, 1000, 9000])
 def test_a_correction_counts_on_the_day_of_its_settlement(told: int) -> None:
-    assert attempts.correct(settle(3000, DAYS[0].starts_at), Millicredits(told), now=NOW, why="told late")
+    assert arrange.correct(settle(3000, DAYS[0].starts_at), Millicredits(told), now=NOW, why="told late")
     assert spent_by_day(DAYS, Scope.GLOBAL, [""]) == {"": [told, 0]}
     assert find_ledger_inconsistencies() == []
 

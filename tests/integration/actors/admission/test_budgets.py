@@ -31,10 +31,11 @@ from domain.settings import Mode, OnExhausted, read_settings
 from llamaparse.simulator import RunningSimulator
 from models.db.database import transaction
 from models.db.startup import configure_budget
-from models.jobs import attempts, queue, records
+from models.jobs import queue, records
 from models.jobs.cancel import cancel_job
 from models.money import budgets, ledger, ledger_check
 from models.tables import Attempt, BudgetWindow, Delivery, Drift, Job, LedgerEntry
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.samples.documents import new_pdf
 from tests.support.world import KEY, World, world_of
@@ -388,7 +389,7 @@ def enqueued(world: World, count: int, **said: Any) -> list[Job]:
     for _ in range(count):
         job = world.order_file(a_page(world, "same"), **said)
         amount = Millicredits(3000)
-        assert queue.enqueue(job, pages=1, pages_guessed=False, estimate=amount, work_key=None, due_at=world.now())
+        assert arrange.enqueue(job, pages=1, pages_guessed=False, estimate=amount, work_key=None, due_at=world.now())
         made.append(job)
     world.queue.clear()
     return made
@@ -428,8 +429,8 @@ def test_nothing_is_sent_without_a_hold(make: Making) -> None:
     job = world.order_file(a_page(world, "a"))
     world.queue.clear()
     now = world.now()
-    records.step(job.job_id, JobState.RECEIVED, JobState.RESERVED, who="t", why="t", now=now, due_at=now, pages=1)
-    old = attempts.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(CREDITS), now=now)
+    arrange.step(job.job_id, JobState.RECEIVED, JobState.RESERVED, who="t", why="t", now=now, due_at=now, pages=1)
+    old = arrange.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(CREDITS), now=now)
     assert old is not None
     assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
     states = [(row.number, row.state, row.billed) for row in Attempt.select().order_by(Attempt.number)]
@@ -580,8 +581,8 @@ def test_a_zero_that_is_explained_later_is_corrected(make: Making) -> None:
     told = httpx.get(f"{world.simulator.base_url}/_sim/stats").json()
     attempt = Attempt.get()
     assert told["credits_by_job"][str(job.job_id)] == CREDITS / 1000
-    assert attempts.correct(attempt, Millicredits(5000), now=world.now(), why="told")
-    assert not attempts.correct(attempt, Millicredits(5000), now=world.now(), why="told again")
+    assert arrange.correct(attempt, Millicredits(5000), now=world.now(), why="told")
+    assert not arrange.correct(attempt, Millicredits(5000), now=world.now(), why="told again")
     for key in (GLOBAL_DAY, month):
         assert budgets.get_balance(key, world.now(), ZONE).spent == 5000
     assert records.get_job(job.job_id).cost == 5000
@@ -724,7 +725,7 @@ def test_the_local_parser_stands_in_for_what_never_fits(make: Making, lowered_af
     if is_late:
         while records.get_job(dear.job_id).document.raw_sha256 is None:
             world.handle(world.queue.popleft())
-        queue.enqueue(
+        arrange.enqueue(
             records.get_job(dear.job_id),
             pages=1,
             pages_guessed=False,
@@ -761,7 +762,7 @@ def test_all_that_a_lowered_limit_can_never_admit_are_told_at_once(make: Making)
         records.accept_submission(an_order(), who="test", now=world.now(), due_at=world.now()).job for _ in range(5)
     ]
     for job in found:
-        queue.enqueue(
+        arrange.enqueue(
             job, pages=1, pages_guessed=False, estimate=Millicredits(CREDITS), work_key=None, due_at=world.now()
         )
     budgets.set_budget(GLOBAL_DAY, Millicredits(CREDITS - 1), who="test", now=world.now(), zone=ZONE)

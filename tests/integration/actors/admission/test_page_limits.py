@@ -15,6 +15,7 @@ from domain.money.amounts import Millicredits
 from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts
 from models.tables import Attempt, Document, Job
+from tests.support import arrange
 from tests.support.database import state_of
 from tests.support.samples.documents import new_pdf
 from tests.support.world import World, world_of
@@ -82,6 +83,6 @@ def test_a_count_that_was_too_low_costs_no_more_and_shows(world: World) -> None:
     Job.update(pages=2, pages_guessed=True).where(Job.job_id == job.job_id).execute()
     attempt = attempts.active_attempt(job.job_id)
     assert attempt is not None
-    attempts.set_attempt(attempt, estimate=Millicredits(6000))
+    arrange.set_attempt(attempt, estimate=Millicredits(6000))
     ended = world.run_until(job)
     assert (ended.parsed_pages, ended.truncated, ended.cost) == (2, True, 6000)

@@ -26,6 +26,7 @@ from models.jobs import queue, records
 from models.jobs.redo import create_redo
 from models.money import budgets
 from models.tables import Job, LedgerEntry
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, end, running_gateway, settings_of
 from tests.support.money import a_job, defer, hold, limit
@@ -167,7 +168,7 @@ def waiting(world: World, token: str | None, pages: int = 1, **said: object) -> 
     """A counted document that waits to be admitted."""
     job = records.get_job(a_job(world.now(), token=token, **said).job_id)
     estimate = Millicredits(3000 * pages)
-    assert queue.enqueue(job, pages=pages, pages_guessed=False, estimate=estimate, work_key=None, due_at=world.now())
+    assert arrange.enqueue(job, pages=pages, pages_guessed=False, estimate=estimate, work_key=None, due_at=world.now())
     job_id: UUID = job.job_id
     return job_id
 

@@ -18,8 +18,9 @@ from domain.job.states import AttemptState, JobState
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from llamaparse.simulator import RunningSimulator
-from models.jobs import attempts, queue, records
+from models.jobs import queue, records
 from models.tables import Attempt, Job
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.money import limit
 from tests.support.time_zone import noon_zone
@@ -46,7 +47,7 @@ def admitted_of(world: World, count: int) -> list[Job]:
     for _ in range(count):
         job, due_at = world.order_sample(), world.now() + LEASE
         price = Millicredits(3000)
-        assert queue.enqueue(job, pages=1, pages_guessed=False, estimate=price, work_key=None, due_at=due_at)
+        assert arrange.enqueue(job, pages=1, pages_guessed=False, estimate=price, work_key=None, due_at=due_at)
         made.append(job)
     admit_waiting(world.services)
     return [records.get_job(job.job_id) for job in made]
@@ -78,7 +79,7 @@ def test_what_was_never_made_makes_way(world: World) -> None:
     first, late = admitted_of(world, 2)
     assert not is_due(world, late)
     unsent = Attempt.get(Attempt.job == first.job_id)
-    assert attempts.never_made(unsent, AttemptState.OPEN, why="it was not sent", now=world.now())
+    assert arrange.never_made(unsent, AttemptState.OPEN, why="it was not sent", now=world.now())
     assert is_due(world, late)
 
 

@@ -33,6 +33,7 @@ from models.jobs import records
 from models.jobs.redo import create_retry
 from models.tables import Delivery, Job
 from parsegate.cli import cli
+from tests.support import arrange
 from tests.support.database import an_order, state_of
 from tests.support.dead_letters import Graves, graves_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
@@ -185,7 +186,7 @@ def test_a_replay_says_what_its_jobs_next_attempt_can_cost(graves: Graves, gatew
         records.accept_submission(an_order(), who="test", now=now, due_at=now).job.job_id for _ in range(3)
     )
     Job.update(estimate=Millicredits(3000)).where(Job.job_id == counted).execute()
-    assert records.step(ended, JobState.RECEIVED, JobState.CANCELLED, who="test", why="test", now=now, due_at=None)
+    assert arrange.step(ended, JobState.RECEIVED, JobState.CANCELLED, who="test", why="test", now=now, due_at=None)
     for queue, actor, job_id in [
         ("budget-check", "check_budget", waiting),
         ("parse", "start_parse", counted),
@@ -219,7 +220,7 @@ def test_a_replay_of_an_order_costs_only_what_was_never_taken_in(tmp_path: Path)
         most, words = costs(order.model_copy(update={"tier": "fast"}))
         assert (most, words != costs(order)[1]) == (0, True), "a conflict is told apart from a duplicate"
         said = {"reason": DEAD_SUBMISSION, "message": "t"}
-        records.step(job.job_id, JobState.RECEIVED, JobState.FAILED, who="t", why="t", now=now, due_at=None, **said)
+        arrange.step(job.job_id, JobState.RECEIVED, JobState.FAILED, who="t", why="t", now=now, due_at=None, **said)
         assert costs(order)[0] is None
 
 

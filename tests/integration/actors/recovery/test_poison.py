@@ -22,12 +22,13 @@ from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
 from domain.wire.messages import Message
 from llamaparse.simulator import RunningSimulator
-from models.jobs import attempts, queue, records
+from models.jobs import attempts, records
 from models.money import budgets, ledger
 from models.outbox import deliveries
 from models.storage import erasures
 from models.tables import Attempt, Delivery, Drift, Erasure, Job
 from parsegate.demo.documents import SAMPLES, sample_path
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.world import World, world_of
 
@@ -70,7 +71,7 @@ def test_a_job_that_fails_unexpectedly_five_times_fails(world: World, state: Job
     assert "LookupError" in (job.message or "")
     for attempt in Attempt.select().where(Attempt.job == job.job_id):
         assert (attempt.state, attempt.billed) == (AttemptState.NEVER_MADE, 0)
-        assert not ledger.is_reserved(attempt.attempt_id)
+        assert not ledger.open_reservations(attempt.attempt_id)
     assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
     told = [row.why for row in records.history(job.job_id) if row.before == row.after]
     assert told == ["LookupError"] * MAX_FAILURES, "the text may hold what is nobody's business"
@@ -82,7 +83,7 @@ def test_a_look_at_all_that_wait_counts_its_failure_on_the_one_it_was_about(
     job = ordered(world)
     while records.get_job(job.job_id).document.raw_sha256 is None:
         world.handle(world.queue.popleft())
-    queue.enqueue(
+    arrange.enqueue(
         records.get_job(job.job_id), pages=1, pages_guessed=False, estimate=ZERO, work_key=None, due_at=world.now()
     )
     budgets.set_budget(GLOBAL_DAY, ZERO, who="test", now=world.now(), zone=world.services.settings.budget_timezone)
@@ -104,7 +105,7 @@ def test_a_failure_within_an_admission_counts_on_the_one_that_was_to_be_admitted
 ) -> None:
     """But a lock that can't be had is nobody's failure: the message waits."""
     job = ordered(world)
-    queue.enqueue(
+    arrange.enqueue(
         records.get_job(job.job_id), pages=1, pages_guessed=False, estimate=ZERO, work_key=None, due_at=world.now()
     )
 

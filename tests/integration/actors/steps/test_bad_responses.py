@@ -23,6 +23,7 @@ from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts, records
 from models.money import ledger_check
 from models.tables import Attempt, History, Job
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.world import World, world_of
 
@@ -160,11 +161,9 @@ def test_an_attempt_that_was_taken_back_does_not_count_against_its_document(
     job, now = world.order_sample(), world.now()
     world.handle_until("start_parse")
     [attempt] = attempts.for_job(job.job_id)
-    assert attempts.step_attempt(
-        attempt, AttemptState.OPEN, AttemptState.SUBMITTING, why="t", now=now, submitted_at=now
-    )
-    assert attempts.step_attempt(attempt, AttemptState.SUBMITTING, before, why="t", now=now)
-    assert attempts.never_made(attempt, before, why="t", now=now)
+    assert arrange.step_attempt(attempt, AttemptState.OPEN, AttemptState.SUBMITTING, why="t", now=now, submitted_at=now)
+    assert arrange.step_attempt(attempt, AttemptState.SUBMITTING, before, why="t", now=now)
+    assert arrange.never_made(attempt, before, why="t", now=now)
     assert attempts.never_made_at(job.job_id) == [now] * counted
 
 
@@ -232,7 +231,7 @@ def test_what_is_in_doubt_for_days_is_looked_for_a_day_at_a_time(world: World, m
     assert attempt.provider_date is not None
     assert provider is not None
     before = {name: getattr(attempt, name) - timedelta(days=3) for name in ("submitted_at", "provider_date")}
-    attempts.set_attempt(attempt, **before)
+    arrange.set_attempt(attempt, **before)
     while provider.list_jobs().next_page_token is None:
         provider.create_job(ParseRequest(tier="fast", version="latest", file_id=attempt.file_id))
     for number, made in enumerate(world.simulator.simulator.jobs):

@@ -24,9 +24,11 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection
 from models.jobs import batches, records
 from models.jobs.batches import BatchSubmission
+from models.jobs.snapshot import locked
 from models.money import ledger_check
 from models.tables import Batch, Budget, Delivery, Document, Job
 from parsegate.demo.documents import SAMPLES, sample_path
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.money import limit
 from tests.support.world import World, world_of
@@ -132,8 +134,8 @@ def test_what_is_cancelled_failed_or_rejected_has_ended_too(world: World) -> Non
     opened(world, order)
     now = world.now()
     first, second, _ = (job.job_id for job in batches.list_batch_jobs(order.batch_id))
-    records.step(first, JobState.RECEIVED, JobState.REJECTED, who="t", why="t", now=now, due_at=None)
-    records.step(
+    arrange.step(first, JobState.RECEIVED, JobState.REJECTED, who="t", why="t", now=now, due_at=None)
+    arrange.step(
         second, JobState.RECEIVED, JobState.FAILED, who="t", why="t", now=now, due_at=None, reason="r", message="m"
     )
     batches.cancel_batch(order.batch_id, who="me", now=now, instance="i", exchange=False)
@@ -157,10 +159,10 @@ def test_those_that_end_at_the_same_moment_hold_nobody_up_and_are_told_of_once(w
     def end(number: int, job_id: UUID) -> None:
         ready.wait()
         try:
-            with records.lock_job(job_id):
+            with locked(job_id):
                 if number % 2:
                     change_money(number)
-                records.step(
+                arrange.step(
                     job_id, JobState.RECEIVED, JobState.REJECTED, who="t", why="t", now=world.now(), due_at=None
                 )
                 if not number % 2:

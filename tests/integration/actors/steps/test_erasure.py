@@ -19,11 +19,12 @@ from actors.scheduler.retention import apply_retention
 from actors.steps.erase import MAX_UPLOAD_DURATION
 from actors.steps.submit import fetch_source
 from domain.errors import OrderConflict, OrderRefused
+from domain.job.events import Uploaded
 from domain.job.states import JobState
 from domain.wire.messages import Message
 from llamaparse.schemas import FilePage
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from models.jobs import attempts, records, redo
+from models.jobs import records, redo
 from models.jobs.cancel import cancel_job
 from models.money import ledger_check
 from models.outbox.deliveries import EventSubject, add_deliveries, mark_delivered
@@ -31,6 +32,7 @@ from models.storage import erasures, files
 from models.storage.erasures import Removal, ResourceKind
 from models.storage.store import staged_path
 from models.tables import Attempt, Delivery, Document, ErasedThing, Erasure, Job, UploadFile
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.races import and_leave, overtaken, until_it_waits
 from tests.support.world import KEY, World, world_of
@@ -357,7 +359,7 @@ def test_a_file_that_can_not_be_removed_keeps_nobody_elses(world: World) -> None
 def test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended(world: World) -> None:
     """On PostgreSQL the deletion waits for whoever holds the job; on SQLite one of the two comes first as a whole."""
     job = world.order_sample()
-    overtaken(lambda: deleted(world, job), lambda: records.fail(job, OrderRefused("no"), who="t", now=world.now()))
+    overtaken(lambda: deleted(world, job), lambda: arrange.fail(job, OrderRefused("no"), who="t", now=world.now()))
     assert records.get_job(job.job_id).state == JobState.FAILED
     assert erasures.get_erasure(job.document_id) is not None
 
@@ -376,7 +378,8 @@ def test_what_comes_while_the_last_thing_is_removed_is_removed_too(world: World)
         if not came:
             came.append(file_id)
             attempt = Attempt.get(Attempt.job == job.job_id)
-            assert not attempts.record_upload(attempt, file_id="dfl-late", base_url=provider.base_url)
+            uploaded = Uploaded(attempt.attempt_id, provider.base_url, "dfl-late", None, world.now())
+            assert arrange.happen(job.job_id, uploaded, world.now()).snapshot.attempt is None
             erasures.reopen_erasure(job.document_id, world.now())
 
     provider.delete_file = late  # type: ignore[method-assign]

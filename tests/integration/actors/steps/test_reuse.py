@@ -21,6 +21,7 @@ from models.jobs.queue import queue_position
 from models.storage.erasures import open_erasure
 from models.tables import Attempt, Document, Job, LedgerEntry, Result
 from parsegate.demo.documents import SAMPLES, sample_path
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.time_zone import noon_zone
 from tests.support.world import World, world_of
@@ -130,7 +131,7 @@ def test_if_the_first_is_deferred_nobody_waits_for_it(world: World) -> None:
     world.drain()
     (leader,) = [job for job in map(reloaded, twins) if job.twin_of is None]
     now = world.now()
-    assert records.step(
+    assert arrange.step(
         leader.job_id, JobState(leader.state), JobState.DEFERRED, who="test", why="test", now=now, due_at=now
     )
     assert {reloaded(job).twin_of for job in twins} == {None}
@@ -146,9 +147,9 @@ def test_if_the_first_is_rejected_or_cancelled_the_next_takes_over(world: World,
     now, attempt = world.now(), attempts.active_attempt(leader.job_id)
     assert attempt is not None
     with transaction():
-        assert attempts.never_made(attempt, AttemptState.OPEN, why="test", now=now)
+        assert arrange.never_made(attempt, AttemptState.OPEN, why="test", now=now)
         # The state machine's own step: who cancels and rejects is not what is judged.
-        assert records.step(leader.job_id, JobState.RESERVED, end, who="test", why="test", now=now, due_at=None)
+        assert arrange.step(leader.job_id, JobState.RESERVED, end, who="test", why="test", now=now, due_at=None)
     ended = [world.run_until(job) for job in twins if job.job_id != leader.job_id]
     assert sorted(job.provenance or "" for job in ended) == ["cached", "real"]
     assert made(world) == 1
@@ -213,7 +214,7 @@ def test_a_copy_that_was_begun_is_finished(world: World) -> None:
         world.handle(world.queue.popleft())
     world.queue.clear()
     now = world.now()
-    records.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="test", now=now, due_at=now)
+    arrange.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="test", now=now, due_at=now)
     sweep(world.services)
     assert world.run_until(job).provenance == Provenance.CACHED
     assert made(world) == 1

@@ -15,6 +15,7 @@ from models.admin.tokens import Scope
 from models.db.database import transaction
 from models.jobs import records
 from models.jobs.records import StoredFile
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway
 
@@ -41,7 +42,7 @@ def ordered(content: StoredFile | None = None, **said: Any) -> str:
 
 def fails(job_id: str) -> None:
     with transaction():
-        assert records.fail(records.get_job(UUID(job_id)), OrderRefused("no"), who="t", now=host_now())
+        assert arrange.fail(records.get_job(UUID(job_id)), OrderRefused("no"), who="t", now=host_now())
 
 
 def test_a_job_is_cancelled_by_whoever_may_order(gateway: Gateway) -> None:

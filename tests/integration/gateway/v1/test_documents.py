@@ -30,6 +30,7 @@ from models.jobs.records import StoredFile, find_job
 from models.jobs.redo import create_retry
 from models.storage.store import Store, Writer
 from models.tables import Document, Job
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, RawConnection, RecordingPublisher, end, running_gateway, settings_of
 from tests.support.system.raw_server import RawServer
@@ -413,7 +414,7 @@ def test_a_key_has_the_same_answer_whatever_became_of_the_job(either: Gateway) -
     http = either.client()
     first = order_url(http, key="k1")
     job, now = job_of(first), datetime.now(UTC)
-    assert records.fail(job, OrderRefused("not a document"), who="test", now=now)
+    assert arrange.fail(job, OrderRefused("not a document"), who="test", now=now)
     assert create_retry(records.get_job(job.job_id), who="test", token=None, now=now, due_at=now).job_id != job.job_id
     again = order_url(http, key="k1")
     assert (again.status_code, again.json(), again.headers["location"]) == (

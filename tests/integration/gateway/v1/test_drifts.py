@@ -19,6 +19,7 @@ from models.money import drifts, ledger_check
 from models.money.budgets import get_balance
 from models.outbox.service_events import ServiceEvents
 from models.tables import Attempt, Delivery, LedgerEntry
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
 from tests.support.money import ZONE, hold, limit
@@ -35,7 +36,7 @@ def assumed(tenant: str = "default") -> Attempt:
     """An attempt whose bill was zero, which nobody believes: settled at its hold of 30 credits."""
     attempt = hold(30, tenant=tenant)
     now = host_now()
-    attempts.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
+    arrange.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
     assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
     return attempt
 

@@ -17,6 +17,7 @@ from models.admin.tokens import Scope
 from models.db.database import transaction
 from models.jobs import records
 from models.tables import Job
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
 
@@ -77,7 +78,7 @@ def test_filters_hold_together(gateway: Gateway) -> None:
     )
     failed, other = ordered(2, user_id=user), ordered(3, tenant="other", filename="report.txt")
     with transaction():
-        records.fail(records.get_job(UUID(failed)), OrderRefused("no"), who="t", now=host_now())
+        arrange.fail(records.get_job(UUID(failed)), OrderRefused("no"), who="t", now=host_now())
     for query, found in {
         f"?document_id={document}": [mine],
         f"?user_id={user}": [failed, mine],

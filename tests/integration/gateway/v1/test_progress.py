@@ -20,6 +20,7 @@ from gateway.v1.documents.progress import MAX_STREAMS_PER_TOKEN
 from models.admin.tokens import Scope, create_token, revoke_token
 from models.db.database import transaction
 from models.jobs import records
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.gateway_harness import Gateway, complete, running_gateway
 
@@ -122,7 +123,7 @@ def test_a_stream_is_its_tenants(gateway: Gateway) -> None:
         with follow(gateway, job_id) as answer:
             assert answer.status_code == 404
     with transaction():
-        records.fail(records.get_job(UUID(foreign)), OrderRefused("no"), who="t", now=host_now())
+        arrange.fail(records.get_job(UUID(foreign)), OrderRefused("no"), who="t", now=host_now())
     assert records.get_job(UUID(foreign)).state == JobState.FAILED
     with follow(gateway, ordered(), Last_Event_ID="x") as answer:
         assert answer.status_code == 400

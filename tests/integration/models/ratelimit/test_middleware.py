@@ -31,6 +31,7 @@ from models.jobs import records
 from models.ratelimit.limiter import RATE_LIMITED, Granted, RateLimiter, Scheduled
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
+from tests.support import arrange
 from tests.support.database import an_order, state_of
 from tests.support.worker import Worker, working
 from tests.support.world import KEY, World, world_of
@@ -186,7 +187,7 @@ def test_the_provider_is_asked_about_what_it_still_works_at_whether_its_job_has_
             "reason": "test",
             "message": "test",
         }
-        assert records.step(job.job_id, JobState.PARSING, state, **said)
+        assert arrange.step(job.job_id, JobState.PARSING, state, **said)
     with working(world, lambda worker, said: None) as worker:
         worker.handle("ingest_result", job.job_id)
     assert worker.ran == ["ingest_result"]
