@@ -118,7 +118,10 @@ class LlamaParseClient:
         if name.startswith("_") or name not in vars(LlamaParseProvider):
             raise AttributeError(name)
         if "_bridge" not in self.__dict__:
-            self._bridge = LlamaParseProvider(self)
+            self._bridge = LlamaParseProvider(self, private_hosts=self.__dict__.get("private_hosts", ()))
+        if self.__dict__.get("_hosts", ()) != (hosts := self.__dict__.get("private_hosts", ())):
+            self._hosts = hosts
+            self._bridge._downloader = self.downloader(AddressGuard(hosts))
         return getattr(self._bridge, name)
 
     # Files

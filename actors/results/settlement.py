@@ -161,6 +161,8 @@ def _fetch_cost(context: Context, attempt: Attempt) -> ProviderJob | None:
 def provider_for(context: Context, attempt: Attempt) -> Provider | None:
     """The configured provider, if the attempt was sent to it."""
     provider = context.provider
+    if provider is not None:  # BRIDGE
+        vars(provider)["private_hosts"] = context.settings.private_hosts
     return provider if provider is not None and provider.base_url == attempt.base_url else None
 
 
