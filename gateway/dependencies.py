@@ -18,7 +18,6 @@ from domain.wire.messages import Message
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import parse_json_body, read_json_body
 from gateway.http.bulkhead import Bulkhead
-from gateway.http.problems import RETRY_AFTER_S, Problem
 from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import run_in
 from gateway.publishing.publisher import Publisher
@@ -31,6 +30,7 @@ MAX_INLINE_BYTES: Final = 4 * 1024
 """Requests up to this size are cheap enough to parse on the event loop."""
 PARSE_WAIT_S: Final = 5.0
 """How long a large request waits, in memory, for the same token's other requests to be parsed."""
+_READING_BUSY: Final = "Other requests with this token are still being read. Try again shortly."
 
 T = TypeVar("T")
 
@@ -67,7 +67,7 @@ class Dependencies:
     # One process more than a tenant may use. It starts only when a second tenant needs it.
     parsers: ParserPool = field(default_factory=lambda: ParserPool(most=MOST_CHILDREN + 1))
     times: RequestTimes = field(default_factory=RequestTimes)
-    reading: Bulkhead = field(default_factory=lambda: Bulkhead(1))
+    reading: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, reason="reading_busy", detail=_READING_BUSY))
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.
@@ -79,10 +79,7 @@ class Dependencies:
         """
         if size <= MAX_INLINE_BYTES:
             return reader()
-        token = str(bearer_of(req).token_id)
-        detail = "Other requests with this token are still being read. Try again shortly."
-        busy = Problem(503, "reading_busy", detail, headers={"Retry-After": str(RETRY_AFTER_S)})
-        async with self.reading.permit(token, PARSE_WAIT_S, busy):
+        async with self.reading.permit(str(bearer_of(req).token_id), wait_s=PARSE_WAIT_S):
             return await run_in(self.pool, reader)
 
     async def read_json(self, req: falcon.asgi.Request, max_bytes: int, usage: str) -> Any:

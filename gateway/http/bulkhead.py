@@ -1,56 +1,83 @@
-"""An async bulkhead: a few permits per process, and never all of them for one key."""
+"""An async bulkhead: limits concurrent work in this process, so that no tenant or token starves the others."""
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Hashable, Sequence
 from contextlib import asynccontextmanager
 
-from gateway.http.problems import Problem
+from gateway.http.problems import RETRY_AFTER_S, Problem
+
+Keys = Sequence[Hashable]
 
 
 class Bulkhead:
-    """Grants each key up to `per_key` permits, and keeps one more for other keys. Waiting uses no thread."""
+    """Grants permits up to a total, and up to a limit for each of the caller's keys. Waiting uses no thread.
 
-    def __init__(self, per_key: int) -> None:
-        self._most, self._taken = per_key, Counter[str]()
-        self._waiting: dict[asyncio.Event, str] = {}
+    Args:
+        per_key: one limit for each key that callers pass, such as a tenant and then a token.
+        reason, detail: of the 503 `Problem` for a caller that gets no permit.
+    """
+
+    def __init__(self, total: int, *per_key: int, reason: str, detail: str) -> None:
+        self._limits, self._reason, self._detail = (total, *per_key), reason, detail
+        self._held = Counter[Keys]()
+        """Permits by key prefix. The empty prefix counts all of them."""
+        self._waiting: dict[asyncio.Event, Keys] = {}
+
+    @classmethod
+    def per_caller(cls, total: int, per_token: int, *, reason: str, detail: str) -> Bulkhead:
+        """Return a bulkhead keyed by tenant and token id. One tenant may use three quarters of the total."""
+        return cls(total, total * 3 // 4, per_token, reason=reason, detail=detail)
+
+    def check(self, *keys: Hashable) -> None:
+        """Raise the 503 `Problem` if no permit is free for these keys."""
+        if not self._has_room(keys):
+            raise self._busy()
 
     @asynccontextmanager
-    async def permit(self, holder: str, wait_s: float, busy: Problem) -> AsyncIterator[None]:
-        """Hold a permit during the block. Raise `busy` if none is granted within `wait_s`."""
+    async def permit(self, *keys: Hashable, wait_s: float = 0) -> AsyncIterator[None]:
+        """Hold a permit during the block. Raise the 503 `Problem` if none is granted within `wait_s`."""
         try:
             async with asyncio.timeout(wait_s):
-                await self.acquire(holder)
+                await self.acquire(*keys)
         except TimeoutError:
-            raise busy from None
+            raise self._busy() from None
         try:
             yield
         finally:
-            self.release(holder)
+            self.release(*keys)
 
-    async def acquire(self, holder: str) -> None:
-        comes = asyncio.Event()
-        self._waiting[comes] = holder
+    async def acquire(self, *keys: Hashable) -> None:
+        """Wait for a permit."""
+        granted = asyncio.Event()
+        self._waiting[granted] = keys
         self._grant()
         try:
-            await comes.wait()
+            await granted.wait()
         except asyncio.CancelledError:
-            if self._waiting.pop(comes, None) is None:  # granted just as it was cancelled
-                self.release(holder)
+            if self._waiting.pop(granted, None) is None:  # granted just as it was cancelled
+                self.release(*keys)
             raise
 
-    def release(self, holder: str) -> None:
-        self._taken[holder] -= 1
-        self._taken = +self._taken  # drops zero counts
+    def release(self, *keys: Hashable) -> None:
+        self._held -= Counter(_prefixes(keys))
         self._grant()
 
     def _grant(self) -> None:
-        """Grant free permits, first to the key that holds the fewest."""
-        while self._waiting and self._taken.total() <= self._most:
-            comes = min(self._waiting, key=lambda comes: self._taken[self._waiting[comes]])
-            if self._taken[self._waiting[comes]] >= self._most:
-                return
-            self._taken[self._waiting.pop(comes)] += 1
-            comes.set()
+        """Grant free permits, first to the waiter whose keys hold the fewest."""
+        while eligible := [granted for granted, keys in self._waiting.items() if self._has_room(keys)]:
+            granted = min(eligible, key=lambda waiter: self._held[self._waiting[waiter]])
+            self._held.update(_prefixes(self._waiting.pop(granted)))
+            granted.set()
+
+    def _has_room(self, keys: Keys) -> bool:
+        return all(self._held[prefix] < limit for prefix, limit in zip(_prefixes(keys), self._limits, strict=True))
+
+    def _busy(self) -> Problem:
+        return Problem(503, self._reason, self._detail, headers={"Retry-After": str(RETRY_AFTER_S)})
+
+
+def _prefixes(keys: Keys) -> list[Keys]:
+    return [keys[:length] for length in range(len(keys) + 1)]

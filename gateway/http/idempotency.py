@@ -15,6 +15,7 @@ from uuid import UUID, uuid5
 import falcon.asgi
 from pydantic import Field
 
+from domain.errors import OrderConflict
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.middleware import header_text, raw_headers
@@ -73,7 +74,8 @@ class InFlightKeys:
         """Lock the request's key for the duration of the block.
 
         Raises:
-            Problem: 400 invalid key, 409 a request with this key is running (section 2.6 of the draft).
+            Problem: 400 invalid key, 409 a request with this key is running (section 2.6 of the draft), 422 the
+                block raised `OrderConflict` for a request with a key.
         """
         key_id = derived_id(req)
         if key_id is None:
@@ -85,6 +87,9 @@ class InFlightKeys:
         try:
             async with self._lock_in_database(key_id):
                 yield
+        except OrderConflict as error:
+            detail = f"{str(error).rstrip('.')}. A different request needs a new Idempotency-Key."
+            raise Problem(422, "idempotency_key_reused", detail) from None
         finally:
             self._ids.discard(key_id)
 

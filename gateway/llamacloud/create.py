@@ -32,10 +32,10 @@ from gateway.llamacloud.webhooks import MAX_WEBHOOKS, WebhookParser, WebhookRequ
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload
 from gateway.v1.documents.submission import HttpUrl, SubmissionValidator
 from gateway.v1.money.page_counts import PageCounter
+from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.reader_jobs import set_format
 from models.jobs.records import Accepted, StoredFile, accept_submission, get_job
 from models.jobs.redo import WITHOUT_RESULT
-from models.jobs.repeated_calls import create_once, find_call_job
 from models.outbox.job_webhooks import Webhook, add_webhooks
 from models.storage.files import get_file
 from models.storage.store import STAGING

@@ -150,7 +150,7 @@ class Files:
             path=f"files/uploads/{file_id}",
             created_at=self._clock(),
         )
-        add_file(file, lambda: self._store.move(upload.path, file.path))
+        add_file(file, lambda: upload.move(self._store, file.path))
         return file_view(file)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:

@@ -1,22 +1,28 @@
-"""Idempotency keys: which request each key was first used for."""
+"""Makes retried requests create one job: by their `Idempotency-Key`, or by a hash of the whole call.
+
+The LlamaCloud SDK retries automatically and sends no key, so its calls are identified by their hash.
+"""
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
 
 from domain.errors import OrderConflict
 from models.db.compiled_queries import Prepared
-from models.db.database import reading, transaction
+from models.db.database import is_postgres, reading, transaction
 from models.service_tables import IdempotencyKey
+from models.tables import MadeCall
 
-KEY_RETENTION: Final = timedelta(hours=24)
-"""How long a key stays bound to its request. A document id derived from a key never expires."""
+RETENTION: Final = timedelta(hours=24)
+"""How long keys and calls are kept. An upload may take hours. A document id derived from a key never expires."""
 IN_FLIGHT: Final = ""
 """The `stands_for` value of a key whose first request is still running."""
 LEASE: Final = timedelta(seconds=30)
 """After this long the request's process may have died, so another request may take the key."""
+_NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def acquire_key(key_id: UUID, now: datetime) -> bool:
@@ -58,18 +64,66 @@ def bind_key(key_id: UUID, stands_for: str, now: datetime) -> None:
         raise OrderConflict(f"This idempotency key was already used for {first}. Use that id or a new key.")
 
 
-def delete_expired_keys(now: datetime) -> int:
-    """Delete expired keys and return their number."""
-    before = now - KEY_RETENTION
-    with reading():
-        if not _EXPIRED.rows(before):
-            return 0
+def create_once(
+    call_sha256: str,
+    create: Callable[[], UUID],
+    *,
+    is_repeat: bool,
+    arrived_at: datetime,
+    now: datetime,
+    stale: UUID | None = None,
+) -> tuple[UUID, bool]:
+    """Return the call's job id, and whether this call created the job.
+
+    A retry gets the job of the previous identical call. A first attempt always creates a job, because the caller may
+    want a second one, unless its own retry overtook it.
+
+    Args:
+        call_sha256: hash of the caller and the whole body.
+        create: creates the job, in this transaction.
+        is_repeat: ``x-stainless-retry-count`` is above 0.
+        arrived_at: when the call's first byte arrived.
+        stale: a job that must no longer be returned.
+    """
     with transaction():
-        deleted: int = IdempotencyKey.delete().where(IdempotencyKey.made_at < before).execute()
-    return deleted
+        query, known = MadeCall.select().where(MadeCall.call_sha256 == call_sha256), None
+        while known is None:  # the row may expire concurrently
+            MadeCall.insert(
+                call_sha256=call_sha256, job_id=None, was_repeat=False, made_at=_NEVER
+            ).on_conflict_ignore().execute()
+            # A concurrent identical call blocks here.
+            known = (query.for_update() if is_postgres() else query).first()
+        overtaken = known.was_repeat and known.made_at >= arrived_at
+        if known.job_id not in (None, stale) and (overtaken or (is_repeat and known.made_at > now - RETENTION)):
+            return known.job_id, False
+        job_id = create()
+        MadeCall.update(job_id=job_id, was_repeat=is_repeat, made_at=now).where(
+            MadeCall.call_sha256 == call_sha256
+        ).execute()
+        return job_id, True
 
 
-_EXPIRED: Final[Prepared[Any]] = Prepared(
-    lambda before: IdempotencyKey.select(IdempotencyKey.made_at).where(IdempotencyKey.made_at < before).limit(1),
-    IdempotencyKey.made_at,
-)
+def find_call_job(call_sha256: str, now: datetime) -> UUID | None:
+    """Return the job that a retry of this call would get."""
+    this_call = (MadeCall.call_sha256 == call_sha256) & MadeCall.job_id.is_null(False)
+    with reading():
+        found = MadeCall.select(MadeCall.job_id).where(this_call, MadeCall.made_at > now - RETENTION).first()
+    return None if found is None else found.job_id
+
+
+def delete_expired_keys(now: datetime) -> int:
+    """Delete expired keys and calls, and return their number. If there are none, nothing is written."""
+    before = now - RETENTION
+    with reading():
+        tables = [table for table, expired in _EXPIRED.items() if expired.rows(before)]
+    if not tables:
+        return 0
+    with transaction():
+        return sum(table.delete().where(table.made_at < before).execute() for table in tables)
+
+
+def _any_expired(table: type[IdempotencyKey | MadeCall]) -> Prepared[Any]:
+    return Prepared(lambda before: table.select(table.made_at).where(table.made_at < before).limit(1), table.made_at)
+
+
+_EXPIRED: Final = {table: _any_expired(table) for table in (IdempotencyKey, MadeCall)}

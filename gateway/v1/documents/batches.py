@@ -13,7 +13,7 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, create_model
 from typing_extensions import TypedDict
 
-from domain.errors import NotFound, OrderConflict, OrderRefused
+from domain.errors import NotFound, OrderRefused
 from domain.job.states import JobState
 from domain.job.submission import NO_USER, Submission
 from domain.money.budget_fit import Fit
@@ -21,7 +21,7 @@ from domain.money.budgets import applicable_budgets
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
-from gateway.http.middleware import correlation_id, raw_headers
+from gateway.http.middleware import correlation_id
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
@@ -141,17 +141,8 @@ class Batches:
         body = await self._read_json(req, MAX_JSON, USAGE)
         if not isinstance(body, dict):
             raise OrderRefused("The request body must be a JSON object.")
-        try:
-            async with self._in_flight.lock(req):
-                resp.media = await run_in(self._pool, self._submit, req, body)
-        except OrderConflict as error:
-            if not raw_headers(req, b"idempotency-key"):
-                raise
-            raise Problem(
-                422,
-                "idempotency_key_reused",
-                f"{str(error).rstrip('.')}. A different request needs a new Idempotency-Key.",
-            ) from None
+        async with self._in_flight.lock(req):
+            resp.media = await run_in(self._pool, self._submit, req, body)
         resp.status = falcon.HTTP_202
         resp.location = f"/v1/batches/{resp.media['batch_id']}"
 

@@ -21,7 +21,7 @@ from domain.job.states import FINAL
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
-from gateway.http.concurrency_limit import ConcurrencyLimit
+from gateway.http.bulkhead import Bulkhead
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
@@ -78,7 +78,9 @@ class JobEvents:
         self._pool, self._settings = dependencies.pool, dependencies.settings
         self._monotonic, self._clock = dependencies.monotonic, dependencies.clock
         detail = "Too many event streams are open. Poll the job instead, or try again later."
-        self._limit = ConcurrencyLimit(MAX_STREAMS, MAX_STREAMS_PER_TOKEN, "too_many_streams", detail)
+        self._streams = Bulkhead.per_caller(
+            MAX_STREAMS, MAX_STREAMS_PER_TOKEN, reason="too_many_streams", detail=detail
+        )
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Stream a job's state changes.
@@ -86,8 +88,8 @@ class JobEvents:
         Sends past and new state changes as server-sent events until the job finishes.
 
         Raises:
-            NotFound: there is none that the token may see.
-            Problem: 400 a malformed `Last-Event-ID`, 503 too many are following already.
+            NotFound: the token cannot see such a job.
+            Problem: 400 a malformed `Last-Event-ID`, 503 too many streams are open.
         """
         after = _last_event(req)
         job = await run_in(self._pool, visible_job, job_id, bearer_of(req))
@@ -95,12 +97,13 @@ class JobEvents:
             resp.status = falcon.HTTP_204
             return
         bearer = bearer_of(req)
-        self._limit.check(bearer)
+        # The stream takes its permit only after the headers are sent, which is too late for a 503.
+        self._streams.check(bearer.tenant, bearer.token_id)
         resp.set_headers({"Cache-Control": "no-store", "X-Accel-Buffering": "no"})
         resp.sse = self._stream(job_id, after, bearer)
 
     async def _stream(self, job_id: UUID, after: int, bearer: Bearer) -> AsyncIterator[SSEvent | None]:
-        with self._limit.acquire(bearer):
+        async with self._streams.permit(bearer.tenant, bearer.token_id, wait_s=MAX_DURATION_S):
             started = last_sent = checked = self._monotonic()
             while (now := self._monotonic()) - started < MAX_DURATION_S:
                 try:

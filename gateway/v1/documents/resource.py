@@ -12,7 +12,6 @@ from uuid import UUID
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.errors import OrderConflict
 from domain.job.completeness import Completeness
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.job.submission import Submission, raw_path
@@ -191,17 +190,8 @@ class Documents:
             OrderConflict: 409; 422 where an `Idempotency-Key` was sent, 409 while that is in flight.
             StoreUnavailable: 503.
         """
-        try:
-            async with self._in_flight.lock(req):
-                accepted = await self._accept(req)
-        except OrderConflict as error:
-            if not raw_headers(req, b"idempotency-key"):
-                raise
-            raise Problem(
-                422,
-                "idempotency_key_reused",
-                f"{str(error).rstrip('.')}. A different request needs a new Idempotency-Key.",
-            ) from None
+        async with self._in_flight.lock(req):
+            accepted = await self._accept(req)
         document_id, job_id, state = accepted.job.document_id, accepted.job.job_id, JobState(accepted.job.state)
         if not accepted.created and raw_headers(req, b"idempotency-key"):
             # Replay the key's first response, whatever has happened to the document since.
@@ -325,7 +315,7 @@ def accept_upload(
             token=who,
         )
         if accepted.created:
-            store.move(upload.path, raw_path(submission.user_id, submission.document_id, submission.display_name))
+            upload.move(store, raw_path(submission.user_id, submission.document_id, submission.display_name))
     return accepted
 
 

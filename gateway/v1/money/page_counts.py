@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -11,8 +11,6 @@ from typing import IO, Annotated, Final
 from uuid import UUID
 
 import falcon.asgi
-from falcon.asgi.multipart import BodyPart, MultipartForm
-from falcon.media.multipart import MultipartFormHandler, MultipartParseOptions
 from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError, create_model
 from pydantic_core import ErrorDetails
 
@@ -21,12 +19,10 @@ from domain.job.documents import PageCount
 from domain.job.submission import safe_filename
 from gateway.http.auth import bearer_of
 from gateway.http.bulkhead import Bulkhead
-from gateway.http.concurrency_limit import ConcurrencyLimit
-from gateway.http.middleware import header_text, recheck_token
-from gateway.http.problems import RETRY_AFTER_S, Problem
+from gateway.http.forms import Fields, file_missing, read_form
+from gateway.http.middleware import recheck_token
 from gateway.http.spool import Spool
 from gateway.http.threads import run_in
-from gateway.http.uploads import MAX_FIELD_BYTES, part_names, part_text
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
 from llamaparse.local.pool import MOST_CHILDREN, ParserPool
 from models.storage.store import Store
@@ -116,7 +112,7 @@ class CountedForm:
     """A form's text fields and counted documents. `remaining_s` is the counting time that it has left."""
 
     tenant: str
-    fields: dict[str, list[str]] = field(default_factory=dict)
+    fields: Fields = field(default_factory=dict)
     documents: list[Counted | Unpriced] = field(default_factory=list)
     remaining_s: float = FORM_TIMEOUT_S
 
@@ -138,12 +134,12 @@ class PageCounter:
         form_s: float = FORM_TIMEOUT_S,
     ) -> None:
         self._pool, self._spool, self._parsers = pool, Spool(pool, max_bytes), parsers
-        self._bulkhead, self._wait_s, self._form_s = Bulkhead(MAX_COUNTS_PER_TENANT), wait_s, form_s
-        detail = "Too many quotes are in progress. Try again later, or send page counts instead of files."
-        self._forms = ConcurrencyLimit(MAX_CONCURRENT, MAX_PER_TOKEN, "too_many_quotes", detail)
-        options = MultipartParseOptions()
-        options.max_body_part_count, options.max_body_part_buffer_size = MAX_FILES + len(FIELDS), MAX_FIELD_BYTES
-        self._handler = MultipartFormHandler(options)
+        self._wait_s, self._form_s = wait_s, form_s
+        advice = "Try again later, or send page counts instead of files."
+        detail = f"Too many documents are being counted. {advice}"
+        self._counts = Bulkhead(MAX_COUNTS_PER_TENANT + 1, MAX_COUNTS_PER_TENANT, reason="counting_busy", detail=detail)
+        detail = f"Too many quotes are in progress. {advice}"
+        self._forms = Bulkhead.per_caller(MAX_CONCURRENT, MAX_PER_TOKEN, reason="too_many_quotes", detail=detail)
 
     async def count(self, req: falcon.asgi.Request) -> CountedForm:
         """Read the request's form and count the pages of each file.
@@ -155,26 +151,18 @@ class PageCounter:
             Waiting: the process is stopping.
         """
         bearer = bearer_of(req)
-        self._forms.check(bearer)
-        with self._forms.acquire(bearer):
-            return await self._count_form(req, CountedForm(bearer.tenant, remaining_s=self._form_s))
+        counts = CountedForm(bearer.tenant, remaining_s=self._form_s)
 
-    async def _count_form(self, req: falcon.asgi.Request, counts: CountedForm) -> CountedForm:
-        form = await self._handler.deserialize_async(req.stream, header_text(req, "Content-Type"), None)
-        assert isinstance(form, MultipartForm)
-        async for part in form:
-            name, filename = part_names(part)
-            if name == "file":
-                if len(counts.documents) == MAX_FILES:
-                    raise OrderRefused(f"The form has more than {MAX_FILES} files. Send fewer files per request.")
-                filename, token_id = safe_filename(filename or ""), bearer_of(req).token_id
-                counts.documents.append(await self._count_part(part, filename, token_id, counts))
-            elif name in FIELDS:
-                counts.fields.setdefault(name, []).append(await part_text(part, name))
-            else:
-                raise OrderRefused(f"Unknown field {name[:80]!r}. Valid fields: file, {', '.join(sorted(FIELDS))}.")
+        async def count_file(content: AsyncIterable[bytes], filename: str | None) -> None:
+            if len(counts.documents) == MAX_FILES:
+                raise OrderRefused(f"The form has more than {MAX_FILES} files. Send fewer files per request.")
+            name = filename or safe_filename("")
+            counts.documents.append(await self._count_part(content, name, bearer.token_id, counts))
+
+        async with self._forms.permit(bearer.tenant, bearer.token_id):
+            counts.fields = await read_form(req, count_file, FIELDS, MAX_FILES + len(FIELDS))
         if not counts.documents:
-            raise OrderRefused("The form has no file. Send it in a part named 'file'.", reason="file_missing")
+            raise file_missing()
         await recheck_token(req)
         return counts
 
@@ -194,13 +182,13 @@ class PageCounter:
             return self._parsers.count(content, filename, limit_s=limit_s)
 
     async def _count_part(
-        self, part: BodyPart, filename: str, token_id: UUID, counts: CountedForm
+        self, content: AsyncIterable[bytes], filename: str, token_id: UUID, counts: CountedForm
     ) -> Counted | Unpriced:
         if counts.remaining_s <= 0:
             detail = f"Counting the pages took more than {self._form_s:.0f} s. Send fewer files, or send page counts."
             raise OrderRefused(detail, reason="counting_takes_too_long")
         try:
-            async with self._spool.write(part.stream, filename, token_id) as copy, self._permit(counts) as limit_s:
+            async with self._spool.write(content, filename, token_id) as copy, self._permit(counts) as limit_s:
                 return Counted(filename, await run_in(self._pool, self._count_copy, copy, filename, limit_s))
         except OrderRefused as error:
             if error.reason not in UNPRICEABLE:
@@ -212,15 +200,13 @@ class PageCounter:
     @asynccontextmanager
     async def _permit(self, counts: CountedForm) -> AsyncIterator[float]:
         """Acquire a permit and yield the time limit in seconds. The time spent is deducted from the form's."""
-        started, left_s = time.monotonic(), counts.remaining_s
-        detail = "Too many documents are being counted. Try again later, or send page counts instead of files."
-        busy = Problem(503, "counting_busy", detail, headers={"Retry-After": str(RETRY_AFTER_S)})
-        async with self._bulkhead.permit(counts.tenant, min(self._wait_s, left_s), busy):
+        started, remaining_s = time.monotonic(), counts.remaining_s
+        async with self._counts.permit(counts.tenant, wait_s=min(self._wait_s, remaining_s)):
             try:
-                counts.remaining_s = left_s - (time.monotonic() - started)
+                counts.remaining_s = remaining_s - (time.monotonic() - started)
                 yield min(counts.remaining_s, COUNT_TIMEOUT_S)
             finally:
-                counts.remaining_s = left_s - (time.monotonic() - started)
+                counts.remaining_s = remaining_s - (time.monotonic() - started)
 
     def _count_copy(self, copy: IO[bytes], filename: str, limit_s: float) -> PageCount:
         copy.flush()

@@ -13,7 +13,7 @@ import pytest
 
 from domain.errors import OrderConflict
 from models.db.database import close_connection, transaction
-from models.jobs.idempotency import KEY_RETENTION, LEASE, acquire_key, bind_key, delete_expired_keys, release_key
+from models.jobs.idempotency import LEASE, RETENTION, acquire_key, bind_key, delete_expired_keys, release_key
 from models.service_tables import IdempotencyKey
 from tests.support.database import KINDS, state_of
 
@@ -61,9 +61,9 @@ def test_one_process_at_a_time_works_on_a_key() -> None:
 def test_a_key_is_forgotten_after_a_day() -> None:
     key_id = uuid4()
     bind_key(key_id, "document 1", NOW)
-    assert delete_expired_keys(NOW + KEY_RETENTION) == 0
+    assert delete_expired_keys(NOW + RETENTION) == 0
     with pytest.raises(OrderConflict, match="document 1"):
         bind_key(key_id, "document 2", NOW)
-    assert delete_expired_keys(NOW + KEY_RETENTION + timedelta(seconds=1)) == 1
+    assert delete_expired_keys(NOW + RETENTION + timedelta(seconds=1)) == 1
     assert not IdempotencyKey.select().exists()
     bind_key(key_id, "document 2", NOW)

@@ -13,7 +13,7 @@ import pytest
 
 from models.db.database import close_connection
 from models.jobs import records
-from models.jobs.repeated_calls import CALL_RETENTION, create_once, delete_expired_calls
+from models.jobs.idempotency import RETENTION, create_once, delete_expired_keys
 from models.tables import Job, MadeCall
 from tests.support.database import KINDS, an_order, state_of
 
@@ -95,6 +95,6 @@ def test_many_repeats_at_the_same_moment_make_one_job() -> None:
 
 def test_calls_are_forgotten_when_nobody_repeats_them_any_more() -> None:
     called(0)
-    assert delete_expired_calls(NOW + CALL_RETENTION) == 0
-    assert delete_expired_calls(NOW + CALL_RETENTION + timedelta(seconds=1)) == 1
+    assert delete_expired_keys(NOW + RETENTION) == 0
+    assert delete_expired_keys(NOW + RETENTION + timedelta(seconds=1)) == 1
     assert called(1, arrived=1, now=1)[1]

@@ -1,10 +1,14 @@
-"""Turns at what takes long: no tenant has them all, and who has the fewest comes first."""
+"""The bulkhead: no tenant or token gets every permit, and the key with the fewest is served first."""
 
 from __future__ import annotations
 
 import asyncio
+from contextlib import AsyncExitStack
+
+import pytest
 
 from gateway.http.bulkhead import Bulkhead
+from gateway.http.problems import Problem
 
 
 async def settled() -> None:
@@ -13,22 +17,22 @@ async def settled() -> None:
         await asyncio.sleep(0)
 
 
-def test_a_tenant_leaves_a_turn_to_others_and_who_has_the_fewest_comes_next() -> None:
+def test_the_tenant_with_the_fewest_permits_is_served_next() -> None:
     async def run() -> list[str]:
-        turns, came = Bulkhead(2), list[str]()
+        bulkhead, came = Bulkhead(3, 2, reason="busy", detail="Wait."), list[str]()
 
         async def come(tenant: str) -> None:
-            await turns.acquire(tenant)
+            await bulkhead.acquire(tenant)
             came.append(tenant)
 
         waiting = [asyncio.create_task(come(tenant)) for tenant in ("a", "a", "a", "b", "b", "c")]
         await settled()
         assert came == ["a", "a", "b"], "all are taken"
-        turns.release("a")
+        bulkhead.release("a")
         await settled()
         assert came == ["a", "a", "b", "c"], "it came last, and has none"
         for tenant in came[1:]:
-            turns.release(tenant)
+            bulkhead.release(tenant)
         await asyncio.gather(*waiting)
         return came[4:]
 
@@ -39,14 +43,39 @@ def test_who_waits_no_more_leaves_its_turn_to_the_next() -> None:
     """Also at the very moment at which it comes."""
 
     async def run() -> None:
-        turns = Bulkhead(1)
-        await turns.acquire("a")
-        impatient = [asyncio.create_task(turns.acquire("a")) for _ in range(2)]
+        bulkhead = Bulkhead(2, 1, reason="busy", detail="Wait.")
+        await bulkhead.acquire("a")
+        impatient = [asyncio.create_task(bulkhead.acquire("a")) for _ in range(2)]
         await settled()
         impatient[0].cancel()
-        turns.release("a")
+        bulkhead.release("a")
         impatient[1].cancel()
         await asyncio.gather(*impatient, return_exceptions=True)
-        await asyncio.wait_for(turns.acquire("a"), 5)
+        await asyncio.wait_for(bulkhead.acquire("a"), 5)
+
+    asyncio.run(run())
+
+
+def test_tokens_and_tenants_leave_permits_for_others():
+    bulkhead = Bulkhead.per_caller(16, 8, reason="too_many", detail="Wait.")
+
+    async def take_all(held, *keys):
+        for count in range(100):
+            try:
+                await held.enter_async_context(bulkhead.permit(*keys))
+            except Problem:
+                return count
+        raise AssertionError
+
+    async def run():
+        async with AsyncExitStack() as held:
+            assert [await take_all(held, "one", token) for token in (1, 2, 3)] == [8, 4, 0]
+            assert await take_all(held, "another", 4) == 4
+            with pytest.raises(Problem) as refusal:
+                bulkhead.check("a third", 5)
+            assert (refusal.value.status_code, refusal.value.reason) == (503, "too_many")
+        async with AsyncExitStack() as held:
+            bulkhead.check("one", 1)
+            assert await take_all(held, "one", 1) == 8
 
     asyncio.run(run())
