@@ -164,7 +164,7 @@ def _call(route: Route, client: LimitedClient, *, is_listing: bool = False) -> I
         _finish(permit, Outcome.OK, None, client.key_id)
     finally:
         # Nobody else knows of a further call's slot.
-        permit.limiter.leases.release(permit.slot_id)
+        permit.limiter._held.discard(permit.slot_id)
 
 
 def classify_error(error: ParsegateError) -> Outcome:

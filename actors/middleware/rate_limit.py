@@ -29,7 +29,8 @@ from models.jobs import attempts, records
 from models.jobs.redo import job_with_result
 from models.money import drifts
 from models.ratelimit.limiter import Granted, Scheduled
-from models.ratelimit.permits import last_answered_at, reschedule_job
+from models.ratelimit.permits import last_answered_at
+from models.ratelimit.waiters import reschedule_job
 from models.recovery.webhook_hints import record_hint
 from models.tables import Attempt, Job
 
@@ -129,7 +130,7 @@ class RateLimit(Middleware):
     def _keep_renewing(self) -> None:
         while not self._stopping.wait(RENEW_INTERVAL_S):
             try:
-                self._context().limiter.leases.renew()
+                self._context().limiter.renew_leases()
             except (StoreUnavailable, DatabaseError) as error:
                 log.warning("could not renew permits of slow calls", error=str(error))
             # This thread seldom needs a connection, and a kept one is stale after a restart of the database.

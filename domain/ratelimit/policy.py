@@ -92,6 +92,11 @@ class Limits:
     in_flight: int | None = None
     explicit: frozenset[Route] = frozenset()
 
+    @property
+    def longest_window(self) -> timedelta:
+        rates = [*self.hourly, *(rate for windows in self.routes.values() for rate in windows)]
+        return timedelta(seconds=max(rate.seconds for rate in rates))
+
 
 def configured_limits(settings: Settings) -> Limits:
     routes = {route: getattr(settings, field) for route, field in _FIELDS.items()}

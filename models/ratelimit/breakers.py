@@ -20,6 +20,7 @@ from domain.ratelimit.breaker import (
 from domain.ratelimit.policy import Opening, Outcome, Route
 from models.db.compiled_queries import Prepared
 from models.db.database import reading
+from models.ratelimit.overrides import read_rows
 from models.service_tables import Pace, Slot
 
 _COLUMNS = {
@@ -65,11 +66,8 @@ def load_breaker(row: Pace) -> Breaker:
 def list_breakers(now: datetime) -> list[EndpointStatus]:
     """Return the breaker of every route."""
     with reading():
-        rows = {row.name: row for row in _PACES.rows()}
+        rows = read_rows()
         return [_status(route, rows[route], now) for route in Route]
-
-
-_PACES: Final[Prepared[Pace]] = Prepared(Pace.select)
 
 
 def _status(route: Route, row: Pace, now: datetime) -> EndpointStatus:

@@ -6,7 +6,6 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
 from models.service_tables import PastCall, Slot
 
@@ -38,15 +37,9 @@ def record_late_webhook(job_id: UUID, event_type: str, body_sha256: str, now: da
 
 def archive_calls(before: datetime) -> None:
     """Delete the permits of calls that ended by `before`, and copy those that belong to a job to the log."""
-    _COPY_TO_LOG.run(before)
-    _DELETE_ENDED.run(before)
-
-
-def _copy_to_log(before: Any) -> Any:
     columns = list(PastCall._meta.fields)
     ended = Slot.select(*(getattr(Slot, name) for name in columns)).where(Slot.done_at <= before)
-    return PastCall.insert_from(ended.where(Slot.job_id.is_null(False)), columns).returning()
-
-
-_COPY_TO_LOG: Final[Prepared[Any]] = Prepared(_copy_to_log, Slot.done_at)
-_DELETE_ENDED: Final[Prepared[Any]] = Prepared(lambda before: Slot.delete().where(Slot.done_at <= before), Slot.done_at)
+    with transaction():
+        # The conflict is with another scheduler that does the same.
+        PastCall.insert_from(ended.where(Slot.job_id.is_null(False)), columns).on_conflict_ignore().execute()
+        Slot.delete().where(Slot.done_at <= before).execute()

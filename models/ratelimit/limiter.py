@@ -1,105 +1,93 @@
-"""The limiter: slots for calls to the provider, handed out one at a time, in order, across all processes.
+"""The rate limiter: grants permits for calls to the provider, in order, across all processes.
 
-Whoever may not go yet is promised a time of its own, and its job is due then. The time is a promise as far as it can
-be known: whether a call may go is decided anew when it comes, by the rule of `policy` under one lock. What is
-returned moves the others forward (`Pacer.tidy`, which the clock calls).
+An ordinary permit takes one statement (`fast_path`). Everything else is decided under the limiter's lock, by the rules
+in `domain.ratelimit.policy`. A call that may not start yet gets a waiting permit, and its job is due at that permit's
+time. The time is an estimate: the rules are applied again when the job returns.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
-from uuid import UUID
-
-from peewee import Case, fn
+from uuid import UUID, uuid4
 
 from domain.clock import Clock
-from domain.job.states import JobState
-from domain.ratelimit.breaker import WINDOW
 from domain.ratelimit.policy import (
     PERMIT_LEASE,
     PUBLISHED,
     Gate,
     Learned,
     Limits,
-    Opening,
     Outcome,
     Route,
+    describe_rate,
     is_trusted,
     opens_at,
     pause_s,
 )
 from domain.settings import Rate
 from models.db.compiled_queries import Prepared, PreparedUpdate, create
-from models.db.database import is_postgres, reading, transaction, writing
-from models.jobs.records import message_columns
-from models.ratelimit import breakers
+from models.db.database import is_postgres, reading, server_now, transaction, writing
+from models.ratelimit import breakers, fast_path, permits, waiters
 from models.ratelimit.breakers import BreakerChange
 from models.ratelimit.call_log import archive_calls
-from models.ratelimit.overrides import effective_limits
-from models.ratelimit.permit_leases import PermitLeases
-from models.ratelimit.permits import (
-    GRACE,
-    StoredCalls,
-    build_gate,
-    clamp,
-    count_busiest_window,
-    count_last_window,
-    delete_unneeded,
-    load_learned,
-    reschedule_job,
-    routes_with_waiters,
-    standing,
-    waiting_permits,
-    wake_senders,
-)
+from models.ratelimit.fast_path import Quota
+from models.ratelimit.overrides import effective_limits, load_learned, read_rows
+from models.ratelimit.permits import GRACE, LOST, UPDATE_PERMIT, StoredCalls
 from models.service_tables import Pace, Slot
-from models.tables import Job
 
 REPLAN_BATCH: Final = 200
-"""How many slots are promised new times at once; the later ones follow, since the clock looks again."""
+"""How many waiting permits are rescheduled at once. Later ones follow as the queue moves."""
 MIN_RESCHEDULE: Final = timedelta(milliseconds=20)
 CALL_RETENTION: Final = timedelta(hours=1)
-"""How long an ended call keeps its slot, longer than any window counts it: for the metrics."""
+"""How long the permits of ended calls are kept for the metrics, unless a window needs them for longer."""
+ARCHIVE_INTERVAL: Final = timedelta(seconds=10)
 DUPLICATE_DELAY: Final = timedelta(seconds=1)
-"""How long a second question about a job waits while the first is being asked."""
+"""How long a second poll of a job waits while the first is in progress."""
+SCHEDULER_LEAD: Final = timedelta(milliseconds=200)
+"""The scheduler enqueues a job at most this long before it is due."""
 HUNG_AFTER: Final = timedelta(seconds=60)
-"""After so long, who has a call under way may make another: the first probably hangs."""
-RATE_LIMITED: Final = "rate_limited"
-"""The message code of a job that waits for a permit."""
+"""After this long, a holder with a call in progress may make another one."""
 IN_PROGRESS: Final = "an earlier request is still in progress"
 SLOW_S: Final = 20.0
-"""A call that takes longer is slow, seconds; an upload may take `SLOW_UPLOAD` times as long."""
-SLOW_UPLOAD: Final = 6
+SLOW_UPLOAD_FACTOR: Final = 6
+
+Rows = dict[str, Pace]
+
+_LOCK: Final[Prepared[Pace]] = Prepared(lambda: Pace.select().order_by(Pace.name).for_update())
+_UPDATE_ROW: Final = PreparedUpdate(Pace, lambda name: Pace.name == name, Pace.name)
+_DELETE_OPEN: Final[Prepared[Any]] = Prepared(
+    lambda permit_id: Slot.delete().where(Slot.slot_id == permit_id, Slot.done_at.is_null()), Slot.slot_id
+)
 
 
 @dataclass(frozen=True)
 class Granted:
-    """The call may go now."""
+    """The call may start now."""
 
     permit_id: int
 
 
 @dataclass(frozen=True)
 class Scheduled:
-    """The call may go at `at`; the job is due then. `why` says what it waits for."""
+    """The call must wait until `at`, for the reason `why`."""
 
     at: datetime
     why: str
 
 
 class RateLimiter:
-    """Hands out slots.
+    """Grants permits. Call its methods outside any transaction; each may raise `StoreUnavailable`.
 
     Args:
-        limits: as they are set.
-        clock: the database's own time, asked under the lock.
-        published: what the provider publishes, by route.
-        slow_s: a call that takes longer is slow, seconds; an upload may take longer (`SLOW_UPLOAD`).
-        on_change: told of every breaker that opens or closes, in the transaction that makes it true.
+        limits: the configured limits.
+        clock: the database's time.
+        published: the provider's published limits.
+        slow_s: a call that takes longer counts as slow. An upload may take `SLOW_UPLOAD_FACTOR` times as long.
+        on_change: called for every breaker that opens or closes, in the transaction that changes it.
     """
 
     def __init__(
@@ -112,304 +100,304 @@ class RateLimiter:
         on_change: Callable[[BreakerChange], None] | None = None,
     ) -> None:
         self.limits = limits
-        self.leases = PermitLeases(clock)
-        self._clock = clock
+        self._clock, self._on_change = clock, on_change
         self._published = PUBLISHED if published is None else published
         self._slow = {route: timedelta(seconds=slow_s) for route in Route}
-        self._slow[Route.UPLOAD] *= SLOW_UPLOAD
-        self._on_change = on_change
+        self._slow[Route.UPLOAD] *= SLOW_UPLOAD_FACTOR
+        self._held = set[int]()
+        self._quotas: dict[Route, Quota] = {}
+        self._archived_at: datetime | None = None
 
-    def acquire(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Granted | Scheduled:
-        """Take a holder's slot if its call may go now; else it is promised, and the job is due at its time.
+    def acquire(
+        self,
+        route: Route,
+        holder: UUID,
+        job_id: UUID | None = None,
+        *,
+        min_interval_s: float = 0.0,
+        patience_s: float = 0.0,
+    ) -> Granted | Scheduled:
+        """Grant a permit, or schedule one and make the job due at its time. Asking again keeps the place in the queue.
 
-        Asking again gives the same slot. Call it outside any transaction.
-
-        Raises:
-            StoreUnavailable: the database is away; nothing may go.
+        Args:
+            holder: what the call is for. A holder makes one call at a time on a route.
+            min_interval_s: the time that must have passed since the holder's last call ended.
+            patience_s: the caller sleeps through a wait of up to this long, so the job is not rescheduled for it.
         """
-        with self._locked() as (rows, now):
-            mine = standing(route, holder, now - HUNG_AFTER)
-            if mine.twice:
-                return _put_off(route, job_id, now)
-            if mine.oldest is not None and now - mine.oldest > self._slow[route] and rows[route].broken_at is None:
-                self._tell(breakers.trip(rows, route, self._slow[route], now), rows)
-            self._learn_from_answers(route, rows)
-            calls = StoredCalls(
-                route, now, before=mine.slot_id, times=None if mine.waits else [], under_way=mine.under_way
-            )
-            opening = opens_at(self._gate(route, rows, calls, now), now)
-            if opening.at > now:
-                return _promise(route, holder, job_id, mine.slot_id, opening)
-            taken = _use(route, holder, job_id, mine.slot_id, now)
-            if rows[route].broken_at is not None:
-                breakers.begin_probe(rows[route], taken.permit_id)
-        self.leases.hold(taken.permit_id)
-        return taken
+        if not self._quotas:
+            with reading():
+                rows, now = read_rows(), self._clock()
+            self._quotas = {name: self._quota(name, rows, now) for name in Route}
+        quota, interval, permit_id = self._quotas[route], timedelta(seconds=min_interval_s), None
+        if quota.is_complete:
+            slow, at = self._slow[route], self._statement_time()
+            permit_id = fast_path.try_grant(quota, holder, job_id, slow=slow, min_interval=interval, now=at)
+        if permit_id is None:
+            answer = self._throttle(route, holder, job_id, interval) or self._decide(route, holder, job_id, patience_s)
+            if isinstance(answer, Scheduled):
+                return answer
+            permit_id = answer.permit_id
+        self._held.add(permit_id)
+        return Granted(permit_id)
 
     def finish(
         self,
-        slot_id: int,
+        permit_id: int,
         outcome: Outcome = Outcome.OK,
         *,
         retry_after_s: float | None = None,
         error: str = "",
         key_id: str = "",
     ) -> None:
-        """The call of a slot has ended.
+        """Record the end of a call. If that fails, the call counts as in progress until its lease expires.
 
         Args:
-            retry_after_s: how long the provider said to wait, with a 429.
-            said: why the credential was refused, if it was.
-            key_id: which key the call was made with.
-
-        Raises:
-            StoreUnavailable: the database is away; the call counts as under way until its lease runs out.
+            retry_after_s: the `Retry-After` of a 429.
+            error: the provider's message, if it rejected the API key.
+            key_id: identifies the API key that the call used.
         """
-        self.leases.release(slot_id)
-        now = self._clock()
-        if outcome is Outcome.OK:
-            # No lock is needed where this says nothing to a breaker: whoever does not see this end yet counts the call
-            # as under way, and who comes next learns from it.
-            quick = now - self._slow[Route.CREATE], now - self._slow[Route.UPLOAD]
-            with writing():
-                if _DONE.run(now, slot_id, *quick):
-                    return
-        with self._locked() as (rows, now):
-            slot = Slot.get_or_none(Slot.slot_id == slot_id)
-            if slot is None or slot.used_at is None:
+        self._held.discard(permit_id)
+        # Safe without the lock: a process that misses this end still counts the call as in progress.
+        if outcome is Outcome.OK and fast_path.try_finish(permit_id, self._slow, self._statement_time()):
+            return
+        with self._lock() as (rows, now):
+            permit = Slot.get_or_none(Slot.slot_id == permit_id)
+            if permit is None or permit.used_at is None:
                 return
-            slot.outcome = outcome if outcome in {Outcome.OK, Outcome.BUSY, Outcome.FAILED} else "lost"
-            slot.done_at = max(now, slot.used_at)
-            _SLOT.run({"outcome": slot.outcome, "done_at": slot.done_at}, slot_id)
-            slow = self._slow[Route(slot.route)]
-            changes = breakers.record_outcome(rows, slot, outcome, error=error, key_id=key_id, slow=slow, now=now)
+            route = Route(permit.route)
+            permit.outcome = outcome if outcome in {Outcome.OK, Outcome.BUSY, Outcome.FAILED} else LOST
+            permit.done_at = max(now, permit.used_at)
+            UPDATE_PERMIT.run({"outcome": permit.outcome, "done_at": permit.done_at}, permit_id)
+            slow = self._slow[route]
+            changes = breakers.record_outcome(rows, permit, outcome, error=error, key_id=key_id, slow=slow, now=now)
             if outcome is Outcome.BUSY:
-                self._learn_from_refusal(rows, slot, retry_after_s, now)
-            self._tell(changes, rows)
-            for route in {Route(slot.route)} if outcome is Outcome.BUSY else {change.route for change in changes}:
-                self._replan(route, rows, now)
+                self._learn_from_429(route, rows, permit.used_at, retry_after_s, now)
+            self._announce(changes, rows)
+            self._replan([route] if outcome is Outcome.BUSY else [change.route for change in changes], rows, now)
 
-    def close_breakers(self, *, unless_key: str | None = None) -> None:
-        """A person has mended what kept us out: every endpoint may be called again.
+    def release(self, permit_id: int) -> None:
+        """Return a permit whose call was never made."""
+        self._held.discard(permit_id)
+        with writing():
+            _DELETE_OPEN.run(permit_id)
+
+    def renew_leases(self) -> None:
+        """Extend the leases of this process's calls in progress. Call it every `RENEW_INTERVAL_S`."""
+        if held := self._held.copy():
+            permits.renew_leases(held, self._clock())
+
+    def maintain(self, *, local: bool = False) -> None:
+        """Do the limiter's upkeep. The scheduler calls this about once a second.
+
+        Expires leases, archives old calls, learns from successful ones, and moves waiting jobs forward where there is
+        room. Takes the limiter's lock only if a job waits or something must be changed.
 
         Args:
-            other_key_than: only those that another key than this one opened.
+            local: documents are parsed locally now, so no job needs to wait to be sent.
         """
         with reading():
-            if not Pace.select().where(Pace.broken_at.is_null(False)).exists():
-                return
-        with self._locked() as (rows, now):
-            routes = [
-                route for route in Route if unless_key is None or rows[route].refused_key not in {None, unless_key}
-            ]
-            self._tell(breakers.close(rows, routes, now), rows)
-            for route in routes_with_waiters():
-                self._replan(route, rows, now)
+            rows, now = read_rows(), self._clock()
+            has_learned = any(self._learn_from_successes(route, rows) for route in Route)
+            needs_lock = has_learned or now < _last_seen(rows, now) or waiters.routes_with_waiters()
+        permits.expire_leases(now, self._held)
+        if self._archived_at is None or abs(now - self._archived_at) >= ARCHIVE_INTERVAL:
+            archive_calls(now - max(CALL_RETENTION, effective_limits(self.limits, rows).longest_window))
+            self._archived_at = now
+        if needs_lock:
+            with self._lock() as (rows, now):
+                for route in Route:
+                    _update_row(rows, route, self._learn_from_successes(route, rows))
+                waiters.delete_unneeded(now, local=local)
+                self._replan(waiters.routes_with_waiters(), rows, now)
 
-    def _tell(self, changes: Sequence[BreakerChange], rows: dict[str, Pace]) -> None:
-        """Read again what was changed, and tell of it."""
-        if not changes:
-            return
-        rows.update(_rows())
+    def reconfigure(self, change: Callable[[Rows, datetime], None]) -> None:
+        """Change the overrides under the lock, and reschedule the waiting jobs."""
+        with self._lock() as (rows, now):
+            change(rows, now)
+            Pace.update(revision=uuid4().hex).execute()
+            self._replan(waiters.routes_with_waiters(), read_rows(), now)
+
+    def close_breakers(self, *, unless_key: str | None = None) -> None:
+        """Close the circuit breakers, because an operator has fixed the cause.
+
+        Args:
+            unless_key: close only the breakers that were opened by the rejection of another key than this one.
+        """
+        with reading():
+            if all(row.broken_at is None for row in read_rows().values()):
+                return
+        with self._lock() as (rows, now):
+            routes = [name for name in Route if unless_key is None or rows[name].refused_key not in {None, unless_key}]
+            self._announce(breakers.close(rows, routes, now), rows)
+            self._replan(waiters.routes_with_waiters(), rows, now)
+
+    def seconds_until(self, at: datetime) -> float:
+        """The time left until a scheduled permit, by the limiter's clock. Negative once it has passed."""
+        return (at - self._clock()).total_seconds()
+
+    def _statement_time(self) -> datetime | None:
+        """The time for `fast_path`. None lets PostgreSQL read its clock in the statement, saving a round trip."""
+        return None if self._clock is server_now and is_postgres() else self._clock()
+
+    def _throttle(self, route: Route, holder: UUID, job_id: UUID | None, interval: timedelta) -> Scheduled | None:
+        """Postpone a call that follows the holder's last one too closely."""
+        answered_at = permits.last_answered_at(route, holder, self._clock() - interval) if interval else None
+        if answered_at is None:
+            return None
+        at = answered_at + interval + SCHEDULER_LEAD
+        with transaction():
+            waiters.reschedule_job(route, job_id, at)
+        return Scheduled(at, "the same request was answered recently")
+
+    def _decide(self, route: Route, holder: UUID, job_id: UUID | None, patience_s: float) -> Granted | Scheduled:
+        """Apply the full rules under the lock."""
+        with self._lock(route) as (rows, now):
+            own = permits.find_open_permit(route, holder)
+            if own is not None and own.used_at is not None:
+                if now - own.used_at < HUNG_AFTER:
+                    return _postpone_duplicate(route, job_id, now)
+                # The hung call still counts against the windows, but no longer blocks its holder.
+                UPDATE_PERMIT.run({"holder": uuid4()}, own.slot_id)
+                own = None
+            calls = StoredCalls(route, now, before=None if own is None else own.slot_id)
+            if rows[route].broken_at is None and now - min(calls.start_times, default=now) > self._slow[route]:
+                self._announce(breakers.trip(rows, route, self._slow[route], now), rows)
+            _update_row(rows, route, self._learn_from_successes(route, rows))
+            self._quotas[route] = self._quota(route, rows, now)
+            opening = opens_at(self._gate(route, rows, calls, now), now)
+            columns = {"at": opening.at, "why": opening.why, "used_at": now if opening.at <= now else None}
+            if own is None:
+                permit_id = create(Slot, route=route, holder=holder, job_id=job_id, **columns).slot_id
+            else:
+                UPDATE_PERMIT.run(columns, permit_id := own.slot_id)
+            if opening.at > now:
+                if opening.at > now + timedelta(seconds=patience_s):
+                    waiters.begin_wait(route, job_id, opening)
+                return Scheduled(opening.at, opening.why)
+            if own is not None and job_id is not None:
+                waiters.end_wait(job_id)
+            if rows[route].broken_at is not None:
+                breakers.begin_probe(rows[route], permit_id)
+            return Granted(permit_id)
+
+    @contextmanager
+    def _lock(self, route: Route = Route.CREATE) -> Iterator[tuple[Rows, datetime]]:
+        """Lock every row of the limiter, and count an acquisition on `route` for the sake of `fast_path`."""
+        with transaction():
+            rows = {row.name: row for row in _LOCK.rows()} if is_postgres() else read_rows()
+            # Read under the lock, so that times are in the same order as the decisions.
+            now = self._clock()
+            if now < (seen_at := _last_seen(rows, now)):
+                self._follow_clock_back(rows, seen_at - now, now)
+            _update_row(rows, route, {"seen_at": now, "acquisitions": rows[route].acquisitions + 1})
+            yield rows, now
+
+    def _follow_clock_back(self, rows: Rows, shift: timedelta, now: datetime) -> None:
+        """After the clock was set back, shift the stored times so that no wait becomes longer."""
+        permits.clamp_to(now)
+        for name, row in rows.items():
+            columns = ("hold_until", "cut_at", "broken_at", "probe_at", "recovered_at")
+            shifted = {column: at - shift for column in columns if (at := getattr(row, column)) is not None}
+            _update_row(rows, name, {**shifted, "seen_at": now, "revision": uuid4().hex})
+        self._replan(waiters.routes_with_waiters(), rows, now)
+
+    def _announce(self, changes: Sequence[BreakerChange], rows: Rows) -> None:
+        if changes:
+            rows.update(read_rows())
         for change in changes:
             if change.after.is_open and not change.before.is_open and change.route is not Route.READ:
-                # In hybrid mode the local parser may stand in now, and nobody is to wait for a next try first.
-                wake_senders(change.at)
+                # In hybrid mode the local parser takes over now, so no job should wait for its next try.
+                waiters.wake_senders(change.at)
             if self._on_change is not None:
                 self._on_change(change)
 
-    def seconds_until(self, moment: datetime) -> float:
-        """How far away a promised time is, by the clock that promised it; below 0 once it has passed."""
-        return (moment - self._clock()).total_seconds()
-
-    def release(self, slot_id: int) -> None:
-        """No call was made: the slot returns."""
-        self.leases.release(slot_id)
-        with transaction():
-            Slot.delete().where(Slot.slot_id == slot_id, Slot.done_at.is_null()).execute()
-
-    def maintain(self, *, local: bool = False) -> None:
-        """Return slots that nobody will use, and move those who wait forward where that makes room.
-
-        Args:
-            local: documents are parsed here now: nobody sends.
-
-        Raises:
-            StoreUnavailable: the database is away.
-        """
-        with reading():
-            if not routes_with_waiters():
-                return
-        with self._locked() as (rows, now):
-            delete_unneeded(local, now)
-            for route in routes_with_waiters():
-                self._learn_from_answers(route, rows)
-                self._replan(route, rows, now)
-
-    def reconfigure(self, change: Callable[[dict[str, Pace], datetime], None]) -> None:
-        """Change what is set, under the lock, and promise new times to whoever waits."""
-        with self._locked() as (rows, now):
-            change(rows, now)
-            rows = _rows()
-            for route in routes_with_waiters():
-                self._replan(route, rows, now)
-
-    @contextmanager
-    def _locked(self) -> Iterator[tuple[dict[str, Pace], datetime]]:
-        """One at a time, with the time as it is once the lock is held: earlier it could belong to another order."""
-        with transaction():
-            rows = _rows()
-            now = self._clock()
-            seen = max((row.seen_at for row in rows.values() if row.seen_at is not None), default=now)
-            self._set_back(rows, now, seen)
-            yield rows, now
-
-    def _set_back(self, rows: dict[str, Pace], now: datetime, seen: datetime) -> None:
-        """Keep the latest time that was seen; if the clock went back, nothing may lie further ahead than before."""
-        if now < seen:
-            clamp(now)
-            for name, row in rows.items():
-                changes: dict[str, Any] = {"seen_at": now}
-                for field in ("hold_until", "cut_at", "broken_at", "probe_at", "recovered_at"):
-                    moment = getattr(row, field)
-                    if moment is not None:
-                        changes[field] = moment - (seen - now)
-                _ROW.run(changes, name)
-            rows.update(_rows())
-            for route in routes_with_waiters():
-                self._replan(route, rows, now)
-        elif now - seen > timedelta(seconds=1) or rows[Route.CREATE].seen_at is None:
-            _ROW.run({"seen_at": now}, Route.CREATE)
-            self.leases.expire(now)
-            archive_calls(now - max(CALL_RETENTION, self._longest(rows)))
-
-    def _gate(self, route: Route, rows: dict[str, Pace], calls: StoredCalls, now: datetime) -> Gate:
-        return build_gate(route, rows, effective_limits(self.limits, rows), self._published[route], calls, now)
-
-    def _longest(self, rows: dict[str, Pace]) -> timedelta:
+    def _learned(self, route: Route, rows: Rows) -> tuple[Limits, Learned, Rate | None]:
+        """The effective limits, what is learned about the route, and the rate known to be safe."""
         limits = effective_limits(self.limits, rows)
-        rates = [*limits.hourly, *(rate for windows in limits.routes.values() for rate in windows)]
-        return max(WINDOW, *(timedelta(seconds=rate.seconds) for rate in rates))
+        windows = limits.routes[route]
+        learned = load_learned(rows[route], windows)
+        trusted = is_trusted(route, windows, self._published[route], learned.proven, explicit=route in limits.explicit)
+        return limits, learned, learned.safe_rate(trusted=trusted)
 
-    def _learn_from_answers(self, route: Route, rows: dict[str, Pace]) -> None:
-        """Remember how many good answers there were in a window. Those who had them did not hold the lock."""
-        row, windows = rows[route], effective_limits(self.limits, rows).routes[route]
-        before = load_learned(row, windows)
-        told = route in self.limits.explicit or row.override is not None
-        if (
-            before.safe_rate(trusted=is_trusted(route, windows, self._published[route], before.proven, explicit=told))
-            is None
-        ):
-            return
-        after = before.after_success(count_last_window(route, timedelta(seconds=before.window_s)))
-        if after != before:
-            _change(route, rows, _learned_columns(after))
+    def _quota(self, route: Route, rows: Rows, now: datetime) -> Quota:
+        limits, learned, safe_rate = self._learned(route, rows)
+        reduced = learned.reduced_rate(now)
+        windows = (*limits.routes[route], *([] if reduced is None else [reduced]))
+        is_complete = not limits.hourly and (route is not Route.CREATE or limits.in_flight is None)
+        return Quota(route, rows[route].revision, windows, safe_rate, is_complete)
 
-    def _learn_from_refusal(
-        self, rows: dict[str, Pace], slot: Slot, retry_after_s: float | None, now: datetime
+    def _gate(self, route: Route, rows: Rows, calls: StoredCalls, now: datetime) -> Gate:
+        limits, learned, safe_rate = self._learned(route, rows)
+        windows = [(rate, describe_rate(rate)) for rate in limits.routes[route]]
+        if (reduced := learned.reduced_rate(now)) is not None:
+            windows.append((reduced, f"{describe_rate(reduced)}, reduced after HTTP 429"))
+        in_flight = limits.in_flight if route is Route.CREATE else None
+        return Gate(
+            calls=calls,
+            windows=windows,
+            safe_rate=safe_rate,
+            paused_until=rows[route].hold_until,
+            breaker_opening=breakers.next_probe(rows[route], now),
+            all_calls=StoredCalls(None, now, queue=calls) if limits.hourly else None,
+            hourly=limits.hourly,
+            in_flight_remaining=None if in_flight is None else in_flight - permits.attempts_in_flight(now),
+        )
+
+    def _learn_from_successes(self, route: Route, rows: Rows) -> dict[str, Any]:
+        """The columns to change if more calls have succeeded in one window than were known to be safe."""
+        _, before, safe_rate = self._learned(route, rows)
+        if safe_rate is None:
+            return {}
+        after = before.after_success(permits.count_last_window(route, timedelta(seconds=before.window_s)))
+        return {} if after == before else asdict(after)
+
+    def _learn_from_429(
+        self, route: Route, rows: Rows, started_at: datetime, retry_after_s: float | None, now: datetime
     ) -> None:
-        """Remember what a 429 teaches, and that nothing goes for a while."""
-        route = Route(slot.route)
-        before = load_learned(rows[route], effective_limits(self.limits, rows).routes[route])
-        assert slot.used_at is not None
-        # Only calls that the provider must have counted in one window: never more than its limit.
-        went_through = count_busiest_window(route, timedelta(seconds=before.window_s), now)
-        after = before.after_refusal(went_through, slot.used_at, now)
-        until, held = now + timedelta(seconds=pause_s(retry_after_s)), rows[route].hold_until
-        changes: dict[str, Any] = {"hold_until": until if held is None else max(held, until)}
-        _change(route, rows, changes if after == before else changes | _learned_columns(after))
+        """Lower the route's rate and pause it."""
+        _, before, _ = self._learned(route, rows)
+        # Only calls that the provider must have counted in one window, so never more than its limit.
+        succeeded = permits.count_busiest_window(route, timedelta(seconds=before.window_s), now)
+        after = before.after_refusal(succeeded, started_at, now)
+        until = max(now + timedelta(seconds=pause_s(retry_after_s)), rows[route].hold_until or now)
+        _update_row(rows, route, {**asdict(after), "hold_until": until, "revision": uuid4().hex})
 
-    def _replan(self, route: Route, rows: dict[str, Pace], now: datetime) -> None:
-        """Promise those who wait the times that are right now, in order."""
-        times: list[datetime] = []
-        gate = self._gate(route, rows, StoredCalls(route, now, times=times), now)
-        for slot in waiting_permits(route, REPLAN_BATCH):
-            if slot.at <= now:
-                # Its job was told already; if nobody comes for it, it loses its place (`GRACE`), not its turn.
-                times += [slot.at] if slot.at > now - GRACE else []
-                continue
-            opening = opens_at(gate, now)
-            times.append(opening.at)
-            if abs(opening.at - slot.at) > MIN_RESCHEDULE:
-                _SLOT.run({"at": opening.at, "why": opening.why}, slot.slot_id)
-                reschedule_job(route, slot.job_id, opening.at, **_wait_for(route, opening))
+    def _replan(self, routes: Iterable[Route], rows: Rows, now: datetime) -> None:
+        """Give the waiting permits new times, in order."""
+        for route in routes:
+            schedule: list[datetime] = []
+            gate = self._gate(route, rows, StoredCalls(route, now, schedule=schedule), now)
+            for permit in list(waiters.select_waiting(route).limit(REPLAN_BATCH)):
+                if permit.at <= now:
+                    # Its job is already due. After `GRACE` no room is kept for it, but it keeps its turn.
+                    schedule += [permit.at] if permit.at > now - GRACE else []
+                    continue
+                opening = opens_at(gate, now)
+                schedule.append(opening.at)
+                if abs(opening.at - permit.at) > MIN_RESCHEDULE:
+                    UPDATE_PERMIT.run({"at": opening.at, "why": opening.why}, permit.slot_id)
+                    waiters.begin_wait(route, permit.job_id, opening)
 
 
-def _done(now: Any, slot_id: Any, quick: Any, quick_upload: Any) -> Any:
-    """A good answer that came soon, from an endpoint whose breaker is closed."""
-    latest = fn.GREATEST if is_postgres() else fn.MAX
-    was_quick = Case(Slot.route, [(str(Route.UPLOAD), Slot.used_at >= quick_upload)], Slot.used_at >= quick)
-    broken = Pace.select(Pace.name).where(Pace.name == Slot.route, Pace.broken_at.is_null(False))
-    return Slot.update(outcome="ok", done_at=latest(Slot.used_at, now)).where(
-        Slot.slot_id == slot_id, was_quick, ~fn.EXISTS(broken)
-    )
+def _last_seen(rows: Rows, default: datetime) -> datetime:
+    return max((row.seen_at for row in rows.values() if row.seen_at is not None), default=default)
 
 
-_DONE: Final[Prepared[Any]] = Prepared(_done, Slot.done_at, Slot.slot_id, Slot.used_at, Slot.used_at)
+def _update_row(rows: Rows, name: str, columns: dict[str, Any]) -> None:
+    if columns:
+        _UPDATE_ROW.run(columns, name)
+        rows[name].__data__.update(columns)
 
 
-def _all_rows() -> Any:
-    query = Pace.select().order_by(Pace.name)
-    return query.for_update() if is_postgres() else query
-
-
-_LOCKED: Final[Prepared[Pace]] = Prepared(_all_rows)
-_ROW: Final = PreparedUpdate(Pace, lambda name: Pace.name == name, Pace.name)
-_SLOT: Final = PreparedUpdate(Slot, lambda slot_id: Slot.slot_id == slot_id, Slot.slot_id)
-
-
-def _rows() -> dict[str, Pace]:
-    """What is set and learned, locked until the transaction ends: the limiter's one lock."""
-    return {row.name: row for row in _LOCKED.rows()}
-
-
-def _change(route: Route, rows: dict[str, Pace], columns: dict[str, Any]) -> None:
-    _ROW.run(columns, route)
-    rows.update(_rows())
-
-
-def _learned_columns(learned: Learned) -> dict[str, Any]:
-    return {
-        "ceiling": learned.ceiling,
-        "cut_at": learned.cut_at,
-        "proven": learned.proven,
-        "window_s": learned.window_s,
-    }
-
-
-def _put_off(route: Route, job_id: UUID | None, now: datetime) -> Scheduled:
-    """A second message about the same thing waits until the first has its answer."""
-    if route is not Route.READ:
-        # Whoever sends has its own time to be looked at again. But in an upload that is a quarter of an hour away, and
-        # this message may be the first one, handed out again because its worker died.
-        at = now + PERMIT_LEASE + DUPLICATE_DELAY
-        Job.update(due_at=at).where(Job.job_id == job_id, Job.state == JobState.RESERVED, Job.due_at > at).execute()
+def _postpone_duplicate(route: Route, job_id: UUID | None, now: datetime) -> Scheduled:
+    """Postpone a second message while the holder's call is in progress. The job's message does not mention it."""
+    if route is Route.READ:
+        # This poll may be the one that would bring the result, so it must not be lost.
+        waiters.reschedule_job(route, job_id, at := now + DUPLICATE_DELAY)
         return Scheduled(at, IN_PROGRESS)
-    # A question could be the one that brings the result. It is no wait for a slot: nothing is said of it.
-    reschedule_job(route, job_id, now + DUPLICATE_DELAY)
-    return Scheduled(now + DUPLICATE_DELAY, IN_PROGRESS)
-
-
-def _use(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | None, now: datetime) -> Granted:
-    if slot_id is None:
-        return Granted(create(Slot, route=route, holder=holder, job_id=job_id, at=now, used_at=now).slot_id)
-    _SLOT.run({"used_at": now, "at": now}, slot_id)
+    # During an upload the job is not due for a quarter of an hour, and this message may be the first one,
+    # redelivered because its worker died.
+    at = now + PERMIT_LEASE + DUPLICATE_DELAY
     if job_id is not None:
-        # Rows from before migration 0032 have only the text that was written then.
-        was_waiting = (Job.message_code == RATE_LIMITED) | Job.message.startswith("waits for its ")
-        Job.update(**message_columns(None)).where(Job.job_id == job_id, was_waiting).execute()
-    return Granted(slot_id)
-
-
-def _promise(route: Route, holder: UUID, job_id: UUID | None, slot_id: int | None, opening: Opening) -> Scheduled:
-    if slot_id is None:
-        Slot.insert(route=route, holder=holder, job_id=job_id, at=opening.at, why=opening.why).execute()
-    else:
-        _SLOT.run({"at": opening.at, "why": opening.why}, slot_id)
-    reschedule_job(route, job_id, opening.at, **_wait_for(route, opening))
-    return Scheduled(opening.at, opening.why)
-
-
-def _wait_for(route: Route, opening: Opening) -> dict[str, str | None]:
-    message = f"Waiting until {opening.at:%H:%M:%S} UTC for a permit to call the provider ({route}): {opening.why}"
-    return message_columns(message, RATE_LIMITED)
+        waiters.wake_senders(at, job_id)
+    return Scheduled(at, IN_PROGRESS)

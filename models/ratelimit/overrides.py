@@ -1,16 +1,17 @@
-"""Rate limits set at run time, which override the settings."""
+"""What changes the configured rate limits at run time: operators' overrides, and limits learned from a 429."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
 from domain.errors import OrderRefused
-from domain.ratelimit.policy import Limits, Route
+from domain.ratelimit.policy import Learned, Limits, Route, learning_window_s
 from domain.settings import Rate, parse_rates
 from models.admin.audit_log import ChangeKind, record_change
+from models.db.compiled_queries import Prepared
 from models.service_tables import Pace
 
 NAMES: Final[Mapping[str, str]] = {
@@ -24,6 +25,21 @@ NAMES: Final[Mapping[str, str]] = {
 DEFAULT: Final = "default"
 NONE: Final = "none"
 MAX_IN_FLIGHT: Final = 1_000_000
+
+_ROWS: Final[Prepared[Pace]] = Prepared(Pace.select)
+
+
+def read_rows() -> dict[str, Pace]:
+    """The limiter's state by row name, without locking it."""
+    return {row.name: row for row in _ROWS.rows()}
+
+
+def load_learned(row: Pace, windows: Sequence[Rate]) -> Learned:
+    """What is known about a route's limit. What was learned for another window length is ignored."""
+    window_s = learning_window_s(windows)
+    if row.window_s != window_s or row.proven is None:
+        return Learned.initial(window_s)
+    return Learned(row.ceiling, row.cut_at, row.proven, window_s)
 
 
 def parse_override(name: str, value: object) -> str | None:

@@ -13,8 +13,9 @@ from domain.ratelimit.policy import Learned, Limits, Route, describe_rate
 from domain.settings import Rate
 from models.db.database import reading
 from models.jobs.queue import waiting_jobs
-from models.ratelimit.overrides import NAMES, NONE, effective_limits, format_rates
-from models.ratelimit.permits import attempts_in_flight, load_learned
+from models.ratelimit.overrides import NAMES, NONE, effective_limits, format_rates, load_learned, read_rows
+from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING, attempts_in_flight
+from models.ratelimit.waiters import select_waiting
 from models.service_tables import Pace, Slot
 from models.tables import Job
 
@@ -71,10 +72,10 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
     """
     names = {NAMES[name]: name for name in _ROUTES}
     permits: Any = Slot.select(Slot.job_id, Slot.route, Slot.at, Slot.why).join(Job, on=(Slot.job_id == Job.job_id))
-    permits = permits.where(Slot.used_at.is_null()).order_by(Slot.at, Slot.slot_id)
+    permits = permits.where(IS_WAITING).order_by(Slot.at, Slot.slot_id)
     jobs = waiting_jobs()
     has_reason = Job.message.is_null(False) & Job.turn.is_null() & Job.state.in_(_BEFORE_SENT)
-    with_permit = Slot.select(Slot.job_id).where(Slot.used_at.is_null(), Slot.job_id.is_null(False))
+    with_permit = Slot.select(Slot.job_id).where(IS_WAITING, Slot.job_id.is_null(False))
     others = Job.select().where(has_reason, Job.job_id.not_in(with_permit)).order_by(Job.due_at)
     if tenant is not None:
         permits, jobs, others = (query.where(Job.tenant == tenant) for query in (permits, jobs, others))
@@ -94,7 +95,7 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
 def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:
     """Return the state of every limit."""
     with reading():
-        rows = {row.name: row for row in Pace.select()}
+        rows = read_rows()
         current = effective_limits(limits, rows)
         found = [_route_status(name, rows, limits, current, now) for name in _ROUTES]
         return [
@@ -112,7 +113,7 @@ def _route_status(name: str, rows: dict[str, Pace], limits: Limits, current: Lim
     if reduced is None or any(rate.seconds == reduced.seconds and rate.count <= reduced.count for rate in windows):
         learned = reduced = None
     used = [(rate, _count_calls(rate, route, now)) for rate in (*windows, *([reduced] if reduced is not None else []))]
-    waiting = Slot.select().where(Slot.route == route, Slot.used_at.is_null()).order_by(Slot.slot_id)
+    waiting = select_waiting(route)
     first = waiting.limit(1).get_or_none()
     return LimitStatus(
         name,
@@ -121,7 +122,7 @@ def _route_status(name: str, rows: dict[str, Pace], limits: Limits, current: Lim
         row.changed_by if row.override is not None else None,
         row.changed_at if row.override is not None else None,
         used,
-        Slot.select().where(Slot.route == route, Slot.used_at.is_null(False), Slot.done_at.is_null()).count(),
+        Slot.select().where(Slot.route == route, IS_IN_PROGRESS).count(),
         waiting.count(),
         None if first is None else first.at,
         learned,

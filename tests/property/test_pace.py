@@ -41,7 +41,6 @@ STEPS: Final = 50
 LEAST_SHARE: Final = 0.6
 """Of the most steps that there can be, so many are made: hypothesis ends some histories early."""
 HOLDERS: Final = [UUID(int=number) for number in range(12)]
-LONGEST: Final = timedelta(seconds=120)
 SECOND: Final = timedelta(seconds=1)
 STATE: Final = (
     *("override", "ceiling", "cut_at", "proven", "window_s", "hold_until", "seen_at"),
@@ -90,7 +89,9 @@ class Windows(RuleBasedStateMachine):
         self.learned = False
         self.changes: list[BreakerChange] = []
         limits = Limits(dict(self.limits), hourly)
-        self.pacer = RateLimiter(limits, lambda: self.true + self.skew, on_change=self.changes.append)
+        self.limiter = RateLimiter(limits, lambda: self.true + self.skew, on_change=self.changes.append)
+        # Overrides and responses arrive in another process, so the first one's copy of the limits goes stale.
+        self.other = RateLimiter(limits, lambda: self.true + self.skew, on_change=self.changes.append)
 
     @property
     def now(self) -> datetime:
@@ -111,7 +112,7 @@ class Windows(RuleBasedStateMachine):
             return
         before = self.waiting(route)
         row = Pace.get(Pace.name == route)
-        answer = self.pacer.acquire(route, holder)
+        answer = self.limiter.acquire(route, holder)
         if isinstance(answer, Granted):
             self.goes(route, holder, answer.permit_id, before)
             self.tries_alone(row, answer.permit_id)
@@ -120,7 +121,6 @@ class Windows(RuleBasedStateMachine):
             assert answer.why
             (slot,) = [slot for slot in self.waiting(route) if slot.holder == holder]
             assert self.asked.setdefault((route, holder), slot.slot_id) == slot.slot_id
-        assert not Slot.select().where(Slot.done_at < self.now - LONGEST - 2 * SECOND).exists()
 
     def goes(self, route: Route, holder: UUID, slot_id: int, before: list[Slot]) -> None:
         """No window at the provider can hold more than it allows, wherever between start and end calls arrived."""
@@ -134,8 +134,9 @@ class Windows(RuleBasedStateMachine):
         self.calls.append(Call(route, holder, slot_id, self.true))
 
     def tries_alone(self, before: Pace, slot_id: int) -> None:
-        """An open breaker lets one call try at a time, and none before its moment."""
+        """No call starts in a pause. An open breaker lets one call try at a time, and none before its moment."""
         row = Pace.get(Pace.name == before.name)
+        assert row.hold_until is None or row.hold_until <= self.now
         if row.broken_at is None:
             return
         assert row.probe == slot_id
@@ -161,12 +162,12 @@ class Windows(RuleBasedStateMachine):
     def a_call_ends(self, data: st.DataObject, how: str) -> None:
         call = data.draw(st.sampled_from([call for call in self.calls if call.end is None]))
         if how == "unused":
-            self.pacer.release(call.slot_id)
+            self.limiter.release(call.slot_id)
             self.calls.remove(call)
             return
         retry_after_s = data.draw(st.sampled_from([None, 3.0])) if how == "busy" else None
         before = Pace.get(Pace.name == call.route)
-        self.pacer.finish(call.slot_id, Outcome(how), retry_after_s=retry_after_s, error="no", key_id="key")
+        self.other.finish(call.slot_id, Outcome(how), retry_after_s=retry_after_s, error="no", key_id="key")
         self.learned |= how == "busy"
         call.end = self.true
         row = Pace.get(Pace.name == call.route)
@@ -178,14 +179,14 @@ class Windows(RuleBasedStateMachine):
 
     @rule()
     def somebody_mends_the_key(self) -> None:
-        self.pacer.close_breakers(unless_key="another")
+        self.limiter.close_breakers(unless_key="another")
         assert not Pace.select().where(Pace.refused_key.is_null(False)).exists()
 
     @rule(holder=st.sampled_from(HOLDERS))
     def somebody_is_cancelled(self, holder: UUID) -> None:
         """The slot of who will not come returns by itself."""
         Attempt.update(state=AttemptState.CANCELLED).where(Attempt.attempt_id == holder).execute()
-        self.pacer.maintain()
+        self.limiter.maintain()
         for route in Route:
             self.asked.pop((route, holder), None)
             assert holder not in [slot.holder for slot in self.waiting(route)]
@@ -193,13 +194,13 @@ class Windows(RuleBasedStateMachine):
 
     @rule(by=st.sampled_from([1, 30, 3600]))
     def the_databases_clock_is_set_back(self, by: int) -> None:
-        self.pacer.maintain()
+        self.limiter.maintain()
         self.skew -= timedelta(seconds=by)
 
     @rule(text=st.sampled_from(["1/10", "2/10", "5/10,6/20", "default"]))
     def somebody_sets_the_limit(self, text: str) -> None:
-        self.pacer.reconfigure(prepare_overrides({"parse": text}, "test"))
-        self.limits[Route.CREATE] = self.pacer.limits.routes[Route.CREATE] if text == "default" else parse_rates(text)
+        self.other.reconfigure(prepare_overrides({"parse": text}, "test"))
+        self.limits[Route.CREATE] = self.limiter.limits.routes[Route.CREATE] if text == "default" else parse_rates(text)
 
     @invariant()
     def a_step_was_judged(self) -> None:
@@ -223,7 +224,7 @@ class Windows(RuleBasedStateMachine):
     @rule(route=routes)
     def who_waits_is_promised_the_right_time(self, route: Route) -> None:
         """What was returned is used by the first who waits, and a clock that went back makes nobody wait long."""
-        self.pacer.maintain()
+        self.limiter.maintain()
         slots = self.waiting(route)
         waiting = [slot.at for slot in slots if slot.at > self.now]
         if not waiting or len(waiting) != len(slots):

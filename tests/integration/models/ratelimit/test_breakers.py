@@ -27,7 +27,8 @@ from models.jobs import attempts, records
 from models.money import ledger
 from models.money.budgets import get_balance
 from models.ratelimit.breakers import list_breakers
-from models.ratelimit.limiter import RATE_LIMITED, Granted
+from models.ratelimit.limiter import Granted
+from models.ratelimit.waiters import RATE_LIMITED
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Delivery, Job
 from tests.support.database import KINDS, state_of
@@ -55,7 +56,7 @@ def worker(world: World) -> Iterator[Worker]:
 def stays_open(monkeypatch: pytest.MonkeyPatch) -> timedelta:
     """How long an open breaker lets nobody try: longer than a slow machine needs for what a test does meanwhile."""
     wait = timedelta(seconds=30)
-    for name in ("FIRST_OPEN", "MOST_OPEN"):
+    for name in ("FIRST_OPEN", "MAX_OPEN"):
         monkeypatch.setattr(breaker, name, wait)
     return wait
 

@@ -1,4 +1,4 @@
-"""The slots of a process that was killed are free again soon; those of one that lives count as long as its calls."""
+"""The permits of a killed process expire soon. Those of a live process count for as long as its calls last."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from domain.ratelimit.policy import RENEW_INTERVAL_S, Limits, Route
 from domain.settings import Rate
 from llamaparse.simulator import RunningSimulator
 from models.db.database import writing
-from models.ratelimit import limiter, permit_leases
+from models.ratelimit import fast_path, limiter, permits
 from models.ratelimit.limiter import Granted, RateLimiter
 from models.service_tables import Slot
 from tests.support.database import KINDS, state_of
@@ -37,8 +37,9 @@ class Processes:
         return RateLimiter(Limits(dict.fromkeys(Route, (Rate(1, 1),))), lambda: self.now)
 
     def may_call_after(self, seconds: float, route: Route = Route.UPLOAD) -> bool:
-        """Whether another process may."""
+        """Whether another process gets a permit, after the scheduler's upkeep."""
         self.now += timedelta(seconds=seconds)
+        self.start().maintain()
         return isinstance(self.start().acquire(route, UUID(int=1)), Granted)
 
 
@@ -48,14 +49,14 @@ def processes(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Proces
         yield Processes()
 
 
-def begin_call(pacer: RateLimiter, route: Route = Route.UPLOAD) -> int:
-    taken = pacer.acquire(route, uuid4())
+def begin_call(process: RateLimiter, route: Route = Route.UPLOAD) -> int:
+    taken = process.acquire(route, uuid4())
     assert isinstance(taken, Granted)
     return taken.permit_id
 
 
 @pytest.mark.parametrize("route", Route)
-def test_the_slot_of_a_killed_process_runs_out(processes: Processes, route: Route) -> None:
+def test_the_permit_of_a_killed_process_expires(processes: Processes, route: Route) -> None:
     begin_call(processes.start(), route)
     assert not processes.may_call_after(15.5, route), "it may have arrived in its lease's last moment"
     assert processes.may_call_after(0.5, route)
@@ -66,7 +67,7 @@ def test_a_slow_call_counts_as_long_as_its_process_lives(processes: Processes) -
     begin_call(slow)
     for _ in range(30):
         assert not processes.may_call_after(RENEW_INTERVAL_S)
-        slow.leases.renew()
+        slow.renew_leases()
     assert processes.may_call_after(16)
 
 
@@ -76,32 +77,32 @@ def test_a_clock_that_is_set_back_makes_no_lease_longer(processes: Processes) ->
     assert processes.may_call_after(16)
 
 
-@pytest.mark.parametrize("end", ["finish", "give_back"])
-def test_a_slot_whose_end_could_not_be_recorded_runs_out(processes: Processes, end: str) -> None:
+@pytest.mark.parametrize("end", ["finish", "release"])
+def test_a_permit_whose_end_could_not_be_recorded_expires(processes: Processes, end: str) -> None:
     def away() -> None:
         raise StoreUnavailable("the database is away")
 
-    pacer = processes.start()
-    slot_id = begin_call(pacer)
-    pacer.leases.renew()
+    process = processes.start()
+    permit_id = begin_call(process)
+    process.renew_leases()
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(limiter, "writing", away)
-        patched.setattr(limiter, "transaction", away)
+        patched.setattr(fast_path, "writing", away)
         with pytest.raises(StoreUnavailable):
-            getattr(pacer, end)(slot_id)
+            getattr(process, end)(permit_id)
     assert not processes.may_call_after(10)
-    pacer.leases.renew()
+    process.renew_leases()
     assert processes.may_call_after(6)
 
 
-def test_a_running_worker_renews_its_slots_also_after_an_outage(
+def test_a_running_worker_renews_its_permits_also_after_an_outage(
     simulator: RunningSimulator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def away_once() -> None:
-        monkeypatch.setattr(permit_leases, "writing", writing)
+        monkeypatch.setattr(permits, "writing", writing)
         raise StoreUnavailable("the database is away")
 
-    monkeypatch.setattr(permit_leases, "writing", away_once)
+    monkeypatch.setattr(permits, "writing", away_once)
     with state_of("postgresql", tmp_path), world_of(simulator, tmp_path) as world:
         worker = dramatiq.Worker(EmbeddedBroker(middleware=build_middleware(lambda: world.services)), worker_threads=1)
         begin_call(world.services.limiter)
@@ -116,7 +117,7 @@ def test_a_running_worker_renews_its_slots_also_after_an_outage(
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_only_process_waits_for_no_call_of_the_last(kind: str, simulator: RunningSimulator, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), world_of(simulator, tmp_path) as world:
-        pacer, holder = world.services.limiter, uuid4()
-        assert isinstance(RateLimiter(pacer.limits, world.now).acquire(Route.UPLOAD, holder), Granted)
+        process, holder = world.services.limiter, uuid4()
+        assert isinstance(RateLimiter(process.limits, world.now).acquire(Route.UPLOAD, holder), Granted)
         recover_after_restart(world.services)
-        assert isinstance(pacer.acquire(Route.UPLOAD, holder), Granted)
+        assert isinstance(process.acquire(Route.UPLOAD, holder), Granted)

@@ -77,20 +77,20 @@ def test_three_calls_that_hang_hold_the_others_up_for_seconds(kind: str, tmp_pat
     now = NOW
     limits = Limits({route: (Rate(50, 10),) for route in Route})
     with state_of(kind, tmp_path):
-        pacer = RateLimiter(limits, lambda: now)
-        refused = pacer.acquire(Route.UPLOAD, uuid4())
+        limiter = RateLimiter(limits, lambda: now)
+        refused = limiter.acquire(Route.UPLOAD, uuid4())
         assert isinstance(refused, Granted)
         now += timedelta(seconds=1)
-        pacer.finish(refused.permit_id, Outcome.BUSY)
+        limiter.finish(refused.permit_id, Outcome.BUSY)
         now += timedelta(minutes=10)
-        taken = [pacer.acquire(Route.UPLOAD, uuid4()) for _ in range(3)]
+        taken = [limiter.acquire(Route.UPLOAD, uuid4()) for _ in range(3)]
         assert all(isinstance(one, Granted) for one in taken)
         holder = uuid4()
-        waits = pacer.acquire(Route.UPLOAD, holder)
+        waits = limiter.acquire(Route.UPLOAD, holder)
         assert isinstance(waits, Scheduled)
         assert "1 per 10 s" in waits.why, "the rate learned from the 429"
         now += timedelta(seconds=25)
-        assert isinstance(pacer.acquire(Route.UPLOAD, holder), Granted)
+        assert isinstance(limiter.acquire(Route.UPLOAD, holder), Granted)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -98,15 +98,16 @@ def test_a_job_s_calls_stay_on_record_when_no_window_counts_them(kind: str, tmp_
     """For its story; the limiter's own table stays small."""
     now, job_id = NOW, uuid4()
     with state_of(kind, tmp_path):
-        pacer = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: now)
+        limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: now)
         for holder in (job_id, None):
-            taken = pacer.acquire(Route.READ, uuid4(), holder)
+            taken = limiter.acquire(Route.READ, uuid4(), holder)
             assert isinstance(taken, Granted)
             now += timedelta(seconds=1)
-            pacer.finish(taken.permit_id)
+            limiter.finish(taken.permit_id)
         for minutes, slots in ((50, 3), (20, 2)):
             now += timedelta(minutes=minutes)
-            assert isinstance(pacer.acquire(Route.READ, uuid4()), Granted)
+            limiter.maintain()
+            assert isinstance(limiter.acquire(Route.READ, uuid4()), Granted)
             assert Slot.select().count() == slots
             [call] = list_calls(job_id)
             assert (call.route, call.used_at, call.done_at, call.outcome) == (Route.READ, NOW, after(1), "ok")
@@ -119,8 +120,8 @@ def test_what_an_ended_job_cost_is_not_asked_twice_at_once(kind: str, tmp_path: 
         end(job, JobState.RECEIVED, JobState.CANCELLED)
         attempt = attempt_of(job, 3000, NOW)
         Attempt.update(due_at=NOW).execute()
-        pacer = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: NOW)
-        first = pacer.acquire(Route.READ, holder, job.job_id)
+        limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: NOW)
+        first = limiter.acquire(Route.READ, holder, job.job_id)
         assert isinstance(first, Granted)
-        assert pacer.acquire(Route.READ, holder, job.job_id) == Scheduled(NOW + DUPLICATE_DELAY, IN_PROGRESS)
+        assert limiter.acquire(Route.READ, holder, job.job_id) == Scheduled(NOW + DUPLICATE_DELAY, IN_PROGRESS)
         assert Attempt.get_by_id(attempt.attempt_id).due_at == NOW + DUPLICATE_DELAY

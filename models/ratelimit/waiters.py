@@ -1,0 +1,87 @@
+"""Permits that wait for their time, and the jobs that are due when it comes. Call these in a transaction."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import Any, Final
+from uuid import UUID
+
+from domain.job.states import AttemptState, JobState
+from domain.ratelimit.policy import Opening, Route
+from models.db.compiled_queries import Prepared
+from models.jobs.records import message_columns
+from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING
+from models.service_tables import Slot
+from models.tables import Attempt, Job
+
+RATE_LIMITED: Final = "rate_limited"
+"""The message code of a job that waits for a permit."""
+POLLED_STATES: Final = (JobState.IN_DOUBT, JobState.PARSING, JobState.INGESTING)
+
+_WAITING_ROUTES: Final[Prepared[tuple[str]]] = Prepared(
+    lambda: Slot.select(Slot.route).distinct().where(IS_WAITING).tuples()
+)
+
+
+def routes_with_waiters() -> list[Route]:
+    """The routes on which a permit is waiting."""
+    return sorted(Route(route) for (route,) in _WAITING_ROUTES.rows())
+
+
+def select_waiting(route: Route) -> Any:
+    """The query for a route's waiting permits, in order."""
+    return Slot.select().where(Slot.route == route, IS_WAITING).order_by(Slot.slot_id)
+
+
+def reschedule_job(route: Route, job_id: UUID | None, at: datetime, **columns: str | None) -> None:
+    """Make a job due at `at`, if it is still in a state that needs this route."""
+    if job_id is None:
+        return
+    states = POLLED_STATES if route is Route.READ else (JobState.RESERVED,)
+    moved = Job.update(due_at=at, **columns).where(Job.job_id == job_id, Job.state.in_(states)).execute()
+    if not moved and route is Route.READ:
+        # The job has ended, so the call is to ask what an attempt cost.
+        Attempt.update(due_at=at).where(Attempt.job == job_id, Attempt.due_at.is_null(False)).execute()
+
+
+def begin_wait(route: Route, job_id: UUID | None, opening: Opening) -> None:
+    """Make a job due when its permit is, and say in its message why it waits."""
+    message = f"Waiting until {opening.at:%H:%M:%S} UTC for a permit to call the provider ({route}): {opening.why}"
+    reschedule_job(route, job_id, opening.at, **message_columns(message, RATE_LIMITED))
+
+
+def end_wait(job_id: UUID) -> None:
+    """Clear the message that `begin_wait` set."""
+    # Rows from before migration 0032 have no code, only the text of that release.
+    was_waiting = (Job.message_code == RATE_LIMITED) | Job.message.startswith("waits for its ")
+    Job.update(**message_columns(None)).where(Job.job_id == job_id, was_waiting).execute()
+
+
+def wake_senders(due_at: datetime, job_id: UUID | None = None) -> None:
+    """Make one reserved job due by `due_at`, or all of them that have no call in progress."""
+    calling = Slot.select(Slot.job_id).where(IS_IN_PROGRESS, Slot.job_id.is_null(False))
+    chosen = Job.job_id.not_in(calling) if job_id is None else Job.job_id == job_id
+    Job.update(due_at=due_at).where(Job.state == JobState.RESERVED, Job.due_at > due_at, chosen).execute()
+
+
+def delete_unneeded(now: datetime, *, local: bool) -> None:
+    """Delete the waiting permits of jobs that have ended or no longer need the provider.
+
+    Args:
+        local: documents are parsed locally now. Jobs that wait to be sent become due, unless they have their own mode.
+    """
+    to_send = IS_WAITING & Slot.route.in_([Route.UPLOAD, Route.CREATE])
+    to_read = IS_WAITING & (Slot.route == Route.READ)
+    if local:
+        waits = Job.job_id.in_(Slot.select(Slot.job_id).where(to_send))
+        Job.update(due_at=now).where(waits, Job.mode.is_null(), Job.state == JobState.RESERVED).execute()
+        Slot.delete().where(to_send, Slot.job_id.in_(Job.select(Job.job_id).where(Job.mode.is_null()))).execute()
+    else:
+        is_ready = (Attempt.state == AttemptState.OPEN) & (Job.state == JobState.RESERVED)
+        ready = Attempt.select(Attempt.attempt_id).join(Job).where(is_ready)
+        Slot.delete().where(to_send, Slot.holder.not_in(ready)).execute()
+    unfinished = Job.select(Job.job_id).where(Job.due_at.is_null(False))
+    unsettled = Attempt.select(Attempt.job).where(Attempt.due_at.is_null(False))
+    is_done = Slot.job_id.is_null(False) & Slot.job_id.not_in(unfinished) & Slot.job_id.not_in(unsettled)
+    is_abandoned = Slot.job_id.is_null() & (Slot.at < now - timedelta(minutes=1))
+    Slot.delete().where(to_read, is_done | is_abandoned).execute()

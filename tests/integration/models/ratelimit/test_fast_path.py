@@ -1,0 +1,148 @@
+"""An ordinary permit takes one statement, and the limit stays exact when such statements race."""
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from uuid import uuid4
+
+import psycopg
+import pytest
+
+from domain.ratelimit.policy import INITIAL_SAFE_COUNT, MIN_PROBE_CONCURRENCY, Limits, Outcome, Route
+from domain.settings import Rate
+from models.db.database import close_connection, database, server_now
+from models.ratelimit.limiter import HUNG_AFTER, Granted, RateLimiter, Scheduled
+from models.ratelimit.overrides import prepare_overrides
+from models.service_tables import Pace, Slot
+from tests.support.database import KINDS, state_of
+from tests.support.waiting import until
+
+START = datetime(2026, 11, 24, 12, tzinfo=UTC)
+
+
+@pytest.fixture(params=KINDS)
+def any_database(request, tmp_path):
+    with state_of(request.param, tmp_path):
+        yield
+
+
+@pytest.fixture
+def postgres(tmp_path):
+    with state_of("postgresql", tmp_path) as url:
+        yield url
+
+
+def new_limiter(count, seconds=3600, clock=server_now):
+    return RateLimiter(Limits(dict.fromkeys(Route, (Rate(count, seconds),))), clock)
+
+
+def call(limiter, route=Route.UPLOAD, outcome=Outcome.OK, **details):
+    limiter.finish(limiter.acquire(route, uuid4()).permit_id, outcome, **details)
+
+
+@contextmanager
+def statements() -> Iterator[list[str]]:
+    """The statements that this thread's connection sends to PostgreSQL, BEGIN and COMMIT included."""
+    sent, execute = [], psycopg.Cursor.execute
+
+    def record(cursor, sql, *args, **kwargs):
+        sent.append(sql)
+        return execute(cursor, sql, *args, **kwargs)
+
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(psycopg.Cursor, "execute", record)
+        yield sent
+
+
+def race(url, limiter, route, holders):
+    """Let every request take its snapshot, and only then release the row lock that all of them wait for."""
+
+    def acquire(holder):
+        try:
+            return limiter.acquire(route, holder)
+        finally:
+            close_connection()
+
+    blocked = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
+    with ThreadPoolExecutor(len(holders)) as pool, psycopg.connect(url) as blocker:
+        blocker.execute("SELECT FROM pace FOR UPDATE")
+        answers = [pool.submit(acquire, holder) for holder in holders]
+        until(lambda: database.execute_sql(blocked).fetchone()[0] == len(holders), 4)
+    return sum(isinstance(answer.result(), Granted) for answer in answers)
+
+
+@pytest.mark.parametrize("route", Route)
+def test_permit_takes_one_statement_and_its_end_another(postgres, route):
+    limiter = new_limiter(50, 10)
+    call(limiter, route)
+    for end in (limiter.finish, limiter.release):
+        with statements() as sent:
+            permit = limiter.acquire(route, uuid4(), uuid4(), min_interval_s=1)
+            assert len(sent) == 1
+            end(permit.permit_id)
+        assert len(sent) == 2
+    assert [permit.outcome for permit in Slot.select()] == ["ok", "ok"]
+
+
+def test_requests_that_wait_for_the_row_lock_never_exceed_the_limit(postgres):
+    limiter = new_limiter(4)
+    call(limiter)
+    assert race(postgres, limiter, Route.UPLOAD, [uuid4() for _ in range(6)]) == 3
+
+
+def test_requests_that_wait_for_the_row_lock_probe_a_few_at_a_time(postgres):
+    limiter = new_limiter(5000, 10)
+    for _ in range(INITIAL_SAFE_COUNT):
+        call(limiter)
+    assert race(postgres, limiter, Route.UPLOAD, [uuid4() for _ in range(6)]) == MIN_PROBE_CONCURRENCY
+
+
+def test_racing_requests_of_one_holder_get_one_permit(postgres):
+    assert race(postgres, new_limiter(50), Route.READ, [uuid4()] * 4) == 1
+
+
+@pytest.mark.parametrize("override", [{"upload": "1/3600"}, {"hourly": "1/3600"}])
+def test_override_from_another_process_applies_to_the_next_permit(any_database, override):
+    limiter = new_limiter(50)
+    call(limiter)
+    new_limiter(50).reconfigure(prepare_overrides(override, "test"))
+    assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
+
+
+def test_limit_learned_by_another_process_applies_after_the_pause(any_database):
+    now = START
+    limiter, other = new_limiter(50, 10, lambda: now), new_limiter(50, 10, lambda: now)
+    call(limiter)
+    call(other, outcome=Outcome.BUSY, retry_after_s=1)
+    now += timedelta(seconds=3)
+    assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
+
+
+def test_newcomer_does_not_take_the_room_of_a_waiting_job(any_database):
+    now, holder = START, uuid4()
+    limiter = new_limiter(1, 10, lambda: now)
+    call(limiter)
+    now = limiter.acquire(Route.UPLOAD, holder).at + timedelta(seconds=1)
+    assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
+    assert isinstance(limiter.acquire(Route.UPLOAD, holder), Granted)
+
+
+def test_hung_call_still_counts_but_no_longer_blocks_its_holder(any_database):
+    now, holder = START, uuid4()
+    limiter = new_limiter(2, clock=lambda: now)
+    assert isinstance(limiter.acquire(Route.UPLOAD, holder), Granted)
+    assert isinstance(limiter.acquire(Route.UPLOAD, holder), Scheduled)
+    now += HUNG_AFTER
+    assert isinstance(limiter.acquire(Route.UPLOAD, holder), Granted)
+    assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
+
+
+def test_upkeep_learns_from_calls_that_never_took_the_lock(any_database):
+    now = START
+    limiter = new_limiter(5000, 10, lambda: now)
+    for _ in range(15):
+        now += timedelta(milliseconds=100)
+        call(limiter)
+    limiter.maintain()
+    assert Pace.get_by_id(Route.UPLOAD).proven == 15
