@@ -1,8 +1,4 @@
-"""The provider's client that makes no call without a slot, but for cancelling: what nobody waits for costs money.
-
-`actors.middleware.rate_limit` takes a message's slot before its actor runs. Whatever goes wrong there, the client is
-the second guard: a call for which no slot is held is not made.
-"""
+"""Permits for the provider calls of one message. Every request except a cancellation goes through `limited_call`."""
 
 from __future__ import annotations
 
@@ -10,25 +6,32 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any, BinaryIO, Final
 from uuid import UUID, uuid4
+
+from dramatiq.middleware import SkipMessage
 
 from actors.context import log
 from domain.errors import CallRefused, CredentialRefused, ParsegateError, ProviderBusy, StoreUnavailable, Transient
 from domain.ratelimit.policy import Outcome, Route
 from llamaparse.client import LlamaParseClient
+from llamaparse.provider import Forbidden
 from llamaparse.result_body import FullResult
 from llamaparse.schemas import Created, Deleted, File, FilePage, JobPage, ParseRequest, ParseResult, Versions
 from models.ratelimit.limiter import Granted, RateLimiter
 
-FURTHER_WAIT_S: Final = 5.0
-"""How long a further call of the same message waits for a slot of its own before it is put off."""
-LIST_WAIT_S: Final = 90.0
-"""For the next page of a list, and whatever is asked after one: half of it proves nothing, and the next try would begin
-anew. The provider's longest window is a minute."""
+SHORT_WAIT_S: Final = 0.25
+"""A wait of up to this long is spent in the thread. A trip through the scheduler and the broker would take longer."""
+MAX_SHORT_WAITS: Final = 20
 MIN_PAUSE_S: Final = 0.002
+MIN_POLL_INTERVAL_S: Final = 1.0
+"""Between two polls of a job. The same webhook may be delivered a thousand times."""
+EXTRA_WAIT_S: Final = 5.0
+"""How long a further call of the same message waits for its permit."""
+LIST_WAIT_S: Final = 90.0
+"""The same once a listing has begun: half a list proves nothing. The provider's longest window is a minute."""
 
 
 class NoPermit(ProviderBusy):
@@ -38,40 +41,161 @@ class NoPermit(ProviderBusy):
 
 
 @dataclass
-class HeldPermit:
-    """The slot that the message in this thread has taken.
+class MessagePermits:
+    """The permits of the message that this thread is handling.
+
+    The first permit on the actor's route belongs to the message: if it is not available soon, the message is skipped
+    and its job rescheduled. Further calls wait in the thread, because the actor is then in the middle of its work.
 
     Args:
-        used: its call was begun.
-        ended: its end is on record.
-        has_listed: its message has read a page of a list.
+        holder: the id of the message's job or document. Without one, every call waits in the thread.
     """
 
     limiter: RateLimiter
     route: Route
-    slot_id: int
-    used: bool = False
-    ended: bool = False
-    has_listed: bool = False
+    sleep: Callable[[float], None]
+    holder: UUID | None = None
+    job_id: UUID | None = None
+    _has_taken: bool = False
+    _has_listed: bool = False
+    _unused: int | None = None
+    _unfinished: set[int] = field(default_factory=set)
 
-    def release(self) -> None:
-        """Its message has been handled: return the slot if no call was made.
-
-        Raises:
-            StoreUnavailable: the database is away; the slot counts as under way until its lease runs out.
-        """
-        if self.ended:
+    def take(self, holder: UUID, job_id: UUID | None, min_interval_s: float) -> None:
+        """See `take_permit`."""
+        if self._has_taken:
             return
-        if self.used:
-            self.limiter.finish(self.slot_id, Outcome.UNKNOWN)
-        else:
-            self.limiter.release(self.slot_id)
+        for waits_left in range(MAX_SHORT_WAITS, -1, -1):
+            patience_s = SHORT_WAIT_S if waits_left else 0.0
+            try:
+                answer = self.limiter.acquire(
+                    self.route, holder, job_id, min_interval_s=min_interval_s, patience_s=patience_s
+                )
+            except StoreUnavailable:
+                raise
+            except Exception as error:
+                # A fault in the limiter must not count against the job, which the scheduler will enqueue again.
+                log.exception("rate limiter failed, request not sent", error=str(error) or type(error).__name__)
+                raise SkipMessage(f"rate limiter failed: {error}") from error
+            if isinstance(answer, Granted):
+                self._has_taken, self._unused = True, answer.permit_id
+                return
+            wait_s = self.limiter.seconds_until(answer.at)
+            if not waits_left or wait_s > SHORT_WAIT_S:
+                raise SkipMessage(f"waiting for a {self.route} permit at {answer.at:%H:%M:%S.%f} UTC: {answer.why}")
+            self.sleep(max(wait_s, MIN_PAUSE_S))
+
+    def begin_call(self, route: Route, is_listing: bool) -> int:
+        """Return the permit for a call that starts now."""
+        if route is not Route.READ and not (route is self.route and self._has_taken):
+            raise _missing_permit(route)
+        self._has_listed |= is_listing
+        permit_id = None
+        if route is self.route:
+            if self.holder is not None:
+                self.take(self.holder, self.job_id, 0.0 if self.job_id is None else MIN_POLL_INTERVAL_S)
+            permit_id, self._unused = self._unused, None
+        if permit_id is None:
+            permit_id = self._wait_for_extra(route, LIST_WAIT_S if self._has_listed else EXTRA_WAIT_S)
+        self._unfinished.add(permit_id)
+        return permit_id
+
+    def end_call(self, permit_id: int, error: ParsegateError | None, key_id: str) -> None:
+        """Tell the limiter how a call ended. A failure to do so must not hide the call's own result."""
+        retry_after_s = error.retry_after_s if isinstance(error, ProviderBusy) else None
+        try:
+            outcome = classify_error(error)
+            self.limiter.finish(permit_id, outcome, retry_after_s=retry_after_s, error=str(error or ""), key_id=key_id)
+            self._unfinished.discard(permit_id)
+        except StoreUnavailable as failure:
+            log.warning("could not record the end of a provider call", error=str(failure))
+
+    def close(self) -> None:
+        """Return an unused permit, and end the calls whose end was not recorded."""
+        for permit_id in self._unfinished if self._unused is None else {self._unused, *self._unfinished}:
+            try:
+                if permit_id == self._unused:
+                    self.limiter.release(permit_id)
+                else:
+                    self.limiter.finish(permit_id, Outcome.UNKNOWN)
+            except StoreUnavailable as error:
+                log.warning("could not return permit, its lease will expire", error=str(error))
+
+    def _wait_for_extra(self, route: Route, remaining_s: float) -> int:
+        holder = uuid4()
+        while not isinstance(answer := self.limiter.acquire(route, holder), Granted):
+            wait_s = max(MIN_PAUSE_S, self.limiter.seconds_until(answer.at))
+            if wait_s > remaining_s:
+                message = f"No {route} permit is available until {answer.at:%H:%M:%S} UTC: {answer.why}"
+                raise NoPermit(message, retry_after_s=wait_s)
+            self.sleep(wait_s)
+            remaining_s -= wait_s
+        return answer.permit_id
 
 
-current_permit: Final[ContextVar[HeldPermit | None]] = ContextVar("held", default=None)
-"""What the message in this thread has taken."""
+current_permits: Final[ContextVar[MessagePermits | None]] = ContextVar("current_permits", default=None)
+"""Set by the `RateLimit` middleware while a rate-limited actor runs."""
 
 
+def take_permit(holder: UUID, job_id: UUID | None = None, *, min_interval_s: float = 0.0) -> None:
+    """Take the permit for the actor's provider call, before any write that assumes that the call is made now.
+
+    Uploads and create calls require this. A read takes its permit by itself, for the message's job or document.
+    Call it outside any transaction. Outside the `RateLimit` middleware it does nothing.
+
+    Args:
+        holder: what the call is for. A holder makes one call at a time on a route.
+        job_id: the job to reschedule if the call must wait.
+        min_interval_s: the time that must have passed since the holder's last call ended.
+
+    Raises:
+        SkipMessage: the call must wait. Dramatiq acknowledges the message, and no retry is used up.
+        StoreUnavailable: the database is unavailable.
+    """
+    if (permits := current_permits.get()) is not None:
+        permits.take(holder, job_id, min_interval_s)
+
+
+@contextmanager
+def limited_call(route: Route, is_listing: bool, *, key_id: str) -> Iterator[None]:
+    """Surround one request to the provider: no request is sent without a permit.
+
+    Raises:
+        SkipMessage: as for `take_permit`.
+        NoPermit: the actor is not entitled to this route, or a further call would have to wait too long.
+    """
+    permits = current_permits.get()
+    if permits is None:
+        raise _missing_permit(route)
+    permit_id = permits.begin_call(route, is_listing)
+    try:
+        yield
+    except ParsegateError as error:
+        permits.end_call(permit_id, error, key_id)
+        raise
+    permits.end_call(permit_id, None, key_id)
+
+
+def classify_error(error: ParsegateError | None) -> Outcome:
+    """What a call says about the provider's health. Rejecting a request or reporting no credits is healthy."""
+    match error:
+        case ProviderBusy():
+            return Outcome.BUSY
+        case CredentialRefused():
+            return Outcome.REFUSED
+        case StoreUnavailable() | Forbidden():
+            return Outcome.UNKNOWN
+        case Transient():
+            return Outcome.FAILED
+        case _:
+            return Outcome.OK
+
+
+def _missing_permit(route: Route) -> NoPermit:
+    return NoPermit(f"The {route} request was not sent because it has no rate-limit permit.", retry_after_s=1.0)
+
+
+# BRIDGE: until the adapter is wired with `limited_call` as its gate.
 class LimitedClient(LlamaParseClient):
     """Makes the calls that are paced only with a slot, and tells the limiter how they ended."""
 
@@ -135,80 +259,15 @@ class LimitedClient(LlamaParseClient):
 
 @contextmanager
 def _call(route: Route, client: LimitedClient, *, is_listing: bool = False) -> Iterator[None]:
-    """One call to the provider, within a slot.
-
-    Raises:
-        NoSlot: none is held, and none can be had soon.
-    """
-    permit = current_permit.get()
-    if permit is None or route not in {permit.route, Route.READ}:
-        raise NoPermit(f"The {route} request was not sent because it has no rate-limit permit.", retry_after_s=1.0)
-    first = permit
-    if permit.used or permit.route is not route:
-        wait_s = LIST_WAIT_S if is_listing or first.has_listed else FURTHER_WAIT_S
-        permit = HeldPermit(permit.limiter, route, _further(permit.limiter, route, client.sleep, wait_s))
-    permit.used = True
     try:
-        yield
-    except ParsegateError as error:
-        if isinstance(error, CredentialRefused) and error.status == HTTPStatus.FORBIDDEN and not is_listing:
-            # A 403 may be about one file or job. The list names neither, so it fails only if the key is refused.
-            _finish(permit, Outcome.UNKNOWN, error, client.key_id)
-            with suppress(CallRefused):
-                client.list_jobs(page_size=1)
-            raise CallRefused(str(error), status=error.status) from None
-        _finish(permit, classify_error(error), error, client.key_id)
+        with limited_call(route, is_listing, key_id=client.key_id):
+            try:
+                yield
+            except CredentialRefused as error:
+                if error.status != HTTPStatus.FORBIDDEN or is_listing:
+                    raise
+                raise Forbidden(str(error), status=error.status) from None
+    except Forbidden:
+        with suppress(CallRefused):
+            client.list_jobs(page_size=1)
         raise
-    else:
-        first.has_listed |= is_listing
-        _finish(permit, Outcome.OK, None, client.key_id)
-    finally:
-        # Nobody else knows of a further call's slot.
-        permit.limiter._held.discard(permit.slot_id)
-
-
-def classify_error(error: ParsegateError) -> Outcome:
-    """What a call that failed says of the provider: whoever refuses an order or has no credits left is well."""
-    match error:
-        case ProviderBusy():
-            return Outcome.BUSY
-        case CredentialRefused():
-            return Outcome.REFUSED
-        case StoreUnavailable():
-            return Outcome.UNKNOWN
-        case Transient():
-            return Outcome.FAILED
-        case _:
-            return Outcome.OK
-
-
-def _finish(permit: HeldPermit, outcome: Outcome, error: ParsegateError | None, key_id: str) -> None:
-    retry_after_s = error.retry_after_s if isinstance(error, ProviderBusy) else None
-    try:
-        permit.limiter.finish(
-            permit.slot_id, outcome, retry_after_s=retry_after_s, error=str(error or ""), key_id=key_id
-        )
-        permit.ended = True
-    except StoreUnavailable as error:
-        # What the call itself did must not be lost over this; the slot is let go with the message, or runs out.
-        log.warning("could not record the end of a provider call", route=permit.route.value, error=str(error))
-
-
-def _further(limiter: RateLimiter, route: Route, sleep: Callable[[float], None], left_s: float) -> int:
-    """A slot for a further call of the same message: the next page of a list, another attempt's cost."""
-    holder = uuid4()
-    while True:
-        answer = limiter.acquire(route, holder)
-        if isinstance(answer, Granted):
-            return answer.permit_id
-        wait_s = max(MIN_PAUSE_S, limiter.seconds_until(answer.at))
-        if wait_s > left_s:
-            raise NoPermit(
-                f"No {route} permit is available until {answer.at:%H:%M:%S} UTC: {answer.why}", retry_after_s=wait_s
-            )
-        sleep(wait_s)
-        left_s -= wait_s
-
-
-def take_permit(holder: UUID, job_id: UUID | None = None, *, min_interval_s: float = 0.0) -> None:
-    """Mark where an actor needs its permit. The middleware still takes it before the actor runs."""

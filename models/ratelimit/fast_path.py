@@ -20,7 +20,7 @@ from uuid import UUID
 
 from domain.ratelimit.policy import MAX_SPACING, Route, probe_concurrency
 from domain.settings import Rate
-from models.db.database import database, is_postgres, transaction, writing
+from models.db.database import database, is_postgres, retry_on_reconnect, transaction, writing
 from models.ratelimit.permits import GRACE
 from models.service_tables import Slot
 
@@ -106,8 +106,7 @@ def try_grant(
 def try_finish(permit_id: int, slow: Mapping[Route, timedelta], now: datetime | None) -> bool:
     """Record a good response. Return False if it matters to a breaker, because it was slow or the breaker is open."""
     durations = {"slow": slow[Route.CREATE], "slow_upload": slow[Route.UPLOAD]}
-    with writing():
-        return _run(_FINISH, {"permit_id": permit_id}, durations, now) is not None
+    return retry_on_reconnect(lambda: _run(_FINISH, {"permit_id": permit_id}, durations, now)) is not None
 
 
 @cache

@@ -24,7 +24,7 @@ from tests.support.database import state_of
 from tests.support.world import World, world_of
 
 
-def away(*said: object) -> NoReturn:
+def away(*args: object, **kwargs: object) -> NoReturn:
     raise StoreUnavailable("the database is away")
 
 
@@ -45,8 +45,9 @@ def test_a_message_goes_back_if_the_limiter_has_no_database(simulator: RunningSi
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world, pytest.MonkeyPatch.context() as patched:
         broker, message = about_to_upload(world)
         patched.setattr(RateLimiter, "acquire", away)
+        broker.emit_before("process_message", message)
         with pytest.raises(StoreUnavailable) as raised:
-            broker.emit_before("process_message", message)
+            broker.get_actor("upload_file")(**message.kwargs)
         broker.emit_after("process_message", message, exception=raised.value)
     assert message.requeue
 

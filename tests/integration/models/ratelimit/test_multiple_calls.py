@@ -8,32 +8,31 @@ from dataclasses import replace
 from datetime import timedelta
 from io import BytesIO
 from typing import Any
-from uuid import UUID
+from uuid import uuid4
 
 import dramatiq
 import pytest
 
-from actors.middleware.limited_client import NoPermit
-from actors.middleware.rate_limit import MAX_SHORT_WAITS
+from actors.middleware.limited_client import MAX_SHORT_WAITS, NoPermit, current_permits, take_permit
 from actors.recovery.in_doubt import MAX_CREATE_CALL_S
-from actors.results.refetch import refetch_result
 from domain.errors import StoreUnavailable
 from domain.job.states import AttemptState, JobState
 from domain.ratelimit.policy import Outcome, Route
 from domain.settings import parse_rates
 from models.jobs import records
-from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
+from models.ratelimit.limiter import RateLimiter, Scheduled
+from models.ratelimit.waiters import RATE_LIMITED
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
 from tests.support.worker import Worker, working
 from tests.support.world import World
 
 
-def slots(route: Route) -> Sequence[Slot]:
+def permits(route: Route) -> Sequence[Slot]:
     return list(Slot.select().where(Slot.route == route).order_by(Slot.slot_id))
 
 
-def was_asked_for_a_slot() -> bool:
+def was_asked_for_a_permit() -> bool:
     """One that is not used is gone again."""
     return bool(Pace.select().where(Pace.seen_at.is_null(False)).exists())
 
@@ -53,40 +52,41 @@ def at_pace(world: World, **rates: str) -> None:
 
 
 @pytest.mark.parametrize(("pace", "is_made"), [("1/3", True), ("1/30", False)])
-def test_a_further_call_of_a_message_waits_for_its_own_slot_but_not_for_long(
+def test_a_further_call_of_a_message_waits_for_its_own_permit_but_not_for_long(
     world: World, pace: str, is_made: bool
 ) -> None:
     """Somebody else could use the thread."""
     job, waits, went_on = in_doubt(world), list[float](), list[Worker]()
+    file_id = Attempt.get().file_id
     at_pace(world, read=pace)
 
     def pass_time(seconds: float) -> None:
         waits.append(seconds)
         world.ahead += timedelta(seconds=seconds)
 
-    def ask_twice(worker: Worker, said: Any) -> None:
-        client: Any = worker.services.provider
-        client.sleep = pass_time
-        client.list_files(external_file_id="a")
+    def ask_twice(worker: Worker, kwargs: Any) -> None:
+        current_permits.get().sleep = pass_time
+        worker.services.provider.get_upload(file_id)
         with nullcontext() if is_made else pytest.raises(NoPermit, match=Route.READ):
-            client.list_files(external_file_id="b")
+            worker.services.provider.get_upload(file_id)
         went_on.append(worker)
 
     with working(world, ask_twice) as worker:
         worker.handle("search_in_doubt", job.job_id)
-    made = [slot for slot in slots(Route.READ) if slot.used_at is not None]
+    made = [permit for permit in permits(Route.READ) if permit.used_at is not None]
     assert (went_on, len(made), sum(waits) > 0) == ([worker], 2 if is_made else 1, is_made)
 
 
 def test_a_document_that_can_not_be_read_any_more_speaks_against_no_provider(world: World) -> None:
     class Torn(BytesIO):
-        def read(self, *said: Any) -> bytes:
+        def read(self, *kwargs: Any) -> bytes:
             raise OSError("input/output error")
 
-    def upload(worker: Worker, said: Any) -> None:
+    def upload(worker: Worker, kwargs: Any) -> None:
         assert worker.services.provider is not None
+        take_permit(uuid4())
         with pytest.raises(StoreUnavailable):
-            worker.services.provider.upload_file(Torn(b"%PDF-1.4"), "a.pdf")
+            worker.services.provider.upload(Torn(b"%PDF-1.4"), "a.pdf", uuid4())
 
     job = world.order_sample()
     while not Attempt.select().exists():
@@ -95,8 +95,7 @@ def test_a_document_that_can_not_be_read_any_more_speaks_against_no_provider(wor
         for _ in range(10):
             world.ahead += timedelta(minutes=2)
             worker.handle("upload_file", job.job_id)
-        assert {slot.outcome for slot in slots(Route.UPLOAD)} == {"lost"}
-        assert len(worker.ran) == 10, "no breaker keeps anybody out"
+    assert [permit.outcome for permit in permits(Route.UPLOAD)] == ["lost"] * 10, "no breaker has opened"
 
 
 def test_the_end_of_a_call_that_could_not_be_put_on_record_is_made_good_with_the_message(world: World) -> None:
@@ -105,57 +104,62 @@ def test_the_end_of_a_call_that_could_not_be_put_on_record_is_made_good_with_the
 
         ends = 0
 
-        def finish(self, slot_id: int, outcome: Outcome = Outcome.OK, **said: Any) -> None:
+        def finish(self, slot_id: int, outcome: Outcome = Outcome.OK, **kwargs: Any) -> None:
             self.ends += 1
             if self.ends == 1:
                 raise StoreUnavailable("the database is away")
-            super().finish(slot_id, outcome, **said)
+            super().finish(slot_id, outcome, **kwargs)
 
-    def ask(worker: Worker, said: Any) -> None:
+    def ask(worker: Worker, kwargs: Any) -> None:
         assert worker.services.provider is not None
-        worker.services.provider.list_files(external_file_id="a")
-        ends.extend(slot.done_at for slot in slots(Route.READ))
+        worker.services.provider.get_upload(Attempt.get().file_id)
+        ends.extend(permit.done_at for permit in permits(Route.READ))
 
     job, ends = in_doubt(world), list[object]()
     with working(world, ask) as worker:
         worker.services = replace(worker.services, limiter=Away(world.services.limiter.limits, world.now))
         worker.handle("search_in_doubt", job.job_id)
     assert ends == [None]
-    assert [slot.done_at is None for slot in slots(Route.READ)] == [False]
+    assert [permit.done_at is None for permit in permits(Route.READ)] == [False]
 
 
-def test_who_is_promised_a_slot_in_a_moment_again_and_again_does_not_keep_the_thread(world: World) -> None:
+def test_repeated_short_waits_do_not_keep_the_thread(world: World) -> None:
     class Soon(RateLimiter):
-        def take(self, route: Route, holder: UUID, job_id: UUID | None = None) -> Granted | Scheduled:
+        def acquire(self, *args: Any, patience_s: float, **kwargs: Any) -> Scheduled:
+            patience.append(patience_s)
             return Scheduled(world.now() + timedelta(milliseconds=1), "others are faster")
 
-    job = in_doubt(world)
-    with working(world, lambda worker, said: None) as worker:
+    job, patience = in_doubt(world), list[float]()
+    with working(world) as worker:
         worker.services = replace(worker.services, limiter=Soon(world.services.limiter.limits, world.now))
         worker.handle("search_in_doubt", job.job_id)
-    assert (worker.ran, len(worker.slept)) == ([], MAX_SHORT_WAITS)
+    assert (len(worker.slept), records.get_job(job.job_id).state) == (MAX_SHORT_WAITS, JobState.IN_DOUBT)
+    assert patience[-1] == 0, "the last request reschedules the job"
 
 
-def test_an_actor_whose_call_nobody_has_named_does_not_run(world: World) -> None:
-    """It is limited, and the limiter does not know when: nothing goes, rather than everything."""
-    job, ran = in_doubt(world), list[str]()
+def test_a_new_actor_is_limited_by_its_option_alone(world: World) -> None:
+    def ask(job_id: str) -> None:
+        answered.append(worker.services.provider.get_upload(Attempt.get().file_id))
+
+    job, answered = in_doubt(world), list[object]()
+    at_pace(world, read="1/60")
     with working(world) as worker:
         queue = next(iter(worker.broker.queues))
-        new = dramatiq.actor(actor_name="new", broker=worker.broker, queue_name=queue, rate_limit="read")(
-            lambda job_id: ran.append(job_id)
-        )
-        new.send(job_id=str(job.job_id))
-        worker.broker.join(queue, timeout=20_000)
-        worker.idle(queue)
-    assert ran == []
+        actor = dramatiq.actor(ask, broker=worker.broker, queue_name=queue, rate_limit="read")
+        for job_id in (uuid4(), job.job_id):
+            actor.send(job_id=str(job_id))
+            worker.broker.join(queue, timeout=20_000)
+            worker.idle(queue)
+    assert len(answered) == 1
+    assert records.get_job(job.job_id).message_code == RATE_LIMITED
 
 
-def test_a_message_that_comes_again_when_its_call_was_made_takes_no_slot(world: World) -> None:
+def test_a_message_that_comes_again_when_its_call_was_made_takes_no_permit(world: World) -> None:
     job = world.run_until(world.order_sample(), JobState.PARSING)
     with working(world) as worker:
         for actor in ("upload_file", "start_parse", "search_in_doubt"):
             worker.handle(actor, job.job_id)
-    assert not was_asked_for_a_slot()
+    assert not was_asked_for_a_permit()
     assert world.stats()["jobs_created"] == 1
 
 
@@ -165,20 +169,20 @@ def test_a_paid_call_is_looked_for_only_when_its_worker_should_have_been_heard_o
     Job.update(state=JobState.SUBMITTING).execute()
     with working(world) as worker:
         worker.handle("search_in_doubt", job.job_id)
-        assert not was_asked_for_a_slot()
+        assert not was_asked_for_a_permit()
         world.ahead += timedelta(seconds=MAX_CREATE_CALL_S)
         worker.handle("search_in_doubt", job.job_id)
-        assert was_asked_for_a_slot()
+        assert was_asked_for_a_permit()
     assert records.get_job(job.job_id).state == JobState.PARSING
 
 
 def test_readers_of_a_lost_result_cost_one_call_in_ten_minutes(world: World) -> None:
     """It may be gone for good, and the pace is everybody's."""
     job, calls = world.run_until(world.order_sample()), []
-    with working(world, lambda worker, said: refetch_result(worker.services, job.job_id)) as worker:
+    with working(world) as worker:
         for minutes in (0, 9, 2):
             world.ahead += timedelta(minutes=minutes)
             world.services.store.delete(str(job.parsed_path))
             worker.handle("refetch_result", job.job_id)
-            calls.append(len(slots(Route.READ)))
+            calls.append(len(permits(Route.READ)))
     assert calls == [1, 1, 2]

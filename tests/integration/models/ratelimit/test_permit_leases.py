@@ -79,7 +79,7 @@ def test_a_clock_that_is_set_back_makes_no_lease_longer(processes: Processes) ->
 
 @pytest.mark.parametrize("end", ["finish", "release"])
 def test_a_permit_whose_end_could_not_be_recorded_expires(processes: Processes, end: str) -> None:
-    def away() -> None:
+    def away(*args: object) -> None:
         raise StoreUnavailable("the database is away")
 
     process = processes.start()
@@ -87,7 +87,7 @@ def test_a_permit_whose_end_could_not_be_recorded_expires(processes: Processes, 
     process.renew_leases()
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(limiter, "writing", away)
-        patched.setattr(fast_path, "writing", away)
+        patched.setattr(fast_path, "retry_on_reconnect", away)
         with pytest.raises(StoreUnavailable):
             getattr(process, end)(permit_id)
     assert not processes.may_call_after(10)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.middleware.limited_client import LimitedClient
+from actors.middleware.rate_limit import RateLimit
 from actors.scheduler.loop import sweep
 from domain.job.states import AttemptState
 from domain.wire.messages import EventMessage
@@ -36,8 +36,8 @@ def test_a_question_after_listings_waits_for_its_slot_as_their_pages_do(
         record_hint(attempts.for_job(job.job_id), "pjb-nobodys")
         world.ahead += timedelta(minutes=20)
         with working(world) as worker:
-            assert isinstance(worker.services.provider, LimitedClient)
-            worker.services.provider.sleep = sleep
+            [middleware] = [found for found in worker.broker.middleware if isinstance(found, RateLimit)]
+            middleware._sleep = sleep
             worker.handle("search_in_doubt", job.job_id)
         assert attempts.for_job(job.job_id)[0].state == AttemptState.NEVER_MADE
 
