@@ -164,10 +164,10 @@ class SimStore(Store):
         self._reach(f"sharing {source}")
         super().link(source, target)
 
-    def move(self, source: str, target: str) -> None:
-        """See `Store.move`; it is called inside transactions, where nobody else has a turn."""
+    def move_all(self, targets: Any) -> None:
+        """See `Store.move_all`; it is called inside transactions, where nobody else has a turn."""
         self._fibers.check_alive()
-        super().move(source, target)
+        super().move_all(targets)
 
     def delete(self, path: str) -> Any:
         """See `Store.delete`."""
