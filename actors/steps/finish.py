@@ -114,7 +114,8 @@ def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
         if document.deleted_at is None:
             staged.move_into_place(document, str(job.parsed_path))
             if parsed.archive is not None:
-                Job.update(**staged.archive_columns).where(Job.job_id == job.job_id).execute()
+                update = Job.update(archive_bytes=parsed.archive.size, warnings=list(parsed.warnings))
+                update.where(Job.job_id == job.job_id).execute()
 
 
 def announce(context: Context, job: Job, event_type: EventType) -> None:

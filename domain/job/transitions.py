@@ -223,6 +223,7 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
 
 @_rule.register
 def _copy_failed(event: events.CopyFailed, change: Change) -> None:
+    _require(change.state is JobState.INGESTING)
     _close_unpaid(change, change.attempt(event.attempt_id, AttemptState.OPEN), event.why)
     change.move_job(JobState.DEFERRED, "reuse", event.why, change.now, message=event.why, reused_from=None)
     change.queue = "front"

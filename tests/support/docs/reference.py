@@ -14,7 +14,7 @@ import click
 from prometheus_client import PROCESS_COLLECTOR
 from prometheus_client.core import Metric
 
-from domain.job.states import JOB_TRANSITIONS, JobState
+from domain.job.states import ATTEMPT_TRANSITIONS, JOB_TRANSITIONS
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.openapi.document import document
@@ -27,7 +27,7 @@ from tests.support.docs.message_reference import asyncapi, events_page, orders_p
 from tests.support.docs.reference_003 import page_003
 from tests.support.docs.reference_tables import NOTE, table
 from tests.support.docs.settings_reference import settings_page
-from tests.support.docs.states_svg import drawn
+from tests.support.docs.states_svg import ATTEMPTS, JOBS
 from tests.support.gateway_harness import RecordingPublisher, settings_of
 
 FOLDER: Final = Path(__file__).parents[3] / "docs" / "reference"
@@ -50,7 +50,8 @@ def pages() -> dict[str, str]:
     return {
         "errors.md": errors_page(),
         "states.md": _states(),
-        "states.svg": drawn(),
+        "states.svg": JOBS.svg(),
+        "attempt-states.svg": ATTEMPTS.svg(),
         "events.md": events_page(),
         "orders.md": orders_page(),
         "003.md": page_003(),
@@ -63,12 +64,22 @@ def pages() -> dict[str, str]:
 
 
 def _states() -> str:
-    following = {one: ", ".join(f"`{each}`" for each in JobState if each in JOB_TRANSITIONS[one]) for one in JobState}
     return (
         f"{NOTE}# Job states\n\nOnly the transitions below are allowed. Each is a compare-and-set in the database, "
         "recorded with its actor, time and reason.\n\n![Job states and transitions](states.svg)\n\n"
-        + table(("From", "To"), *((f"`{one}`", names or "none (final state)") for one, names in following.items()))
+        + _transitions(JOB_TRANSITIONS)
+        + "\n## Attempt states\n\nAn attempt is one try to parse a job's document, and carries its reservation and "
+        "cost. A job has at most one attempt that has not ended. An attempt that is parsed locally or copied from an "
+        "earlier result goes straight from `open` to its end.\n\n"
+        "![Attempt states and transitions](attempt-states.svg)\n\n" + _transitions(ATTEMPT_TRANSITIONS)
     )
+
+
+def _transitions(allowed) -> str:
+    following = {
+        state: ", ".join(f"`{to}`" for to in type(state) if to in allowed[state]) for state in type(next(iter(allowed)))
+    }
+    return table(("From", "To"), *((f"`{state}`", names or "none (final state)") for state, names in following.items()))
 
 
 def _metrics() -> str:

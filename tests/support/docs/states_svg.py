@@ -1,31 +1,18 @@
-"""The states of a job as a picture: where each stands is chosen by hand, the arrows are what the code allows."""
+"""The state diagrams. The positions are fixed here; the arrows come from the transition tables."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Final
 
-from domain.job.states import FINAL, JOB_TRANSITIONS, JobState
+from domain.job.states import ATTEMPT_TRANSITIONS, JOB_TRANSITIONS, AttemptState, JobState
 
-WIDTH, HEIGHT = 1120, 470
 BOX: Final = (112, 34)
-PLACES: Final = {
-    JobState.RECEIVED: (80, 170),
-    JobState.RESERVED: (270, 170),
-    JobState.SUBMITTING: (460, 170),
-    JobState.PARSING: (650, 170),
-    JobState.INGESTING: (840, 170),
-    JobState.COMPLETED: (1030, 170),
-    JobState.IN_DOUBT: (400, 50),
-    JobState.DEFERRED: (270, 300),
-    JobState.REJECTED: (80, 420),
-    JobState.CANCELLED: (460, 420),
-    JobState.FAILED: (840, 420),
-}
-_HEAD: Final = f"""<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" \
+_HEAD: Final = """<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" \
 font-family="system-ui, sans-serif" font-size="15">
-<title>Job states and transitions</title>
+<title>{subject} states and transitions</title>
 <style>
 rect {{ fill: #fff; stroke: #1f5f8b; stroke-width: 1.5 }}
 .end rect {{ fill: #e9f1f7 }}
@@ -35,39 +22,79 @@ text {{ text-anchor: middle; dominant-baseline: central; fill: #1b2733 }}
 </style>
 <defs><marker id="tip" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">
 <polygon points="0,0 8,4 0,8" fill="context-stroke"/></marker></defs>
-<rect width="{WIDTH}" height="{HEIGHT}" style="stroke: none"/>
+<rect width="{width}" height="{height}" style="stroke: none"/>
 """
 
 
-def drawn() -> str:
-    """The picture as SVG."""
-    return _HEAD + "".join([*_arrows(), *_boxes()]) + "</svg>\n"
+@dataclass(frozen=True)
+class Diagram:
+    """A transition table, with the centre of each state's box."""
+
+    subject: str
+    transitions: dict
+    places: dict
+
+    def svg(self) -> str:
+        width, height = (
+            max(place[axis] for place in self.places.values()) + margin for axis, margin in enumerate((90, 50))
+        )
+        head = _HEAD.format(subject=self.subject, width=width, height=height)
+        return head + "".join([*self._arrows(), *self._boxes()]) + "</svg>\n"
+
+    def _boxes(self) -> Iterator[str]:
+        width, height = BOX
+        for state, (x, y) in self.places.items():
+            kind = "" if self.transitions[state] else ' class="end"'
+            box = f'<rect x="{x - width / 2:g}" y="{y - height / 2:g}" width="{width}" height="{height}" rx="6"/>'
+            yield f'<g{kind}>{box}<text x="{x}" y="{y}">{state}</text></g>\n'
+
+    def _arrows(self) -> Iterator[str]:
+        for before, following in self.transitions.items():
+            for after in sorted(following):
+                kind = "" if self.transitions[after] or after == "completed" else ' class="to-an-end"'
+                yield f'<path{kind} d="{self._curve(before, after)}" marker-end="url(#tip)"/>\n'
+
+    def _curve(self, before, after) -> str:
+        """A curve to the left of the straight line, so that opposite transitions are two arrows."""
+        (x1, y1), (x2, y2) = self.places[before], self.places[after]
+        length = math.hypot(x2 - x1, y2 - y1)
+        bow = 0.0 if length < 200 and before not in self.transitions[after] else 0.14 * length
+        middle = (x1 + x2) / 2 + bow * (y2 - y1) / length, (y1 + y2) / 2 - bow * (x2 - x1) / length
+        (ax, ay), (bx, by) = _edge((x1, y1), middle), _edge((x2, y2), middle)
+        return f"M{ax:.0f},{ay:.0f} Q{middle[0]:.0f},{middle[1]:.0f} {bx:.0f},{by:.0f}"
 
 
-def _boxes() -> Iterator[str]:
-    wide, high = BOX
-    for state, (x, y) in PLACES.items():
-        kind = ' class="end"' if state in FINAL else ""
-        box = f'<rect x="{x - wide / 2:g}" y="{y - high / 2:g}" width="{wide}" height="{high}" rx="6"/>'
-        yield f'<g{kind}>{box}<text x="{x}" y="{y}">{state}</text></g>\n'
-
-
-def _arrows() -> Iterator[str]:
-    for one in JobState:
-        for other in JobState:
-            if other in JOB_TRANSITIONS[one]:
-                kind = ' class="to-an-end"' if other in FINAL - {JobState.COMPLETED} else ""
-                yield f'<path{kind} d="{_way(one, other)}" marker-end="url(#tip)"/>\n'
-
-
-def _way(one: JobState, other: JobState) -> str:
-    """A bow to the left of the straight way, so that two opposite steps are two arrows."""
-    (x1, y1), (x2, y2) = PLACES[one], PLACES[other]
-    length = math.hypot(x2 - x1, y2 - y1)
-    bow = 0.0 if length < 200 and one not in JOB_TRANSITIONS[other] else 0.14 * length
-    middle = (x1 + x2) / 2 + bow * (y2 - y1) / length, (y1 + y2) / 2 - bow * (x2 - x1) / length
-    (ax, ay), (bx, by) = _edge((x1, y1), middle), _edge((x2, y2), middle)
-    return f"M{ax:.0f},{ay:.0f} Q{middle[0]:.0f},{middle[1]:.0f} {bx:.0f},{by:.0f}"
+JOBS: Final = Diagram(
+    "Job",
+    JOB_TRANSITIONS,
+    {
+        JobState.RECEIVED: (80, 170),
+        JobState.RESERVED: (270, 170),
+        JobState.SUBMITTING: (460, 170),
+        JobState.PARSING: (650, 170),
+        JobState.INGESTING: (840, 170),
+        JobState.COMPLETED: (1030, 170),
+        JobState.IN_DOUBT: (400, 50),
+        JobState.DEFERRED: (270, 300),
+        JobState.REJECTED: (80, 420),
+        JobState.CANCELLED: (460, 420),
+        JobState.FAILED: (840, 420),
+    },
+)
+ATTEMPTS: Final = Diagram(
+    "Attempt",
+    ATTEMPT_TRANSITIONS,
+    {
+        AttemptState.OPEN: (80, 170),
+        AttemptState.SUBMITTING: (330, 170),
+        AttemptState.SENT: (650, 170),
+        AttemptState.COMPLETED: (930, 170),
+        AttemptState.FAILED: (800, 50),
+        AttemptState.IN_DOUBT: (490, 270),
+        AttemptState.NEVER_MADE: (270, 370),
+        AttemptState.CANCELLED: (710, 370),
+    },
+)
 
 
 def _edge(centre: tuple[int, int], towards: tuple[float, float]) -> tuple[float, float]:

@@ -1,0 +1,271 @@
+"""The lifecycle's rules as a table: every event in every situation that a job can be in."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+from uuid import UUID
+
+import pytest
+
+from domain.errors import OrderRefused
+from domain.job import events as e
+from domain.job.change import Change
+from domain.job.states import (
+    ATTEMPT_FINAL,
+    ATTEMPT_TRANSITIONS,
+    FINAL,
+    JOB_TRANSITIONS,
+    AttemptState,
+    JobState,
+    Provenance,
+)
+from domain.job.transitions import decide
+from domain.money.settlement import DriftKind
+from domain.wire.events import EventType
+
+NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
+LATER = NOW + timedelta(minutes=5)
+A, NEW, OTHER = UUID(int=1), UUID(int=2), UUID(int=3)
+ERROR = OrderRefused("No.", reason="no")
+PRICING = e.Pricing(3, False, None, 3000, "key")
+RESERVATION = e.Reservation(3, 3000, 1000)
+COST = e.Cost(2000, "billed")
+CREATED = e.Created(A, "pjb-1", "project", False, LATER)
+S = AttemptState
+
+
+def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns):
+    job = SimpleNamespace(
+        state=state,
+        turn=turn,
+        tier="fast",
+        pages=3,
+        page_count=None,
+        cost=0,
+        document=SimpleNamespace(raw_sha256=raw_sha256),
+    )
+    attempt = {
+        "attempt_id": A,
+        "state": attempt_state,
+        "provenance": "real",
+        "estimate": 3000,
+        "tries": 0,
+        "submitted_at": None if attempt_state == "open" else NOW,
+        "provider_job_id": "pjb-1" if attempt_state in {"sent", "completed", "failed"} else None,
+        **dict.fromkeys(("billed", "settled_at", "told_of", "base_url", "file_id", "project_id", "provider_date")),
+        **dict.fromkeys(("assumed", "borrowed"), False),
+    }
+    return SimpleNamespace(job=job, attempts=[] if attempt_state is None else [SimpleNamespace(**attempt | columns)])
+
+
+SITUATIONS = {
+    "new": snapshot("received"),
+    "queued": snapshot("received", turn=1, raw_sha256="sha"),
+    "deferred": snapshot("deferred", turn=1, raw_sha256="sha"),
+    "reserved": snapshot("reserved", "open"),
+    "submitting": snapshot("submitting", "submitting"),
+    "in_doubt": snapshot("in_doubt", "in_doubt"),
+    "parsing": snapshot("parsing", "sent"),
+    "copying": snapshot("ingesting", "open", provenance="cached", estimate=0),
+    "between": snapshot("parsing", "failed"),
+    "unsettled": snapshot("completed", "completed"),
+    "assumed": snapshot("completed", "completed", billed=3000, settled_at=NOW, assumed=True),
+    "settled": snapshot("completed", "completed", billed=3000, settled_at=NOW),
+    "cancelled_unsent": snapshot("cancelled", "never_made", billed=0, settled_at=NOW, submitted_at=None),
+    "cancelled_submitting": snapshot("cancelled", "submitting"),
+    "cancelled_in_doubt": snapshot("cancelled", "in_doubt"),
+    "cancelled_sent": snapshot("cancelled", "sent"),
+}
+WITH_ATTEMPT = [name for name, situation in SITUATIONS.items() if situation.attempts]
+UNFINISHED = [name for name, situation in SITUATIONS.items() if situation.job.state not in FINAL]
+
+
+def stopped(state):
+    return {
+        **dict.fromkeys(("new", "queued", "deferred", "submitting", "in_doubt", "parsing", "between"), state),
+        "reserved": f"{state} :never_made $release",
+        "copying": f"{state} :never_made",
+    }
+
+
+# For each event, the situations that it applies to, and what happens in them: the states that the job goes through,
+# those of its attempts (:), and the ledger postings ($). In all other situations the event must be stale.
+TABLE = [
+    (e.FileStored("sha", 1), {"new": ""}),
+    (e.SourceFailed(ERROR), {"new": "failed"}),
+    (e.Priced(PRICING), {"new": ""}),
+    (e.PricingFailed(ERROR), {"new": "failed"}),
+    (e.PricingFailed(OrderRefused("No.", reason="over_a_whole_window")), {"new": "rejected"}),
+    (e.Admitted(Provenance.REAL, RESERVATION, pricing=PRICING), {"new": "reserved :open $reserve"}),
+    (e.Admitted(Provenance.REAL, RESERVATION), dict.fromkeys(("queued", "deferred"), "reserved :open $reserve")),
+    (e.Admitted(Provenance.MOCK, e.Reservation(3)), dict.fromkeys(("queued", "deferred"), "reserved :open")),
+    (
+        e.Deferred("Wait.", LATER, "global/day"),
+        {"new": "deferred", "queued": "deferred", "deferred": "", "between": "deferred"},
+    ),
+    (e.Deferred("Wait.", LATER, "global/day", attempt_id=A), {"reserved": "deferred :never_made $release"}),
+    (e.Rejected(ERROR), {"new": "rejected", "queued": "rejected"}),
+    (e.Rejected(ERROR, A), {"reserved": "rejected :never_made $release"}),
+    (e.DuplicateFound(OTHER, "Wait.", LATER), {"new": "", "queued": "", "deferred": ""}),
+    (e.DuplicateFound(OTHER, "Wait.", LATER, A), {"reserved": "deferred :never_made $release"}),
+    (e.UploadStarted(A, "url", LATER), {"reserved": ""}),
+    (e.Uploaded(A, "url", "file", "project", NOW), {"reserved": "", "copying": "", "cancelled_unsent": ""}),
+    (e.Unsendable(A, ERROR), {"reserved": "failed :never_made $release"}),
+    (e.ReservationMissing(A), {"reserved": "deferred :never_made $release"}),
+    (e.Submitting(A, "url", "file", "key", LATER), {"reserved": "submitting :submitting"}),
+    (e.Submitting(A, "url", "file", "key", LATER, RESERVATION), {"reserved": "submitting :submitting $renew"}),
+    (
+        CREATED,
+        {
+            **dict.fromkeys(("submitting", "in_doubt"), "parsing :sent"),
+            **dict.fromkeys(("cancelled_submitting", "cancelled_in_doubt"), ":sent"),
+        },
+    ),
+    (e.CreateFailed(A, ERROR), {"submitting": "reserved :open", "cancelled_submitting": ":never_made $release"}),
+    (
+        e.CreateRefused(A, ERROR),
+        {"submitting": "failed :never_made $release", "cancelled_submitting": ":never_made $release"},
+    ),
+    (e.ResponseLost(A, "lost"), {"submitting": "in_doubt :in_doubt", "cancelled_submitting": ":in_doubt"}),
+    (e.IngestStarted(A, Provenance.MOCK, "who", "why", LATER), {"reserved": "ingesting $release"}),
+    (e.CopyFailed(A, "gone"), {"copying": "deferred :never_made"}),
+    (
+        e.ResultStored(A, "why", COST, {}, {}),
+        {
+            "parsing": "ingesting completed :completed $settle",
+            "copying": "completed :completed",
+            "cancelled_sent": ":completed $settle",
+        },
+    ),
+    (
+        e.AttemptEnded(A, S.SENT, S.FAILED, "why", COST, ERROR),
+        {"parsing": "failed :failed $settle", "cancelled_sent": ":failed $settle"},
+    ),
+    (
+        e.AttemptEnded(A, S.SENT, S.CANCELLED, "why", None, ERROR),
+        {"parsing": "failed :cancelled", "cancelled_sent": ":cancelled"},
+    ),
+    (
+        e.AttemptEnded(A, S.IN_DOUBT, S.NEVER_MADE, "why", None),
+        dict.fromkeys(("in_doubt", "cancelled_in_doubt"), ":never_made $release"),
+    ),
+    (e.Retried("why", RESERVATION), {"between": "reserved :open $reserve"}),
+    (e.Retried("why", None), {"between": "deferred"}),
+    (e.GaveUp(A, ERROR, "who", LATER), {"parsing": "failed", "cancelled_sent": ""}),
+    (e.CostReported(A, COST), {"between": "$settle", "unsettled": "$settle"}),
+    (e.CostReported(A, e.CostPending(LATER)), {"between": "", "unsettled": ""}),
+    (e.CostCorrected(A, 1000, "why"), {"assumed": "$adjust"}),
+    (e.Hinted("pjb-2"), dict.fromkeys(("submitting", "in_doubt", "cancelled_submitting", "cancelled_in_doubt"), "")),
+    (e.Hinted("pjb\n2"), {}),
+    (e.Adopted(CREATED, "url", "key"), {"reserved": "submitting parsing :submitting :sent"}),
+    (
+        e.Adopted(e.Created(NEW, "pjb-2", None, True, LATER), "url", "key", "work", RESERVATION),
+        {
+            **dict.fromkeys(
+                ("new", "queued", "deferred"), "reserved submitting parsing :open :submitting :sent $reserve"
+            ),
+            "reserved": "submitting parsing :never_made :open :submitting :sent $release $reserve",
+        },
+    ),
+    (e.SurplusFound(A, "pjb-2", "url", None), dict.fromkeys(WITH_ATTEMPT, ":cancelled $reserve")),
+    (e.Cancelled("ann"), stopped("cancelled")),
+    (e.Failed(ERROR, "who"), stopped("failed")),
+    (e.Crashed("KeyError"), {name: SITUATIONS[name].job.state for name in UNFINISHED}),
+]
+each_event = pytest.mark.parametrize(("event", "expected"), TABLE, ids=[type(event).__name__ for event, _ in TABLE])
+
+
+def summary(change):
+    job = [entry.after for entry in change.history if entry.attempt_id is None]
+    attempts = [f":{entry.after}" for entry in change.history if entry.attempt_id is not None]
+    return " ".join([*job, *attempts, *(f"${posting.kind}" for posting in change.postings)])
+
+
+def changes(event):
+    decided = {name: decide(situation, event, NOW) for name, situation in SITUATIONS.items()}
+    return {name: change for name, change in decided.items() if change is not None}
+
+
+def test_the_table_covers_every_event():
+    defined = {event for event in e.Event.__subclasses__() if event.__module__ == e.__name__}
+    assert {type(event) for event, _ in TABLE} == defined
+
+
+@each_event
+def test_an_event_changes_what_the_table_says_and_is_stale_elsewhere(event, expected):
+    assert {name: summary(change) for name, change in changes(event).items()} == expected
+
+
+@each_event
+def test_every_change_keeps_the_job_scheduled_and_publishes_its_end(event, expected):
+    for change in changes(event).values():
+        if "state" in change.job:
+            assert (change.job["due_at"] is None) == (change.state in FINAL)
+        if change.job.get("state") in FINAL:
+            assert change.publishes is (EventType.PARSED if change.state == "completed" else EventType.FAILED)
+
+
+@each_event
+def test_an_attempt_that_outlives_its_job_or_ends_is_settled_or_due(event, expected):
+    for change in changes(event).values():
+        for attempt_id, columns in change.attempts.items():
+            if columns.get("state") in ATTEMPT_FINAL:
+                assert columns.get("settled_at") or columns.get("due_at"), attempt_id
+        if change.job.get("state") in FINAL and change.active is not None:
+            columns = change.attempts[change.active.attempt_id]
+            assert columns.get("settled_at") or columns.get("due_at")
+
+
+@pytest.mark.parametrize("event", [event for event, _ in TABLE if getattr(event, "attempt_id", None)], ids=type)
+def test_an_event_about_an_earlier_attempt_leaves_the_job_and_its_next_attempt_alone(event):
+    earlier = SITUATIONS["cancelled_unsent"].attempts[0]
+    for state, attempt_state in [("reserved", "open"), ("submitting", "submitting"), ("parsing", "sent")]:
+        situation = snapshot(state, attempt_state, attempt_id=OTHER)
+        situation.attempts.insert(0, earlier)
+        change = decide(situation, event, NOW)
+        assert change is None or (not change.job and OTHER not in change.attempts)
+
+
+@pytest.mark.parametrize("before", list(JobState))
+def test_a_job_transition_outside_the_table_is_refused(before):
+    for after in set(JobState) - JOB_TRANSITIONS[before]:
+        with pytest.raises(ValueError, match=f"{before}.*{after}"):
+            Change(snapshot(before), NOW).move_job(after, "who", "why", None if after in FINAL else NOW)
+
+
+@pytest.mark.parametrize("before", list(AttemptState))
+def test_an_attempt_transition_outside_the_table_is_refused(before):
+    for after in set(AttemptState) - ATTEMPT_TRANSITIONS[before]:
+        with pytest.raises(ValueError, match=f"{before}.*{after}"):
+            Change(snapshot("parsing", before), NOW).move_attempt(A, after, "why")
+
+
+@pytest.mark.parametrize(
+    ("created", "hint", "is_soon"),
+    [
+        (CREATED, None, False),
+        (CREATED, "pjb-other", False),
+        (CREATED, "pjb-1", True),
+        (e.Created(A, "pjb-1", None, True, LATER), None, True),
+        (e.Created(A, "pjb-1", None, False, LATER, borrowed=True), None, True),
+    ],
+)
+def test_a_provider_job_is_polled_at_once_if_no_webhook_will_come(created, hint, is_soon):
+    change = decide(snapshot("in_doubt", "in_doubt", told_of=hint), created, NOW)
+    assert (change.job["due_at"] < LATER) is is_soon
+
+
+def test_a_surplus_job_is_recorded_once():
+    assert decide(SITUATIONS["parsing"], e.SurplusFound(A, "pjb-1", "url", None), NOW) is None
+
+
+def test_a_correction_above_the_reservation_is_reported_and_adds_the_difference():
+    change = decide(SITUATIONS["assumed"], e.CostCorrected(A, 5000, "why"), NOW)
+    assert [drift.kind for drift in change.drifts] == [DriftKind.OVER_RESERVATION]
+    assert (change.job["cost"], change.postings[0].amount) == (2000, 2000)
+
+
+def test_the_ledger_never_quotes_an_error():
+    for event, _ in TABLE:
+        assert not any(str(ERROR) in posting.why for change in changes(event).values() for posting in change.postings)
