@@ -3,38 +3,32 @@
 from __future__ import annotations
 
 from actors.admission.admission_pass import REJECTED_BY_POLICY, Shortage
-from actors.admission.admit import defer, may_fall_back
+from actors.admission.admit import may_fall_back
+from actors.admission.reservations import defer
 from actors.context import Context, log
-from actors.steps.finish import reject_job
 from actors.steps.parse_locally import parse_locally
+from actors.transitions import apply
 from domain.clock import format_utc
 from domain.errors import CreditsExhausted, OrderRefused
-from domain.job.states import AttemptState
+from domain.job import events
 from domain.settings import OnExhausted
 from domain.wire.events import EventType
 from models.admin.runtime_settings import Exhausted, mark_exhausted
 from models.db.database import transaction
-from models.jobs import attempts, records
-from models.jobs.queue import requeue
-from models.tables import Attempt, Job
+from models.jobs.snapshot import Snapshot
+from models.tables import Attempt
 
 
-def handle_exhausted_credits(context: Context, job: Job, attempt: Attempt, error: CreditsExhausted) -> None:
+def handle_exhausted_credits(context: Context, snapshot: Snapshot, attempt: Attempt, error: CreditsExhausted) -> None:
     """Release a reserved job's reservation and apply `PARSEGATE_ON_BUDGET_EXHAUSTED`."""
-    account = context.exhausted() or _record_exhaustion(context, error)
-    policy, now = context.settings.on_budget_exhausted, context.clock()
-    if may_fall_back(context, job):
-        parse_locally(context, job, attempt, why=str(error))
-        return
-    with records.lock_job(job.job_id) as locked:
-        if not attempts.never_made(attempt, AttemptState.OPEN, why=str(error), now=now):
-            return
-        if policy is OnExhausted.REJECT:
-            message = f"{Shortage.from_account(account).message} {REJECTED_BY_POLICY}"
-            reject_job(context, locked, OrderRefused(message, reason="credits_exhausted"))
-        else:
-            defer(context, locked, Shortage.from_account(account))
-            requeue(locked)
+    shortage = Shortage.from_account(context.exhausted() or _record_exhaustion(context, error))
+    if may_fall_back(context, snapshot.job):
+        parse_locally(context, snapshot, attempt, why=str(error))
+    elif context.settings.on_budget_exhausted is OnExhausted.REJECT:
+        refusal = OrderRefused(f"{shortage.message} {REJECTED_BY_POLICY}", reason="credits_exhausted")
+        apply(context, snapshot, events.Rejected(refusal, attempt.attempt_id))
+    else:
+        defer(context, snapshot, shortage, attempt.attempt_id)
 
 
 def _record_exhaustion(context: Context, error: CreditsExhausted) -> Exhausted:

@@ -12,6 +12,7 @@ from typing import Final
 from actors.context import Context
 from actors.steps.reuse import lock_duplicates
 from domain.errors import CredentialRefused, DocumentRefused, OddAnswer, ParsegateError, ProviderUnavailable
+from llamaparse.provider import Forbidden
 from models.jobs import attempts
 from models.recovery.sent_attempts import any_created_between, failed_since_last_accepted
 from models.tables import Job
@@ -32,7 +33,7 @@ def blame_api_key(context: Context, error: ParsegateError) -> CredentialRefused 
 
     A key may be allowed to read and not to parse. Documents then wait instead of failing one after another.
     """
-    if error.reason != "http_403" or failed_since_last_accepted(error.reason, context.clock()) < MAX_FORBIDDEN:
+    if not isinstance(error, Forbidden) or failed_since_last_accepted(error.reason, context.clock()) < MAX_FORBIDDEN:
         return None
     return CredentialRefused(
         f"The provider returned HTTP 403 for {MAX_FORBIDDEN} documents in a row. Check the API key's permissions."

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
-from datetime import timedelta
 from hashlib import sha256
 from typing import Final
 from uuid import UUID
@@ -13,19 +12,21 @@ from uuid import UUID
 from actors.context import LEASE, Context, log
 from actors.results.fetch import with_archive
 from actors.results.staging import markdown_chunks
-from actors.steps.finish import complete_job, notify_webhooks
+from actors.steps.finish import complete_job
+from actors.transitions import apply
 from domain.errors import NotFound
+from domain.job import events
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.duplicates import work_key_for
 from domain.job.results import decode_pages
-from domain.job.states import AttemptState, JobState, Provenance
+from domain.job.states import JobState, Provenance
 from domain.job.submission import archive_path
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
 from models.db.database import reading, transaction
-from models.jobs import attempts, duplicates, records
+from models.jobs import duplicates, records
 from models.jobs.duplicates import Duplicates
-from models.jobs.queue import requeue
+from models.jobs.snapshot import Snapshot, get_snapshot
 from models.storage.result_archive import open_archive
 from models.storage.store import staged_path
 from models.tables import Attempt, Job, Result
@@ -67,11 +68,7 @@ def find_result(context: Context, job: Job) -> Job | None:
 def completed_work_keys(context: Context, waiting: Sequence[Job]) -> set[str]:
     """The work keys among `waiting` that may have a reusable result."""
     seconds, keys = context.settings.reuse_seconds, [job.work_key for job in waiting if job.work_key is not None]
-    return (
-        duplicates.completed_work_keys(keys, context.clock() - timedelta(seconds=seconds))
-        if seconds and keys
-        else set()
-    )
+    return duplicates.completed_work_keys(keys, context.after(-seconds)) if seconds and keys else set()
 
 
 def find_abandoned(context: Context, job: Job) -> Sequence[Attempt]:
@@ -79,20 +76,18 @@ def find_abandoned(context: Context, job: Job) -> Sequence[Attempt]:
     return duplicates.abandoned_attempts(job, context.after(-context.settings.reuse_seconds))
 
 
-def reuse_result(context: Context, job: Job, attempt: Attempt) -> None:
+def reuse_result(context: Context, snapshot: Snapshot, attempt: Attempt) -> None:
     """Copy the result for a job that was admitted for reuse. If that result is gone, queue the job for parsing."""
-    now, why = context.clock(), f"reusing the result of job {job.reused_from}"
-    with records.lock_job(job.job_id):
-        moved = attempts.begin_ingest(attempt, JobState.RESERVED, who="reuse", why=why, now=now, due_at=now + LEASE)
-        if moved:
-            notify_webhooks(context, records.get_job(job.job_id))
-    if moved:
-        finish_reuse(context, job.job_id)
+    why = f"reusing the result of job {snapshot.job.reused_from}"
+    event = events.IngestStarted(attempt.attempt_id, Provenance.CACHED, "reuse", why, context.clock() + LEASE)
+    if started := apply(context, snapshot, event):
+        finish_reuse(context, started.snapshot)
 
 
-def finish_reuse(context: Context, job_id: UUID) -> None:
+def finish_reuse(context: Context, snapshot: Snapshot | UUID) -> None:
     """Copy the result for an `ingesting` job. Idempotent."""
-    job, attempt = records.get_job(job_id), attempts.active_attempt(job_id)
+    snapshot = get_snapshot(snapshot) if isinstance(snapshot, UUID) else snapshot
+    job, attempt = snapshot.job, snapshot.attempt
     if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.CACHED:
         return
     with ExitStack() as stack:
@@ -104,12 +99,12 @@ def finish_reuse(context: Context, job_id: UUID) -> None:
             elif source.warnings is None:  # stored by release 0.1
                 parsed = replace(parsed, warnings=(PAGES_ONLY_WARNING,))
         except (NotFound, ValueError) as error:
-            _requeue_for_parsing(context, job, attempt, why=f"could not reuse the result: {error}")
+            _requeue_for_parsing(context, snapshot, attempt, why=f"could not reuse the result: {error}")
             return
         bill = Bill(ZERO, cached=True)
-        complete_job(context, job, attempt, parsed, provenance=Provenance.CACHED, bill=bill, is_paged=is_paged)
+        complete_job(context, snapshot, attempt, parsed, provenance=Provenance.CACHED, bill=bill, is_paged=is_paged)
     if parsed.warnings:
-        context.enqueue("refetch_result", job_id=job_id)
+        context.enqueue("refetch_result", job_id=job.job_id)
 
 
 def _source_job(job: Job) -> Job:
@@ -146,22 +141,9 @@ def _copy_archive(context: Context, source: Job, job: Job) -> StagedArchive:
     return StagedArchive(path, source.archive_bytes or 0, tuple(source.warnings or ()))
 
 
-def _requeue_for_parsing(context: Context, job: Job, attempt: Attempt, *, why: str) -> None:
-    now = context.clock()
-    log.warning("reuse failed, parsing instead", job_id=str(job.job_id), error=why)
-    with records.lock_job(job.job_id) as locked, transaction():
-        if not attempts.never_made(attempt, AttemptState.OPEN, why=why, now=now):
-            return
-        records.step(
-            job.job_id,
-            JobState(locked.state),
-            JobState.DEFERRED,
-            who="reuse",
-            why=why,
-            now=now,
-            due_at=now,
-            message=why,
-        )
-        # Keep later duplicates from trying the same unusable result.
-        duplicates.disable_reuse(locked.reused_from)
-        requeue(locked, reused_from=None)
+def _requeue_for_parsing(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
+    log.warning("reuse failed, parsing instead", job_id=str(snapshot.job.job_id), error=why)
+    with transaction():
+        if apply(context, snapshot, events.CopyFailed(attempt.attempt_id, why)):
+            # Keep later duplicates from trying the same unusable result.
+            duplicates.disable_reuse(snapshot.job.reused_from)

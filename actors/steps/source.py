@@ -14,9 +14,11 @@ from urllib.parse import unquote, urlsplit
 import httpx
 
 from domain.clock import boot_seconds
+from domain.config.sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.errors import OrderRefused, SourceUnavailable
+from domain.settings import Settings
 from llamaparse.egress.redirects import MAX_REDIRECTS, follow_redirects
-from models.storage.store import CHUNK_BYTES
+from models.storage.store import CHUNK_BYTES, FILES, STAGING
 
 DEADLINE_S: Final = 600.0
 """The time limit for fetching one document."""
@@ -120,6 +122,41 @@ def _is_within(path: Path, hidden: Path) -> bool:
     if path.is_relative_to(os.path.realpath(hidden)):
         return True
     return hidden.is_file() and path.exists() and path.samefile(hidden)
+
+
+def allowed_paths(settings: Settings, store: Path | None, raw_path: str) -> AllowedPaths:
+    """The paths a file source may name: the source roots, without secrets, the database and other users' files.
+
+    An upload service may keep its raw files in Parsegate's store, so a submission may name its own file there. Other
+    stored files are allowed only if the store, or a folder in it, is itself a source root.
+    """
+    roots, default_store = (*settings.source_roots, settings.data_dir), settings.data_dir / "store"
+    secret = _secret_paths(settings)
+    if store is None:
+        return AllowedPaths(roots, [default_store], secret=secret)
+    own_file, store_root, files = store / raw_path, store.resolve(), (store / FILES).resolve()
+    source_roots = {root.resolve() for root in settings.source_roots}
+    # The data folder is always a source root, so listing it does not expose a store inside it.
+    exposed = (source_roots & {store_root}) - {settings.data_dir.resolve()} | {
+        root for root in source_roots if root.is_relative_to(files)
+    }
+    shared = [own_file.parent.resolve() / own_file.name, *exposed]
+    # In a relocated store, only these two folders hold Parsegate's files.
+    stored = [store / STAGING, store / FILES, *([] if store_root == default_store.resolve() else [default_store])]
+    return AllowedPaths(roots, stored, shared, secret)
+
+
+def _secret_paths(settings: Settings) -> Sequence[Path]:
+    folder = settings.data_dir
+    # Interrupted writes and backup copies of a secret have an extra suffix.
+    copies = [path for name in (SECRET_KEY_FILE, TOKEN_FILE) for path in folder.glob(f"{name}.*")]
+    private = [*(folder / name for name in PRIVATE_FILES), *copies]
+    url = "" if settings.database_url is None else settings.database_url.get_secret_value()
+    database_path = unquote(urlsplit(url).path)[1:] if url.startswith("sqlite:") else ""
+    # SQLite keeps its auxiliary files next to the target of a symlink.
+    databases = [os.path.realpath(path) for path in (folder / "parsegate.db", database_path) if path]
+    database_files = [Path(f"{path}{suffix}") for path in databases for suffix in ("", "-wal", "-shm", "-journal")]
+    return [*private, *database_files, *settings.secret_files, folder / ".env", Path(".env").absolute()]
 
 
 def _read_http(source: str, http: httpx.Client) -> Iterator[bytes]:

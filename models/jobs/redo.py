@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
-from uuid import UUID, uuid4
+from uuid import UUID
 
 from peewee import fn
 
@@ -15,11 +15,23 @@ from domain.settings import Mode
 from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from models.db.database import reading, transaction
 from models.jobs.attempts import active_attempt
-from models.jobs.records import get_job, latest_job, lock_document, record
+from models.jobs.records import get_job, latest_job, lock_document
+from models.lifecycle import create_job
 from models.outbox.job_webhooks import add_webhooks, webhooks_of
 from models.tables import Attempt, Document, Job
 
 _NEWEST: Final = (Job.created_at.desc(), Job.job_id.desc())
+_INHERITED: Final = (
+    "tenant",
+    "tier",
+    "options",
+    "tags",
+    "priority",
+    "correlation_id",
+    "callback_url",
+    "user_metadata",
+    "reader_format",
+)
 WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""
 
@@ -59,7 +71,7 @@ def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID 
         last = latest_job(job.document_id) or job
         if last.job_id != job.job_id and (last.state not in WITHOUT_RESULT or active_attempt(last.job_id)):
             return None
-        return _resubmit(job, Mode.REAL, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at)
+        return _resubmit(job, Mode.REAL, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at).job_id
 
 
 def create_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at: datetime) -> Job:
@@ -91,9 +103,9 @@ def create_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at
         _check_no_open_attempt(last)
         mode = None if job.mode is None else Mode(job.mode)
         why = f"retry of job {last.job_id}"
-        job_id = _resubmit(last, mode, last=last, who=who, token=token, why=why, now=now, due_at=due_at)
-        add_webhooks(get_job(job_id), webhooks_of(last.job_id), now)
-        return get_job(job_id)
+        retry = _resubmit(last, mode, last=last, who=who, token=token, why=why, now=now, due_at=due_at)
+        add_webhooks(retry, webhooks_of(last.job_id), now)
+        return get_job(retry.job_id)
 
 
 def _check_no_open_attempt(job: Job) -> None:
@@ -106,32 +118,11 @@ def _check_no_open_attempt(job: Job) -> None:
 
 def _resubmit(
     job: Job, mode: Mode | None, *, last: Job, who: str, token: str | None, why: str, now: datetime, due_at: datetime
-) -> UUID:
-    job_id = uuid4()
-    with transaction():
-        Job.insert(
-            job_id=job_id,
-            document=job.document_id,
-            tenant=job.tenant,
-            state=JobState.RECEIVED,
-            tier=job.tier,
-            options=job.options,
-            tags=job.tags,
-            priority=job.priority,
-            mode=mode,
-            redoes=job.job_id,
-            correlation_id=job.correlation_id,
-            callback_url=job.callback_url,
-            user_metadata=job.user_metadata,
-            reader_format=job.reader_format,
-            token=token,
-            due_at=due_at,
-            # The latest job is identified by this time, and the clock may go backwards.
-            created_at=max(now, last.created_at + timedelta(microseconds=1)),
-            updated_at=now,
-        ).execute()
-        record(job_id, None, JobState.RECEIVED, who=who, why=why, at=now)
-    return job_id
+) -> Job:
+    columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
+    # The latest job is identified by this time, and the clock may go backwards.
+    columns["created_at"] = max(now, last.created_at + timedelta(microseconds=1))
+    return create_job(job.document, columns, who=who, why=why, now=now, due_at=due_at)
 
 
 def job_with_result(job: Job) -> Job:

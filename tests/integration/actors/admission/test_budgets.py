@@ -24,6 +24,8 @@ from actors.scheduler.loop import reprice_budgets, sweep
 from actors.steps import budget_check
 from actors.steps.budget_check import check_budget, check_waiting
 from actors.steps.send import start_parse
+from actors.transitions import apply
+from domain.job.events import Priced
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
@@ -180,7 +182,8 @@ def test_who_is_rejected_takes_nobody_along(make: Making) -> None:
     world = make(10, PARSEGATE_ON_BUDGET_EXHAUSTED="reject")
     order(world, "a", pages=2)
     large, small = (world.order_file(a_page(world, name, pages)) for name, pages in (("b", 2), ("c", 1)))
-    assert budget_check._price_and_queue(world.services, records.get_job(large.job_id))
+    pricing = budget_check._price(world.services, records.get_job(large.job_id))
+    assert apply(world.services, large.job_id, Priced(pricing))
     check_budget(world.services, small.job_id)
     world.drain()
     assert records.get_job(large.job_id).state == JobState.REJECTED

@@ -12,7 +12,6 @@ from actors.admission import admit as admission_step
 from actors.admission.admission_pass import AdmissionPass
 from actors.admission.admit import admit_after, admit_waiting
 from actors.context import LEASE, Context
-from actors.steps import budget_check
 from actors.steps.budget_check import check_budget, check_waiting
 from domain.job.states import AttemptState, JobState
 from domain.money.amounts import Millicredits
@@ -70,7 +69,7 @@ def test_who_is_woken_while_he_is_refused_stays_due(world: World, monkeypatch: p
     assert late.state == JobState.DEFERRED
     check_budget(world.services, late.job_id)
     assert not is_due(world, late)
-    monkeypatch.setattr(budget_check, "admit_waiting", interrupted)
+    monkeypatch.setattr("actors.admission.admit.admit_waiting", interrupted)
     check_budget(world.services, late.job_id)
     assert is_due(world, late)
 

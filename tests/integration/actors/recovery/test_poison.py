@@ -93,7 +93,7 @@ def test_a_look_at_all_that_wait_counts_its_failure_on_the_one_it_was_about(
     def fail(*said: object) -> None:
         raise ERROR
 
-    monkeypatch.setattr(budget_check, "_handle_not_admitted", fail)
+    monkeypatch.setattr(budget_check, "review", fail)
     with pytest.raises(JobCrash) as raised:
         budget_check.check_waiting(world.services)
     record_crash(world.services, {}, raised.value)
