@@ -21,7 +21,7 @@ from gateway.http.bulkhead import Bulkhead
 from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import run_in
 from gateway.publishing.publisher import Publisher
-from llamaparse.local.pool import MOST_CHILDREN, ParserPool
+from llamaparse.local.pool import MAX_CHILDREN, ParserPool
 from models.jobs.correlation import labels_of, labels_of_job
 from models.storage.store import Store
 from models.tables import Job
@@ -65,7 +65,7 @@ class Dependencies:
     host_clock: Clock = host_now
     monotonic: Callable[[], float] = time.monotonic
     # One process more than a tenant may use. It starts only when a second tenant needs it.
-    parsers: ParserPool = field(default_factory=lambda: ParserPool(most=MOST_CHILDREN + 1))
+    parsers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_CHILDREN + 1))
     times: RequestTimes = field(default_factory=RequestTimes)
     reading: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, reason="reading_busy", detail=_READING_BUSY))
 

@@ -283,4 +283,4 @@ def _retry_later(context: Context, job: Job, attempt: Attempt, error: Transient)
     log.warning("job not sent, will retry", job_id=str(job.job_id), error=str(error), due_at=str(due_at))
     if isinstance(error, ProviderUnavailable) and context.mode_of(job) is Mode.HYBRID:
         # If the outage continues, the breaker opens within seconds and the local parser takes over.
-        context.parsers.get_ready()
+        context.parsers.warm_up()

@@ -1,4 +1,4 @@
-"""HTML pages, and EPUB books, which consist of them."""
+"""Page estimates for HTML and EPUB."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from html.parser import HTMLParser
 from typing import Final
 
 from domain.job.documents import PageCount
-from llamaparse.estimates.layout import Layout, number
+from llamaparse.estimates.layout import Layout, parse_number
 from llamaparse.estimates.package import Package, resolve
-from llamaparse.estimates.text import decode, without_inline_data
+from llamaparse.estimates.text import decode, strip_inline_data
 from llamaparse.estimates.upper_bounds import spreadsheet_count
 
 POINTS_PER_PIXEL: Final = 0.75
@@ -28,14 +28,14 @@ _SPACES: Final = re.compile(r"\s+")
 
 
 def estimate_html(raw: bytes, *, scale: float = 1.0, as_spreadsheet: bool = False) -> PageCount:
-    """The estimate for a page; `as_spreadsheet` for a table that was exported under a spreadsheet's name."""
+    """Estimate an HTML file. Use `as_spreadsheet` for a table exported with a spreadsheet's file suffix."""
     layout = Layout(font=FONT_PT)
     cells = lay_out_html(raw, layout)
     return spreadsheet_count([int(cells * scale)], "office") if as_spreadsheet else layout.estimate("html", scale=scale)
 
 
 def estimate_epub(package: Package) -> PageCount:
-    """The estimate for a book: each of its content files starts a page."""
+    """Estimate an EPUB book. Each content file starts a new page."""
     chapters = {name for name in package if name.endswith((".xhtml", ".html", ".htm"))}
     for index in (name for name in package if name.endswith(".opf")):
         items = (item for item in package.elements(index, "item") if "html" in item.get("media-type", ""))
@@ -50,13 +50,13 @@ def estimate_epub(package: Package) -> PageCount:
 
 def lay_out_html(raw: bytes, layout: Layout) -> int:
     """Add a page's visible content to `layout`, and return the number of its table cells."""
-    reader = _Page(layout)
-    reader.feed(without_inline_data(decode(raw)))
+    reader = _HtmlReader(layout)
+    reader.feed(strip_inline_data(decode(raw)))
     reader.close()
     return reader.cells
 
 
-class _Page(HTMLParser):
+class _HtmlReader(HTMLParser):
     def __init__(self, layout: Layout) -> None:
         super().__init__()
         self.cells = 0
@@ -72,7 +72,11 @@ class _Page(HTMLParser):
         layout, attributes = self._layout, dict(attrs)
         if tag in _BLOCKS or tag in {"td", "th"}:
             layout.end_paragraph(keep_empty=False)
-        selectors = {tag, f"#{attributes.get('id')}", *(f".{one}" for one in (attributes.get("class") or "").split())}
+        selectors = {
+            tag,
+            f"#{attributes.get('id')}",
+            *(f".{class_name}" for class_name in (attributes.get("class") or "").split()),
+        }
         # A break after an element gives as many pages as a break before it, give or take one.
         if selectors & self._breaking_selectors or _BREAK.search(attributes.get("style") or ""):
             layout.start_page()
@@ -82,11 +86,11 @@ class _Page(HTMLParser):
             case "pre":
                 self._is_preformatted = True
             case "tr":
-                layout.beside = self._row_has_cell = False
+                layout.same_row = self._row_has_cell = False
             case "td" | "th":
-                layout.beside, self._row_has_cell = self._row_has_cell, True
+                layout.same_row, self._row_has_cell = self._row_has_cell, True
                 self.cells += 1
-            case "img" if height := number(attributes.get("height"), 0):
+            case "img" if height := parse_number(attributes.get("height"), 0):
                 layout.picture(height * POINTS_PER_PIXEL)
             case "img":
                 layout.unsized_pictures += 1
@@ -96,7 +100,7 @@ class _Page(HTMLParser):
             self._hidden_by = None if tag == self._hidden_by else self._hidden_by
         elif tag in _BLOCKS:
             self._layout.end_paragraph(keep_empty=False)
-            self._layout.beside &= tag != "table"
+            self._layout.same_row &= tag != "table"
             self._is_preformatted &= tag != "pre"
 
     def handle_data(self, data: str) -> None:

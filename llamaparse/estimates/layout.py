@@ -1,4 +1,4 @@
-"""A rough typesetter: it turns visible text, page breaks and the space that pictures take into a number of pages."""
+"""A rough typesetter that turns visible text, page breaks and image heights into a page count."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ class Layout:
 
     Args:
         width, height: the text area of a page; the default lies between A4 and US Letter.
-        paragraph_gap: space after each paragraph.
-        font, line_spacing: of the text that follows.
-        beside: the text that follows is in a table cell beside the row's first one, so it starts no line of its own.
-        declared_pages: the page count that the file states; a lower bound.
-        unsized_pictures: pictures whose size on the page is unknown; they only add headroom.
+        paragraph_gap: the space after each paragraph.
+        font, line_spacing: apply to the text that follows.
+        same_row: the text that follows is in a table cell after the row's first, so it starts no new line.
+        declared_pages: the page count stated in the file, used as a lower bound.
+        unsized_pictures: images of unknown size, which only add headroom.
     """
 
     width: float = 450.0
@@ -42,13 +42,13 @@ class Layout:
     paragraph_gap: float = 6.0
     font: float = FONT_PT
     line_spacing: float = 1.0
-    beside: bool = False
+    same_row: bool = False
     declared_pages: int = 0
     unsized_pictures: int = 0
     _pages: int = 0
     _filled: float = 0.0
     _used: float = 0.0
-    _run: float = 0.0
+    _line_width: float = 0.0
     _largest_font: float = 0.0
     _characters: int = 0
 
@@ -56,25 +56,25 @@ class Layout:
         """Add visible text to the current paragraph."""
         columns = len(text) if text.isascii() else len(text) + _WIDE.subn("", text)[1]
         self._characters += len(text)
-        self._run += columns * CHARACTER_EM * self.font
+        self._line_width += columns * CHARACTER_EM * self.font
         self._largest_font = max(self._largest_font, self.font)
 
     def end_line(self) -> None:
         """End a line, even an empty one."""
-        lines = self._run / self.width
-        lines = lines * 1.5 if self.beside else max(1, math.ceil(lines))
+        lines = self._line_width / self.width
+        lines = lines * 1.5 if self.same_row else max(1, math.ceil(lines))
         self._used += lines * (self._largest_font or self.font) * LINE_EM * self.line_spacing
-        self._run = self._largest_font = 0.0
+        self._line_width = self._largest_font = 0.0
 
     def end_paragraph(self, *, keep_empty: bool = True) -> None:
         """End a paragraph. Word processors show empty ones; browsers don't."""
-        if self._run or keep_empty:
+        if self._line_width or keep_empty:
             self.end_line()
-            self._used += 0 if self.beside else self.paragraph_gap
+            self._used += 0 if self.same_row else self.paragraph_gap
 
     def picture(self, height: float) -> None:
         """Add a picture by its height on the page. It is never split across pages."""
-        if self.beside:
+        if self.same_row:
             return
         height = min(height, self.height)
         if self._used % self.height + height > self.height:
@@ -90,14 +90,14 @@ class Layout:
 
     def start_page(self) -> None:
         """Continue at the top of a page, as a chapter does."""
-        if self._used or self._run:
+        if self._used or self._line_width:
             self.page_break()
 
     def estimate(self, kind: str, *, scale: float = 1.0) -> PageCount:
-        """The estimate, with as many pages again as headroom.
+        """Return the estimate, with at least as many pages again as headroom.
 
         Args:
-            scale: multiplies the filled space, if only a part of the document was read or its paper is small.
+            scale: multiplies the filled space, if only part of the document was read or its paper is small.
         """
         self.start_page()
         pages = max(1, self._pages, math.ceil(scale * max(self._filled, self._characters / MAX_PAGE_CHARACTERS)))
@@ -111,10 +111,10 @@ def slide_count(slides: int) -> PageCount:
     return PageCount(max(1, slides), guessed=True, kind="office", headroom=1)
 
 
-def number(text: str | None, default: float, *, least: float = 0.0, most: float = 1e9) -> float:
-    """A number from a file, or `default` if it is missing, malformed or out of range."""
+def parse_number(text: str | None, default: float, *, minimum: float = 0.0, maximum: float = 1e9) -> float:
+    """Parse a number from a file, or return `default` if it is missing, malformed or out of range."""
     try:
         value = float(text or "")
     except ValueError:
         return default
-    return value if least <= value <= most else default
+    return value if minimum <= value <= maximum else default

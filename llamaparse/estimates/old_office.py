@@ -1,6 +1,6 @@
-"""Word, Excel and PowerPoint files up to 2003, which are OLE compound files.
+"""Page estimates for Word, Excel and PowerPoint up to 2003 (OLE compound files).
 
-The layouts are Microsoft's [MS-DOC] and [MS-PPT].
+The layouts follow Microsoft's [MS-DOC] and [MS-PPT].
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _CONTROL: Final = re.compile("(\x07\x07|[\x01\x07\x08\x0b\x0c\r])")
 
 
 def estimate_old_office(content: BinaryIO) -> PageCount | None:
-    """The estimate, or None if the file is encrypted or of another program."""
+    """Return the estimate, or None if the file is encrypted or comes from another program."""
     content.seek(0)
     with olefile.OleFileIO(content) as ole:
         if ole.exists("WordDocument"):
@@ -78,7 +78,7 @@ def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
         text = stream[text_start:text_end].decode("latin-1")
     else:
         table = ole.openstream("1Table" if flags & _SECOND_TABLE else "0Table").read()
-        text = "".join(_pieces(stream, table))
+        text = "".join(_text_pieces(stream, table))
         layout.declared_pages = _count_page_starts(stream, table)
     for piece in _CONTROL.split(_FIELD_CODE.sub("", text)):
         match piece:
@@ -86,7 +86,7 @@ def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
                 layout.end_paragraph()
             case "\x07" | "\x07\x07":  # the end of a cell, and of a row's last cell
                 layout.end_paragraph()
-                layout.beside = piece == "\x07"
+                layout.same_row = piece == "\x07"
             case "\x0c":
                 layout.page_break()
             case "\x01" | "\x08":
@@ -100,7 +100,7 @@ def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
 
 
 def _count_page_starts(stream: bytes, table: bytes) -> int:
-    """Paragraphs that are formatted to start a page, by the pages of paragraph formats (``PapxFkp``)."""
+    """Count the paragraphs formatted to start a page, from the paragraph format pages (``PapxFkp``)."""
     offset, size = struct.unpack_from("<II", stream, 0x0102)
     count, starts = max(0, size - 4) // 8, 0
     for number in set(struct.unpack_from(f"<{count}I", table, offset + 4 * (count + 1))):
@@ -108,14 +108,14 @@ def _count_page_starts(stream: bytes, table: bytes) -> int:
         page = stream[start : start + _FORMAT_PAGE_BYTES]
         paragraphs = page[-1]
         for index in range(paragraphs):
-            if at := 2 * page[4 * (paragraphs + 1) + 13 * index]:
-                end = at + 2 * page[at] if page[at] else at + 2 + 2 * page[at + 1]
-                starts += _PAGE_BREAK_BEFORE in page[at:end]
+            if position := 2 * page[4 * (paragraphs + 1) + 13 * index]:
+                end = position + 2 * page[position] if page[position] else position + 2 + 2 * page[position + 1]
+                starts += _PAGE_BREAK_BEFORE in page[position:end]
     return starts
 
 
-def _pieces(stream: bytes, table: bytes) -> Iterator[str]:
-    """The document's text, by its piece table (``Clx``)."""
+def _text_pieces(stream: bytes, table: bytes) -> Iterator[str]:
+    """Yield the document's text from its piece table (``Clx``)."""
     (offset,) = struct.unpack_from("<I", stream, 0x01A2)
     while table[offset] == 1:  # formatting comes first
         offset += 3 + struct.unpack_from("<H", table, offset + 1)[0]

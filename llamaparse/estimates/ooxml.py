@@ -1,4 +1,4 @@
-"""Word, Excel, PowerPoint and Visio files since 2007, in the transitional and the strict format."""
+"""Page estimates for Word, Excel, PowerPoint and Visio since 2007, in the transitional and strict formats."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from typing import Final
 
 from domain.job.documents import PageCount
 from llamaparse.estimates.html import lay_out_html
-from llamaparse.estimates.layout import FONT_PT, Layout, number, slide_count
-from llamaparse.estimates.package import CHUNK, Attributes, Package, XmlReader, resolve
+from llamaparse.estimates.layout import FONT_PT, Layout, parse_number, slide_count
+from llamaparse.estimates.package import CHUNK_BYTES, Attributes, Package, XmlReader, resolve
 from llamaparse.estimates.upper_bounds import spreadsheet_count
 
 EMU_PER_POINT: Final = 12_700
 XML_CELL_BYTES: Final = 25
 BINARY_CELL_BYTES: Final = 14
-"""The least that a cell takes in a sheet that is not read: XML beyond the unpacking limit, or XLSB."""
+"""The minimum size of a cell, for sheets that are not read: XML beyond the unpacking limit, and XLSB."""
 
 _MAIN_PARTS: Final = ("word/document.xml", "xl/workbook.xml", "xl/workbook.bin", "ppt/presentation.xml")
 _SHEET: Final = re.compile(r"xl/(?:work|chart)sheets/[^/]+\.(?:xml|bin)")
@@ -27,19 +27,21 @@ _OFF: Final = ("0", "false", "off")
 
 
 def estimate_ooxml(package: Package) -> PageCount | None:
-    """The estimate, or None if the archive is not such a file."""
-    # Word Online calls its main part document2.xml: only the relationships say which one it is.
-    main = next((part for part in (*_related(package, "", "officeDocument"), *_MAIN_PARTS) if part in package), "")
-    sheets = {*filter(_SHEET.fullmatch, package), *_related(package, main, "worksheet")}
+    """Return the estimate, or None if the archive is not an OOXML file."""
+    # Word Online names its main part document2.xml, so look it up in the relationships.
+    main = next(
+        (part for part in (*_related_parts(package, "", "officeDocument"), *_MAIN_PARTS) if part in package), ""
+    )
+    sheets = {*filter(_SHEET.fullmatch, package), *_related_parts(package, main, "worksheet")}
     if sheets:
         return spreadsheet_count([_count_cells(package, name) for name in sorted(sheets)], "office")
-    slides = {*filter(_SLIDE.fullmatch, package), *_related(package, main, "slide")}
+    slides = {*filter(_SLIDE.fullmatch, package), *_related_parts(package, main, "slide")}
     if slides or main.startswith("ppt/"):
         return slide_count(len(slides))
     return _estimate_word(package, main) if main else None
 
 
-def _related(package: Package, part: str, kind: str) -> list[str]:
+def _related_parts(package: Package, part: str, kind: str) -> list[str]:
     folder, name = posixpath.split(part)
     links = package.elements(posixpath.join(folder, "_rels", f"{name}.rels"), "Relationship")
     targets = (resolve(part, link.get("Target", "")) for link in links if link.get("Type", "").endswith(f"/{kind}"))
@@ -47,34 +49,34 @@ def _related(package: Package, part: str, kind: str) -> list[str]:
 
 
 def _count_cells(package: Package, name: str) -> int:
-    """Non-empty cells of a sheet. Patterns are ten times as fast as an XML parser here."""
+    """Count a sheet's non-empty cells. Regular expressions are ten times as fast as an XML parser here."""
     if name.endswith(".bin"):
         return package.size(name) // BINARY_CELL_BYTES
     if package.size(name) > package.bytes_left:
         return package.size(name) // XML_CELL_BYTES
     cells, rest = 0, b""
     with package.open(name) as part:
-        while chunk := part.read(CHUNK):
+        while chunk := part.read(CHUNK_BYTES):
             # A tag may straddle two chunks. Without its zero bytes, UTF-16 matches too.
-            whole, bracket, rest = (rest[:1024] + chunk.replace(b"\0", b"")).rpartition(b"<")
+            complete, bracket, rest = (rest[:1024] + chunk.replace(b"\0", b"")).rpartition(b"<")
             rest = bracket + rest
-            cells += len(_CELL_END.findall(whole)) - len(_EMPTY_CELL.findall(whole))
+            cells += len(_CELL_END.findall(complete)) - len(_EMPTY_CELL.findall(complete))
     return max(0, cells)
 
 
 def _estimate_word(package: Package, main: str) -> PageCount:
     styles = _Styles()
-    for name in _related(package, main, "styles"):
+    for name in _related_parts(package, main, "styles"):
         package.read_xml(name, styles)
     body = _Body(styles)
-    for name in (main, *_related(package, main, "footnotes"), *_related(package, main, "endnotes")):
+    for name in (main, *_related_parts(package, main, "footnotes"), *_related_parts(package, main, "endnotes")):
         package.read_xml(name, body)
     layout = body.layout
     # Generated reports often embed their text as HTML, which Word converts when it opens the file.
-    for name in _related(package, main, "aFChunk"):
+    for name in _related_parts(package, main, "aFChunk"):
         with package.open(name) as part:
             lay_out_html(part.read(), layout)
-    declared = [int(number(pages[""], 0)) for pages in package.elements("docprops/app.xml", "Pages")]
+    declared = [int(parse_number(pages[""], 0)) for pages in package.elements("docprops/app.xml", "Pages")]
     layout.declared_pages = max([body.rendered_breaks + 1, *declared])
     # The page size follows the text that it applies to, so it is applied afterwards.
     return layout.estimate("office", scale=body.scale if body.scale > 1.5 else 1.0)
@@ -86,11 +88,11 @@ class _Format:
     line_spacing: float = 1.0
     starts_page: bool = False
 
-    def changed_by(self, name: str, attributes: Attributes) -> _Format:
+    def with_property(self, name: str, attributes: Attributes) -> _Format:
         if name == "sz":
-            return replace(self, font=number(attributes.get("val"), self.font * 2, least=2, most=3276) / 2)
+            return replace(self, font=parse_number(attributes.get("val"), self.font * 2, minimum=2, maximum=3276) / 2)
         if name == "spacing" and "line" in attributes and attributes.get("lineRule", "auto") == "auto":
-            return replace(self, line_spacing=number(attributes["line"], 240, least=120, most=2400) / 240)
+            return replace(self, line_spacing=parse_number(attributes["line"], 240, minimum=120, maximum=2400) / 240)
         if name == "pageBreakBefore":
             return replace(self, starts_page=attributes.get("val") not in _OFF)
         return self
@@ -109,7 +111,7 @@ class _Styles(XmlReader):
         elif name == "basedOn":
             self._current = self.by_id.get(attributes.get("val", ""), self.default)
         else:
-            self._current = self._current.changed_by(name, attributes)
+            self._current = self._current.with_property(name, attributes)
 
     def end(self, name: str) -> None:
         if name == "style":
@@ -122,7 +124,7 @@ class _Body(XmlReader):
     """Lays out a Word document's text.
 
     Attributes:
-        rendered_breaks: where pages ended when Word last displayed the document.
+        rendered_breaks: the number of page breaks when Word last displayed the document.
         scale: how much smaller than usual the paper is, by area.
     """
 
@@ -146,9 +148,9 @@ class _Body(XmlReader):
             case "pStyle":
                 self._paragraph = self._styles.by_id.get(attributes.get("val", ""), self._paragraph)
             case "sz" if self._in_run:
-                self._run = self._run.changed_by(name, attributes)
+                self._run = self._run.with_property(name, attributes)
             case "spacing" | "pageBreakBefore":
-                self._paragraph = self._paragraph.changed_by(name, attributes)
+                self._paragraph = self._paragraph.with_property(name, attributes)
             case _:
                 self._start_structure(name, attributes)
 
@@ -159,18 +161,20 @@ class _Body(XmlReader):
             case "br" | "cr":
                 self.layout.end_line()
             case "tr":
-                self.layout.beside = False
+                self.layout.same_row = False
             case "sectPr":
                 self._ends_section = True
             case "type" if attributes.get("val") == "continuous":
                 self._ends_section = False
             case "pgSz":
-                area = number(attributes.get("w"), 12_000, least=1000) * number(attributes.get("h"), 16_000, least=1000)
+                area = parse_number(attributes.get("w"), 12_000, minimum=1000) * parse_number(
+                    attributes.get("h"), 16_000, minimum=1000
+                )
                 self.scale = min(self.scale or 8.0, 12_000 * 16_000 / area)
             case "lastRenderedPageBreak":
                 self.rendered_breaks += 1
             case "extent":
-                self.layout.picture(number(attributes.get("cy"), 0) / EMU_PER_POINT)
+                self.layout.picture(parse_number(attributes.get("cy"), 0) / EMU_PER_POINT)
             case "imagedata":
                 self.layout.unsized_pictures += 1
 
@@ -184,7 +188,7 @@ class _Body(XmlReader):
             case "pPr" if self._paragraph.starts_page:
                 self.layout.start_page()
             case "tc" | "tbl":
-                self.layout.beside = name == "tc"
+                self.layout.same_row = name == "tc"
             case "p":
                 self.layout.font, self.layout.line_spacing = self._paragraph.font, self._paragraph.line_spacing
                 self.layout.end_paragraph()

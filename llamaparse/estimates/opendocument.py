@@ -1,4 +1,4 @@
-"""OpenDocument text, presentations and spreadsheets: zipped, flat, or in the format of OpenOffice 1."""
+"""Page estimates for OpenDocument text, presentations and spreadsheets: zipped, flat or OpenOffice 1."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 from typing import BinaryIO, Final
 
 from domain.job.documents import PageCount
-from llamaparse.estimates.layout import FONT_PT, Layout, number, slide_count
+from llamaparse.estimates.layout import FONT_PT, Layout, parse_number, slide_count
 from llamaparse.estimates.package import Attributes, Package, XmlReader, read_xml
 from llamaparse.estimates.upper_bounds import spreadsheet_count
 
@@ -17,16 +17,16 @@ _STYLE_PROPERTIES: Final = ("font-size", "line-height", "break-before", "break-a
 
 
 def estimate_opendocument(package: Package) -> PageCount:
-    """The estimate for a zipped file."""
-    reader = _Document()
+    """Estimate a zipped file."""
+    reader = _DocumentReader()
     for name in ("meta.xml", "styles.xml", "content.xml"):
         package.read_xml(name, reader)
     return reader.estimate()
 
 
 def estimate_flat_opendocument(content: BinaryIO) -> PageCount:
-    """The estimate for a file that is one XML document."""
-    reader = _Document()
+    """Estimate a flat file, which is a single XML document."""
+    reader = _DocumentReader()
     content.seek(0)
     read_xml(content, reader)
     return reader.estimate()
@@ -34,10 +34,10 @@ def estimate_flat_opendocument(content: BinaryIO) -> PageCount:
 
 def _points(length: str | None, default: float) -> float:
     match = _LENGTH.match(length or "")
-    return default if match is None else number(match[1], default, most=2000) * _POINTS[match[2]]
+    return default if match is None else parse_number(match[1], default, maximum=2000) * _POINTS[match[2]]
 
 
-class _Document(XmlReader):
+class _DocumentReader(XmlReader):
     def __init__(self) -> None:
         self._layout = Layout()
         self._styles: dict[str, dict[str, str]] = {}
@@ -75,10 +75,10 @@ class _Document(XmlReader):
         if name == "table":
             self._sheets.append(0)
         elif name == "table-row":
-            self._row_repeats = int(number(attributes.get("number-rows-repeated"), 1))
+            self._row_repeats = int(parse_number(attributes.get("number-rows-repeated"), 1))
         elif name == "table-cell":
             # Sheets end in a million repeats of an empty cell.
-            self._uncounted_cells = self._row_repeats * int(number(attributes.get("number-columns-repeated"), 1))
+            self._uncounted_cells = self._row_repeats * int(parse_number(attributes.get("number-columns-repeated"), 1))
         if self._sheets and (name == "p" or "value-type" in attributes or "formula" in attributes):
             self._sheets[-1] += self._uncounted_cells
             self._uncounted_cells = 0
@@ -92,17 +92,19 @@ class _Document(XmlReader):
             case "p" | "h":
                 self._paragraphs.append(style)
                 layout.font = _points(style.get("font-size"), FONT_PT + 1)
-                layout.line_spacing = number(style.get("line-height", "").removesuffix("%"), 100, most=1000) / 100
+                layout.line_spacing = (
+                    parse_number(style.get("line-height", "").removesuffix("%"), 100, maximum=1000) / 100
+                )
             case "line-break":
                 layout.end_line()
             case "table-row":
-                layout.beside = False
+                layout.same_row = False
             case "frame":
                 layout.picture(_points(attributes.get("height"), 0))
             case "page":
                 self._slides += 1
             case "document-statistic":
-                layout.declared_pages = int(number(attributes.get("page-count"), 0))
+                layout.declared_pages = int(parse_number(attributes.get("page-count"), 0))
 
     def end(self, name: str) -> None:
         if self._hidden:
@@ -112,7 +114,7 @@ class _Document(XmlReader):
             if self._paragraphs.pop().get("break-after") == "page":
                 self._layout.start_page()
         elif name in {"table-cell", "table"}:
-            self._layout.beside = name == "table-cell"
+            self._layout.same_row = name == "table-cell"
         elif name == "style":
             self._style = {}
 

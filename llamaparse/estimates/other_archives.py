@@ -1,4 +1,4 @@
-"""Apple iWork files and unknown archives: by the names and sizes of their parts, without the pictures."""
+"""Page estimates for Apple iWork files and unknown archives, from the names and sizes of their non-image parts."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 from domain.job.documents import PageCount
 from llamaparse.estimates.layout import slide_count
 from llamaparse.estimates.package import Package
-from llamaparse.estimates.upper_bounds import count_by_size, spreadsheet_count
+from llamaparse.estimates.upper_bounds import estimate_by_size, spreadsheet_count
 
 TILE_CELL_BYTES: Final = 6
 """An assumed minimum for a cell in the compressed tiles of a Numbers table."""
@@ -21,11 +21,11 @@ _NOT_CONTENT: Final = re.compile(
 
 
 def estimate_other_archive(package: Package, filename: str) -> PageCount:
-    """The estimate for an archive whose text can't be read."""
+    """Estimate an archive whose text cannot be read."""
     if slides := sum(1 for name in package if _KEYNOTE_SLIDE.fullmatch(name)):
         return slide_count(slides)
     tiles = [package.size(name) for name in package if _NUMBERS_TILE.fullmatch(name)]
     if tiles and filename.lower().endswith(".numbers"):
         return spreadsheet_count([sum(tiles) // TILE_CELL_BYTES], "office")
     size = sum(package.size(name) for name in package if not _NOT_CONTENT.fullmatch(name))
-    return count_by_size(size, filename, "unknown")
+    return estimate_by_size(size, filename, "unknown")

@@ -12,7 +12,7 @@ from xml.parsers import expat
 from domain.errors import DocumentRefused
 
 MAX_UNPACKED_BYTES: Final = 128 * 1024 * 1024
-CHUNK: Final = 1024 * 1024
+CHUNK_BYTES: Final = 1024 * 1024
 
 Attributes = Mapping[str, str]
 
@@ -41,7 +41,7 @@ def read_xml(source: IO[bytes], reader: XmlReader) -> None:
     def start(name: str, attributes: Attributes) -> None:
         reader.start(name.rpartition(":")[2], {key.rpartition(":")[2]: value for key, value in attributes.items()})
 
-    def refuse(*_: object) -> None:
+    def reject_entities(*_: object) -> None:
         raise DocumentRefused("The file declares XML entities, which are not allowed.", reason="UNSUPPORTED_FILE_TYPE")
 
     parser = expat.ParserCreate()
@@ -49,16 +49,16 @@ def read_xml(source: IO[bytes], reader: XmlReader) -> None:
     parser.StartElementHandler = start
     parser.EndElementHandler = lambda name: reader.end(name.rpartition(":")[2])
     parser.CharacterDataHandler = reader.text
-    parser.EntityDeclHandler = refuse
-    while chunk := source.read(CHUNK):
+    parser.EntityDeclHandler = reject_entities
+    while chunk := source.read(CHUNK_BYTES):
         parser.Parse(chunk)
     parser.Parse(b"", True)
 
 
 class _Elements(XmlReader):
-    def __init__(self, wanted: str) -> None:
+    def __init__(self, element: str) -> None:
         self.found: list[dict[str, str]] = []
-        self._wanted, self._inside = wanted, False
+        self._wanted, self._inside = element, False
 
     def start(self, name: str, attributes: Attributes) -> None:
         self._inside = name == self._wanted
@@ -95,8 +95,8 @@ class Package:
         """Open a part.
 
         Raises:
-            KeyError: there is none of this name.
-            DocumentRefused: the parts opened so far are too large together, or it is packed in an unusual way.
+            KeyError: the part does not exist.
+            DocumentRefused: the parts opened so far exceed the limit, or the compression method is unusual.
         """
         entry = self._entries[name]
         self.bytes_left -= entry.file_size
@@ -114,7 +114,7 @@ class Package:
                 read_xml(part, reader)
 
     def elements(self, name: str, element: str) -> list[dict[str, str]]:
-        """The attributes of each such element of a small part, with its text under the empty name."""
+        """Return the attributes of each matching element in a small part, with its text under the key ``""``."""
         reader = _Elements(element)
         self.read_xml(name, reader)
         return reader.found

@@ -1,4 +1,4 @@
-"""Rich Text Format. Text extractors drop what matters here: page breaks, font sizes and the file's page count."""
+"""Page estimates for RTF. Text extractors would drop the page breaks, font sizes and declared page count."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _INVISIBLE: Final = frozenset(
 
 
 def estimate_rtf(raw: bytes, *, scale: float = 1.0) -> PageCount:
-    """The estimate for an RTF file."""
+    """Estimate an RTF file."""
     reader, position = _Reader(), 0
     while token := _TOKEN.match(raw, position):
         word, argument, symbol, brace, text = token.groups()
@@ -43,15 +43,15 @@ def estimate_rtf(raw: bytes, *, scale: float = 1.0) -> PageCount:
 class _Reader:
     layout: Layout = field(default_factory=lambda: Layout(font=12.0))
     is_hidden: bool = False
-    _outer: list[tuple[bool, float]] = field(default_factory=list)
+    _group_stack: list[tuple[bool, float]] = field(default_factory=list)
     _picture_end: int = 0
 
     def group(self, *, opens: bool) -> None:
         if opens:
-            self._outer.append((self.is_hidden, self.layout.font))
-        elif self._outer:
-            self.is_hidden, self.layout.font = self._outer.pop()
-            if len(self._outer) < self._picture_end:
+            self._group_stack.append((self.is_hidden, self.layout.font))
+        elif self._group_stack:
+            self.is_hidden, self.layout.font = self._group_stack.pop()
+            if len(self._group_stack) < self._picture_end:
                 self._picture_end = 0
 
     def control(self, word: bytes, value: int) -> None:
@@ -60,7 +60,7 @@ class _Reader:
         elif word == b"pict" and not self._picture_end:
             self.layout.unsized_pictures += 1
         elif word == b"nonshppict":  # repeats a picture for older programs
-            self._picture_end = len(self._outer)
+            self._picture_end = len(self._group_stack)
         self.is_hidden |= word in _INVISIBLE
         if not self.is_hidden:
             self._visible_control(word, value)
@@ -74,9 +74,9 @@ class _Reader:
                 layout.end_line()
             case b"cell":
                 layout.end_paragraph()
-                layout.beside = True
+                layout.same_row = True
             case b"row":
-                layout.beside = False
+                layout.same_row = False
             case b"page":
                 layout.page_break()
             case b"sect" | b"pagebb" if value:

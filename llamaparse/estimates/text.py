@@ -1,4 +1,4 @@
-"""Plain text, Markdown, and tables of delimited text."""
+"""Page estimates for plain text, Markdown and delimited text."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ _QUOTED: Final = re.compile(r'"[^"]*"')
 
 
 def decode(raw: bytes) -> str:
-    """Text that is as wide as the original, though not always the same.
+    """Decode to text of the right width, though not always the right characters.
 
     Legacy code pages need no detection: they use one byte for a narrow character and two for a wide one.
     """
     encoding = next((name for mark, name in _BYTE_ORDER_MARKS if raw.startswith(mark)), None)
-    if encoding := encoding or unmarked_utf16(raw):
+    if encoding := encoding or detect_bomless_utf16(raw):
         return raw.decode(encoding, errors="replace")
     try:
         return codecs.getincrementaldecoder("utf-8")().decode(raw)  # a sample may end within a character
@@ -43,8 +43,8 @@ def decode(raw: bytes) -> str:
         return raw.decode("cp1252", errors="replace")
 
 
-def unmarked_utf16(raw: bytes) -> str | None:
-    """The encoding of mostly Latin text in UTF-16 without a byte order mark; None for anything else."""
+def detect_bomless_utf16(raw: bytes) -> str | None:
+    """Return the encoding of mostly Latin UTF-16 text without a byte order mark, otherwise None."""
     even, odd = raw[:1024:2], raw[1:1024:2]
     for zeros, letters, encoding in ((odd, even, "utf-16-le"), (even, odd, "utf-16-be")):
         if zeros.count(0) > 0.8 * len(zeros) > 0 and 0 not in letters:
@@ -52,16 +52,16 @@ def unmarked_utf16(raw: bytes) -> str | None:
     return None
 
 
-def without_inline_data(text: str) -> str:
-    """The text without the pictures and fonts that it embeds: ``data:`` URLs, MIME parts and Word's XML parts."""
+def strip_inline_data(text: str) -> str:
+    """Remove embedded images and fonts: ``data:`` URLs, MIME parts and Word's XML parts."""
     text = _INLINE_DATA.sub("", text)
     return _BASE64_LINES.sub("", text) if _DECLARES_BASE64.search(text) else text
 
 
 def estimate_text(raw: bytes, *, scale: float = 1.0) -> PageCount:
-    """The estimate for plain text, in which a form feed ends a page."""
+    """Estimate plain text, in which a form feed ends a page."""
     layout = Layout(font=10.0)
-    for page in without_inline_data(decode(raw)).removesuffix("\f").split("\f"):
+    for page in strip_inline_data(decode(raw)).removesuffix("\f").split("\f"):
         for line in page.splitlines():
             layout.text(line)
             layout.end_line()
@@ -70,11 +70,11 @@ def estimate_text(raw: bytes, *, scale: float = 1.0) -> PageCount:
 
 
 def estimate_delimited(raw: bytes, *, scale: float = 1.0) -> PageCount:
-    """The estimate for CSV and its relatives: one sheet."""
+    """Estimate CSV and similar formats as one sheet."""
     text = decode(raw).replace("\0", "")
     sample = _QUOTED.sub("", text[:_SAMPLE_CHARACTERS])
     # In "1,5;2,5" the comma is a decimal mark: another delimiter wins if it is at least half as frequent.
-    delimiter = max(_DELIMITERS, key=lambda one: sample.count(one) * (1 if one == "," else 2.01))
+    delimiter = max(_DELIMITERS, key=lambda candidate: sample.count(candidate) * (1 if candidate == "," else 2.01))
     try:
         rows = csv.reader(io.StringIO(text, newline=None), delimiter=delimiter)
         cells = sum(1 for row in rows for cell in row if cell.strip())

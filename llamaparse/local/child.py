@@ -1,8 +1,8 @@
-"""The child in which documents are read and counted.
+"""The sandboxed child process that parses documents and counts their pages.
 
-``python -m llamaparse.local_child DESCRIPTOR MEMORY_BYTES KEPT_BYTES``
+``python -m llamaparse.local.child DESCRIPTOR MEMORY_BYTES MAX_RESIDENT_BYTES``
 
-Its parent is `llamaparse.local.pool`, which says how they talk.
+`llamaparse.local.pool` starts it and describes the protocol.
 """
 
 from __future__ import annotations
@@ -22,83 +22,84 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, OrderRefused
 from llamaparse.estimates.page_count import count_pages
-from llamaparse.local.pool import LENGTH, too_much
+from llamaparse.local.pool import LENGTH_PREFIX, resource_limit_error
 
 NICENESS: Final = 10
-"""Who answers requests, on as few cores, goes first: he needs a moment, a document may take minutes."""
+"""Lower the child's priority, so that a document that takes minutes does not delay HTTP requests on the same cores."""
 
 
 def main(arguments: list[str]) -> None:
-    """The child: answers until its parent hangs up."""
-    descriptor, memory_bytes, kept_bytes = map(int, arguments)
+    """Serve tasks until the parent closes the socket."""
+    descriptor, memory_bytes, max_resident_bytes = map(int, arguments)
     parent = socket.socket(fileno=descriptor)
-    # What is sent to the whole group, as Control-C is, is for the parent to act on; its end is ours.
+    # The parent handles signals sent to the process group, such as Ctrl-C. This process exits when the parent does.
     for ignored in (signal.SIGINT, signal.SIGTERM):
         signal.signal(ignored, signal.SIG_IGN)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     os.nice(NICENESS)
-    threading.Thread(target=_end_with, args=(parent,), daemon=True).start()
-    with suppress(ValueError, OSError):  # not every system knows it
+    threading.Thread(target=_exit_on_disconnect, args=(parent,), daemon=True).start()
+    with suppress(ValueError, OSError):  # not supported on every system
         resource.setrlimit(resource.RLIMIT_AS, (memory_bytes, memory_bytes))
     _send(parent, {"ready": True})
     while True:
-        head, descriptors, *_ = socket.recv_fds(parent, LENGTH.size, 1)
-        if len(head) < LENGTH.size:
+        header, descriptors, *_ = socket.recv_fds(parent, LENGTH_PREFIX.size, 1)
+        if len(header) < LENGTH_PREFIX.size:
             return
-        with io.BufferedReader(_Document(descriptors[0])) as content:
-            body = parent.recv(LENGTH.unpack(head)[0], socket.MSG_WAITALL)
-            answer = _answer(json.loads(body), content)
-        _send(parent, {**answer, "retires": _resident_bytes() > kept_bytes})
+        with io.BufferedReader(_DescriptorReader(descriptors[0])) as content:
+            body = parent.recv(LENGTH_PREFIX.unpack(header)[0], socket.MSG_WAITALL)
+            response = _handle_task(json.loads(body), content)
+        _send(parent, {**response, "retires": _resident_bytes() > max_resident_bytes})
 
 
 def _resident_bytes() -> int:
-    """What this process holds now. Not ``ru_maxrss``: the kernel carries the parent's over fork and exec."""
+    """Return the current resident memory. ``ru_maxrss`` would not do, because it is inherited across fork and exec."""
     with open("/proc/self/statm", encoding="ascii") as status:
         return int(status.read().split()[1]) * resource.getpagesize()
 
 
-def _end_with(parent: socket.socket) -> None:
-    """End this process when the other end of its socket is closed, whatever it does; PDFium runs without the GIL."""
-    hang_up = select.poll()
-    hang_up.register(parent, 0)
-    hang_up.poll()
+def _exit_on_disconnect(parent: socket.socket) -> None:
+    """Exit as soon as the parent's socket closes. This works during a parse, because PDFium releases the GIL."""
+    poller = select.poll()
+    poller.register(parent, 0)
+    poller.poll()
     os._exit(0)
 
 
-def _answer(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
-    # Should neither the parent nor the thread above get a word in: the kernel ends this process.
+def _handle_task(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
+    # Last resort: if neither the parent nor the watcher thread stops this process, SIGALRM does.
     signal.setitimer(signal.ITIMER_REAL, task["limit_s"] + 10.0)
     try:
-        return _done(task, content)
+        return _run_task(task, content)
     except MemoryError:
-        error = too_much()
+        error = resource_limit_error()
         return {"refused": [type(error).__name__, str(error), error.reason]}
     except (DocumentRefused, OrderRefused) as error:
         return {"refused": [type(error).__name__, str(error), error.reason]}
-    except Exception as error:  # noqa: BLE001 - the top of this process: the parent raises it
+    except Exception as error:  # noqa: BLE001 - the parent raises it
         return {"mistake": f"{type(error).__name__}: {error}"}
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
 
 
-def _done(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
+def _run_task(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
     if task["do"] == "count":
         return {"count": astuple(count_pages(content, task["filename"]))}
-    # Most children only count, and the readers of Office files and HTML take five times as long to load as the rest.
+    # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
+    # everything else.
     from llamaparse.local.parser import parse_locally  # noqa: PLC0415
 
     parsed = parse_locally(content, task["filename"], max_pages=task["max_pages"], target_pages=task["target_pages"])
     return {"pages": [astuple(page) for page in parsed.pages]}
 
 
-def _send(parent: socket.socket, answer: dict[str, Any]) -> None:
-    body = json.dumps(answer, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass")
-    parent.sendall(LENGTH.pack(len(body)))
+def _send(parent: socket.socket, response: dict[str, Any]) -> None:
+    body = json.dumps(response, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass")
+    parent.sendall(LENGTH_PREFIX.pack(len(body)))
     parent.sendall(body)
 
 
-class _Document(io.RawIOBase):
-    """A document by its descriptor, whose position stays as it is: the parent shares it."""
+class _DescriptorReader(io.RawIOBase):
+    """Read a descriptor without moving its file position, which the parent shares."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor, self._position = descriptor, 0
@@ -115,9 +116,9 @@ class _Document(io.RawIOBase):
         return self._position
 
     def readinto(self, buffer: Any, /) -> int:
-        read = os.preadv(self._descriptor, [buffer], self._position)
-        self._position += read
-        return read
+        size = os.preadv(self._descriptor, [buffer], self._position)
+        self._position += size
+        return size
 
     def close(self) -> None:
         if not self.closed:

@@ -1,11 +1,11 @@
-"""Characters that have no place in a result are taken out or spelled out; nothing is ever added."""
+"""Normalize extracted text and render it as Markdown, without adding content."""
 
 from __future__ import annotations
 
 import re
 from typing import Final
 
-_SPELLED: Final = str.maketrans(
+_REPLACEMENTS: Final = str.maketrans(
     {
         "\ufb00": "ff",
         "\ufb01": "fi",
@@ -15,7 +15,7 @@ _SPELLED: Final = str.maketrans(
         "\ufb05": "st",
         "\ufb06": "st",
         "\u00a0": " ",
-        "\u00ad": None,  # a soft hyphen is only a place where a word may be broken
+        "\u00ad": None,  # soft hyphen
         "\u200b": None,
         "\u2060": None,
         "\ufeff": None,
@@ -28,28 +28,28 @@ _BLOCK_START: Final = re.compile(r" {0,3}(?=#{1,6}(?:\s|$)|>|\+\s|```|~~~|(?:-+|
 
 
 def clean(text: str) -> str:
-    """Without control characters, byte-order marks and soft hyphens; ligatures spelled out; lines end in newlines."""
-    return _UNPRINTABLE.sub("", text.replace("\r\n", "\n").translate(_SPELLED))
+    """Remove control characters, byte order marks and soft hyphens, expand ligatures and normalize line ends."""
+    return _UNPRINTABLE.sub("", text.replace("\r\n", "\n").translate(_REPLACEMENTS))
 
 
-def literal_line(line: str) -> str:
-    """A line of plain text as Markdown: what would make it a heading, quotation or rule is escaped."""
-    sign = _BLOCK_START.match(line)
-    return f"{sign[0]}\\{line[sign.end() :]}" if sign else line
+def escape_markdown_line(line: str) -> str:
+    """Escape a line of plain text so that Markdown does not read it as a heading, quote or rule."""
+    marker = _BLOCK_START.match(line)
+    return f"{marker[0]}\\{line[marker.end() :]}" if marker else line
 
 
-def table(rows: list[list[str]]) -> str:
-    """Rows as a Markdown table whose first row is the heading. Shorter rows stay short, as Markdown allows."""
+def markdown_table(rows: list[list[str]]) -> str:
+    """Render rows as a Markdown table with the first row as its header. Short rows are not padded."""
     if not rows:
         return ""
     width = max(len(row) for row in rows)
-    head = rows[0] + [""] * (width - len(rows[0]))
-    lines = [_table_row(head), "|" + " --- |" * width, *(_table_row(row) for row in rows[1:])]
+    header = rows[0] + [""] * (width - len(rows[0]))
+    lines = [_table_row(header), "|" + " --- |" * width, *(_table_row(row) for row in rows[1:])]
     return "\n".join(lines)
 
 
 def plain_table(rows: list[list[str]]) -> str:
-    """Rows as lines, cells separated by tabs."""
+    """Render rows as tab-separated lines."""
     return "\n".join("\t".join(" ".join(cell.split()) for cell in row) for row in rows)
 
 

@@ -1,4 +1,4 @@
-"""What a file is: by its first bytes, and only where they leave it open by its name."""
+"""Detect a file's type from its first bytes, falling back to its name."""
 
 from __future__ import annotations
 
@@ -17,15 +17,22 @@ FileKind = Literal[
 HEAD_BYTES: Final = 8192
 _PDF_MAGIC: Final = b"%PDF-"
 _PDF_SEARCH_BYTES: Final = 1024
-"""PDF readers accept this much in front of the header."""
+"""PDF readers accept this many bytes before the header."""
 
-_PICTURES: Final = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"GIF87a", b"GIF89a", b"\0\0\0\x0cJXL ", b"\0\0\0\x0cjP  ")
-_TIFF: Final = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
+_IMAGE_MAGIC: Final = (
+    b"\x89PNG\r\n\x1a\n",
+    b"\xff\xd8\xff",
+    b"GIF87a",
+    b"GIF89a",
+    b"\0\0\0\x0cJXL ",
+    b"\0\0\0\x0cjP  ",
+)
+_TIFF_MAGIC: Final = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
 _BITMAP_HEADER_BYTES: Final = {b"\x0c\0\0\0", b"\x28\0\0\0", b"\x6c\0\0\0", b"\x7c\0\0\0"}
-_OLE: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
+_OLE_MAGIC: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
 _BYTE_ORDER_MARKS: Final = (b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff", b"\0\0\xfe\xff")
 _PROLOG: Final = rb"(?>\s*)(?><\?xml[^>]*>)?(?>(?>\s*<!--.*?-->)*)(?>\s*)"
-"""What may stand before the first tag. The groups are atomic: nested comments can't make the search exponential."""
+"""Matches the text before the first tag. Atomic groups keep nested comments from causing exponential backtracking."""
 _HTML: Final = re.compile(_PROLOG + rb"<(?:!doctype\s+html|html)\b", re.I | re.S)
 _SVG: Final = re.compile(_PROLOG + rb"(?:<!doctype\s+svg[^>]*>\s*)?<svg\b", re.I | re.S)
 _BINARY: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
@@ -57,15 +64,15 @@ _MEDIA_MAGIC: Final = re.compile(
 )
 
 
-def refuse_media(content: BinaryIO, filename: str) -> None:
-    """Refuse audio and video, by the file's name or its first bytes: no page limit caps a bill by the minute.
+def reject_media(content: BinaryIO, filename: str) -> None:
+    """Reject audio and video by name or content. They are billed by the minute, which no page limit caps.
 
     Raises:
         OrderRefused: with the reason ``not_priced``.
     """
     content.seek(0)
-    head, suffix = content.read(HEAD_BYTES), suffix_of(filename)
-    if suffix in _MEDIA_SUFFIXES or (_MEDIA_MAGIC.match(head) and _is_binary(head) and not _by_magic(head)):
+    head, suffix = content.read(HEAD_BYTES), file_suffix(filename)
+    if suffix in _MEDIA_SUFFIXES or (_MEDIA_MAGIC.match(head) and _is_binary(head) and not _kind_by_magic(head)):
         raise OrderRefused(
             f"Audio and video files{f' ({suffix[:12]})' if suffix else ''} are billed by the minute and cannot be "
             "priced in advance. Submit a transcript, or send the file to the provider directly.",
@@ -74,20 +81,20 @@ def refuse_media(content: BinaryIO, filename: str) -> None:
 
 
 def file_kind(content: BinaryIO, filename: str) -> FileKind:
-    """The kind of a document.
+    """Detect a document's type.
 
     Args:
-        content: seekable; left at an arbitrary position.
-        filename: the name it was sent under; only its suffix matters.
+        content: seekable. It is left at an arbitrary position.
+        filename: only its suffix matters.
     """
     content.seek(0)
     head = content.read(HEAD_BYTES)
     if not head:
         return "empty"
-    found = _by_magic(head) or _by_container(content, head, filename)
-    if found is not None:
-        return found
-    suffix = suffix_of(filename)
+    kind = _kind_by_magic(head) or _kind_by_container(content, head, filename)
+    if kind is not None:
+        return kind
+    suffix = file_suffix(filename)
     if suffix == ".pdf" or (_PDF_MAGIC in head[:_PDF_SEARCH_BYTES] and _is_binary(head)):
         return "pdf"
     if _is_binary(head):
@@ -95,39 +102,39 @@ def file_kind(content: BinaryIO, filename: str) -> FileKind:
     return _TEXT_SUFFIXES.get(suffix, "text")
 
 
-def suffix_of(filename: str) -> str:
-    """The name's suffix in lower case, with its dot; empty if it has none."""
+def file_suffix(filename: str) -> str:
+    """Return the lower-case suffix with its dot, or an empty string."""
     return PurePosixPath(filename.replace("\\", "/")).suffix.lower()
 
 
-def size_of(content: BinaryIO) -> int:
-    """Bytes in `content`; leaves it at its end."""
+def file_size(content: BinaryIO) -> int:
+    """Return the size in bytes, leaving `content` positioned at its end."""
     return content.seek(0, os.SEEK_END)
 
 
-def _by_magic(head: bytes) -> FileKind | None:
+def _kind_by_magic(head: bytes) -> FileKind | None:
     if head.lstrip(b"\xef\xbb\xbf\0\t\n\f\r ").startswith(_PDF_MAGIC):
         return "pdf"
-    if head.startswith(_TIFF):
+    if head.startswith(_TIFF_MAGIC):
         return "tiff"
-    if head.startswith(_PICTURES) or _is_riff_or_heif(head) or _is_bitmap(head) or _SVG.match(head):
+    if head.startswith(_IMAGE_MAGIC) or _is_riff_or_heif(head) or _is_bitmap(head) or _SVG.match(head):
         return "image"
-    if head.startswith(_OLE):
+    if head.startswith(_OLE_MAGIC):
         return "old_office"
     if head.startswith(b"{\\rtf"):
         return "unknown"
     return "html" if _HTML.match(head.removeprefix(b"\xef\xbb\xbf")) else None
 
 
-def _by_container(content: BinaryIO, head: bytes, filename: str) -> FileKind | None:
+def _kind_by_container(content: BinaryIO, head: bytes, filename: str) -> FileKind | None:
     if not head.startswith((b"PK\x03\x04", b"PK\x05\x06")):
         return None
     try:
         with open_archive(content) as archive:
             names = set(archive.namelist())
     except DocumentRefused:
-        return _OFFICE_SUFFIXES.get(suffix_of(filename), "unknown")
-    return next((kind for part, kind in _OFFICE_PARTS if part in names), "unknown")
+        return _OFFICE_SUFFIXES.get(file_suffix(filename), "unknown")
+    return next((office_kind for part, office_kind in _OFFICE_PARTS if part in names), "unknown")
 
 
 def _is_riff_or_heif(head: bytes) -> bool:
@@ -136,7 +143,7 @@ def _is_riff_or_heif(head: bytes) -> bool:
 
 
 def _is_bitmap(head: bytes) -> bool:
-    """ "BM" alone could start a text: the header's reserved bytes and its size must fit as well."""
+    """Text can also start with "BM", so check the header's reserved bytes and size too."""
     return head.startswith(b"BM") and head[6:10] == b"\0\0\0\0" and head[14:18] in _BITMAP_HEADER_BYTES
 
 

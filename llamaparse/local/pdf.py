@@ -1,8 +1,7 @@
-"""Text and simple Markdown from PDFs, page by page, with PDFium.
+"""Extract text and simple Markdown from PDFs with PDFium, page by page.
 
-PDFium gives the text in the order in which the document draws it. Lines much larger than the page's body text become
-headings, gaps and indents make paragraphs, bullets make lists. Tables stay lines of text. A page without a text layer
-is a failed page: nothing is guessed from its picture.
+PDFium returns text in drawing order. Lines much larger than the body text become headings, gaps and indents become
+paragraphs, and bullets become lists. Tables remain lines of text. A page without a text layer is reported as failed.
 """
 
 from __future__ import annotations
@@ -21,19 +20,19 @@ import pypdfium2.raw as pdfium_c
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
-from llamaparse.local.clean_text import clean, literal_line
+from llamaparse.local.clean_text import clean, escape_markdown_line
 from llamaparse.local.pdfium import PDFIUM_LOCK
 
 MAX_PAGES: Final = 20_000
-OUTLINES: Final = 50
-"""So many drawn paths on a page without text are taken for letters drawn as shapes, fewer for decoration."""
+MAX_DECORATIVE_PATHS: Final = 50
+"""On a page without text, more drawn paths than this are assumed to be letters drawn as outlines."""
 
 _HYPHEN: Final = "\ufffe"
-"""PDFium's mark for a hyphen at a line's end; it leaves out the line break after it."""
+"""PDFium's marker for a hyphen at the end of a line. It omits the line break that follows."""
 _BROKEN_WORD: Final = re.compile(rf"(?:(?<!\w)(\w*+)|){_HYPHEN}(\w*)")
 _WORD: Final = re.compile(r"[^\W\d_]{4,}")
 _MAX_WORDS: Final = 50_000
-_FOOT_HEIGHTS: Final = 4
+_FOOTER_GAP_LINES: Final = 4
 _BULLET: Final = re.compile(
     r"[\u2022\u2023\u25e6\u25aa\u25ab\u25cf\u25cb\u25a0\u2043\u2219\u00b7\u2013\u2014*-]\s+(?=\S)"
 )
@@ -46,11 +45,11 @@ _UNDECODABLE: Final = re.compile(r"[\ufffd\ue000-\uf8ff]")
 
 @dataclass(frozen=True, slots=True)
 class _Line:
-    """A line of text; in points, 0 where PDFium doesn't know.
+    """A line of text. Measurements are in points, and 0 if PDFium has none.
 
     Args:
-        bottom: of its first character.
-        end_bottom: of its last one: below `bottom` where PDFium joined a hyphenated word's two lines.
+        bottom: the bottom of the first character.
+        end_bottom: the bottom of the last character, which is lower if PDFium joined two lines at a hyphen.
     """
 
     text: str
@@ -61,7 +60,7 @@ class _Line:
 
 
 def count_pdf_pages(content: BinaryIO) -> int:
-    """The number of pages.
+    """Return the number of pages.
 
     Raises:
         DocumentRefused: PDF_IS_BROKEN or PDF_IS_PROTECTED.
@@ -74,12 +73,12 @@ def count_pdf_pages(content: BinaryIO) -> int:
             document.close()
 
 
-def read_pdf(content: BinaryIO, wanted: Callable[[int], list[int]]) -> Iterator[ParsedPage]:
-    """Read the pages, one at a time; between pages other threads may use PDFium.
+def read_pdf(content: BinaryIO, select_pages: Callable[[int], list[int]]) -> Iterator[ParsedPage]:
+    """Yield pages one at a time, releasing the PDFium lock between them.
 
     Args:
-        content: seekable; read in pieces, so that memory doesn't grow with the file.
-        wanted: given the number of pages, the page numbers (from 1) to read.
+        content: seekable. It is streamed, so memory does not grow with the file.
+        select_pages: takes the page count and returns the 1-based page numbers to read.
 
     Raises:
         DocumentRefused: PDF_IS_BROKEN, PDF_IS_PROTECTED or TOO_MANY_PAGES.
@@ -94,7 +93,7 @@ def read_pdf(content: BinaryIO, wanted: Callable[[int], list[int]]) -> Iterator[
                 reason="TOO_MANY_PAGES",
             )
         words: set[str] = set()
-        for number in wanted(pages):
+        for number in select_pages(pages):
             yield _read_page(document, number, words)
     finally:
         with PDFIUM_LOCK:
@@ -122,69 +121,69 @@ def _read_page(document: pdfium.PdfDocument, number: int, words: set[str]) -> Pa
         except pdfium.PdfiumError:
             return ParsedPage(number, success=False, error=f"Page {number} is damaged and cannot be read.")
         try:
-            lines = _lines(page)
-            unreadable = None if lines else _why_empty(page)
+            lines = _extract_lines(page)
+            unreadable = None if lines else _unreadable_reason(page)
         except pdfium.PdfiumError:
             return ParsedPage(number, success=False, error=f"Page {number} is damaged and cannot be read.")
         finally:
             page.close()
     if unreadable:
         return ParsedPage(number, success=False, error=f"Page {number} {unreadable}.")
-    lines = _mend_hyphens(lines, words)
+    lines = _join_hyphenated(lines, words)
     text = "\n".join(line.text for line in lines)
     if len(_UNDECODABLE.findall(text)) * 2 > len(text.replace(" ", "")):
         return ParsedPage(number, success=False, error=f"Page {number} has text in a font that cannot be decoded.")
-    return ParsedPage(number, markdown=_markdown(lines), text=text)
+    return ParsedPage(number, markdown=_to_markdown(lines), text=text)
 
 
-def _lines(page: pdfium.PdfPage) -> list[_Line]:
+def _extract_lines(page: pdfium.PdfPage) -> list[_Line]:
     textpage = page.get_textpage()
     try:
         lines = []
         position = 0
         for raw in textpage.get_text_range().split("\r\n"):
-            for part in _parts(textpage, raw, position):
+            for part in _split_at_footer(textpage, raw, position):
                 text = clean(part.replace(_HYPHEN, "\ue0ff")).replace("\ue0ff", _HYPHEN).strip()
                 if text:
-                    lines.append(_measured(textpage, text, position, part))
-                position += _length(part)
+                    lines.append(_measure_line(textpage, text, position, part))
+                position += _utf16_length(part)
             position += 2
         return lines
     finally:
         textpage.close()
 
 
-def _parts(textpage: pdfium.PdfTextPage, raw: str, position: int) -> Iterator[str]:
-    """A line, cut where PDFium joined a word that goes on overleaf with the page's foot, too far below to be a line."""
+def _split_at_footer(textpage: pdfium.PdfTextPage, raw: str, position: int) -> Iterator[str]:
+    """Split a line where PDFium joined the page footer to a hyphenated word that continues on the next page."""
     part = ""
     for piece in re.split(f"(?<={_HYPHEN})", raw):
-        before, after = _box(textpage, position - 2), _box(textpage, position)
-        if part and before.bottom - after.bottom > _FOOT_HEIGHTS * (before.top - before.bottom) > 0:
+        before, after = _char_box(textpage, position - 2), _char_box(textpage, position)
+        if part and before.bottom - after.bottom > _FOOTER_GAP_LINES * (before.top - before.bottom) > 0:
             yield part
             part = ""
         part += piece
-        position += _length(piece)
+        position += _utf16_length(piece)
     yield part
 
 
-def _length(text: str) -> int:
-    """In PDFium's characters, which are UTF-16's."""
+def _utf16_length(text: str) -> int:
+    """PDFium counts characters in UTF-16 code units."""
     return len(text.encode("utf-16-le", "surrogatepass")) // 2
 
 
-def _measured(textpage: pdfium.PdfTextPage, text: str, position: int, raw: str) -> _Line:
-    """A line with its place, and the middle of the heights of a few of its characters."""
+def _measure_line(textpage: pdfium.PdfTextPage, text: str, position: int, raw: str) -> _Line:
+    """Build a line with its position and the median height of a few of its characters."""
     visible = [position + offset for offset, character in enumerate(raw) if not character.isspace()]
     first, *inner, last = (
-        _box(textpage, visible[index]) for index in (0, len(visible) // 3, 2 * len(visible) // 3, len(visible) - 1)
+        _char_box(textpage, visible[index]) for index in (0, len(visible) // 3, 2 * len(visible) // 3, len(visible) - 1)
     )
     height = median(box.top - box.bottom for box in (first, *inner))
-    place = (first.left, first.bottom, min(first.bottom, last.bottom), height)
-    return _Line(text, *(place if all(map(isfinite, place)) else (0.0, 0.0, 0.0, 0.0)))
+    geometry = (first.left, first.bottom, min(first.bottom, last.bottom), height)
+    return _Line(text, *(geometry if all(map(isfinite, geometry)) else (0.0, 0.0, 0.0, 0.0)))
 
 
-def _box(textpage: pdfium.PdfTextPage, text_index: int) -> pdfium_c.FS_RECTF:
-    """The character's box, as high as its font; all zero where PDFium has none."""
+def _char_box(textpage: pdfium.PdfTextPage, text_index: int) -> pdfium_c.FS_RECTF:
+    """Return a character's box at the full font height, or all zeros if PDFium has none."""
     box = pdfium_c.FS_RECTF()
     index = pdfium_c.FPDFText_GetCharIndexFromTextIndex(textpage, text_index)
     if index >= 0:
@@ -192,93 +191,96 @@ def _box(textpage: pdfium.PdfTextPage, text_index: int) -> pdfium_c.FS_RECTF:
     return box
 
 
-def _why_empty(page: pdfium.PdfPage) -> str | None:
-    """Why a page has no text, or None for a page that is simply blank."""
+def _unreadable_reason(page: pdfium.PdfPage) -> str | None:
+    """Return why a page has no text, or None if it is simply blank."""
     kinds = Counter(item.type for item in page.get_objects(max_depth=5))
     if kinds[pdfium_c.FPDF_PAGEOBJ_IMAGE]:
         return "is an image without a text layer, and the local parser has no OCR"
-    if kinds[pdfium_c.FPDF_PAGEOBJ_PATH] > OUTLINES or kinds[pdfium_c.FPDF_PAGEOBJ_TEXT]:
+    if kinds[pdfium_c.FPDF_PAGEOBJ_PATH] > MAX_DECORATIVE_PATHS or kinds[pdfium_c.FPDF_PAGEOBJ_TEXT]:
         return "has no readable text layer"
     return None
 
 
-def _mend_hyphens(lines: list[_Line], words: set[str]) -> list[_Line]:
-    """Join a word broken at a line's end if the whole word stands elsewhere in the pages read; else keep its hyphen.
+def _join_hyphenated(lines: list[_Line], words: set[str]) -> list[_Line]:
+    """Rejoin a word hyphenated at a line end if the whole word occurs elsewhere. Otherwise keep the hyphen.
 
     Args:
-        words: the words seen so far, in lower case; grows.
+        words: the lower-case words seen so far. This page's words are added.
     """
     for line in lines:
         if len(words) < _MAX_WORDS:
             words.update(word.lower() for word in _WORD.findall(_BROKEN_WORD.sub(" ", line.text)))
 
-    def mended(match: re.Match[str]) -> str:
+    def rejoin(match: re.Match[str]) -> str:
         first, second = match[1] or "", match[2]
         return first + second if second and (first + second).lower() in words else f"{first}-{second}"
 
-    return [replace(line, text=_BROKEN_WORD.sub(mended, line.text)) for line in lines]
+    return [replace(line, text=_BROKEN_WORD.sub(rejoin, line.text)) for line in lines]
 
 
-def _markdown(lines: list[_Line]) -> str:
+def _to_markdown(lines: list[_Line]) -> str:
     if not lines:
         return ""
-    body = _body_height(lines)
-    leading = _usual_leading(lines)
+    body_height = _body_height(lines)
+    leading = _typical_leading(lines)
     left = min(line.left for line in lines)
     blocks: list[list[str]] = []
-    before: _Line | None = None
-    above = ""
+    previous: _Line | None = None
+    previous_heading = ""
     for line in lines:
-        heading = _heading_mark(line, body)
+        heading = _heading_prefix(line, body_height)
         bullet = None if heading else _BULLET.match(line.text)
-        near = before is not None and not _starts_paragraph(before, line, leading, left)
-        if heading and heading == above and near:
+        same_paragraph = previous is not None and not _starts_paragraph(previous, line, leading, left)
+        if heading and heading == previous_heading and same_paragraph:
             blocks[-1][0] += " " + line.text
         elif heading:
             blocks.append([heading + line.text])
-        elif above or not near or (bullet and not blocks[-1][0].startswith("- ")):
-            blocks.append([_as_markdown(line.text, bullet)])
+        elif previous_heading or not same_paragraph or (bullet and not blocks[-1][0].startswith("- ")):
+            blocks.append([_line_to_markdown(line.text, bullet)])
         else:
-            blocks[-1].append(_as_markdown(line.text, bullet))
-        before, above = line, heading
+            blocks[-1].append(_line_to_markdown(line.text, bullet))
+        previous, previous_heading = line, heading
     return "\n\n".join("\n".join(block) for block in blocks)
 
 
-def _as_markdown(text: str, bullet: re.Match[str] | None) -> str:
-    return "- " + text[bullet.end() :] if bullet else literal_line(text)
+def _line_to_markdown(text: str, bullet: re.Match[str] | None) -> str:
+    return "- " + text[bullet.end() :] if bullet else escape_markdown_line(text)
 
 
 def _body_height(lines: list[_Line]) -> float:
-    """The height in which most of the page's characters are set."""
+    """Return the most common character height on the page."""
     weights: Counter[float] = Counter()
     for line in lines:
         weights[round(line.height * 2) / 2] += len(line.text)
     return weights.most_common(1)[0][0]
 
 
-def _usual_leading(lines: list[_Line]) -> float:
-    """The distance in points between lines of a paragraph; 0 where the page has no two lines below each other.
+def _typical_leading(lines: list[_Line]) -> float:
+    """Return the distance between the lines of a paragraph in points, or 0 if no two lines are adjacent.
 
-    Nearer to the least than to the middle: a letter or a form has more gaps between paragraphs than inside them.
+    Uses the lower quartile, because a letter or form has more gaps between paragraphs than inside them.
     """
     gaps = [gap for above, below in pairwise(lines) if 0 < (gap := above.end_bottom - below.bottom) < 4 * above.height]
     return sorted(gaps)[len(gaps) // 4] if gaps else 0.0
 
 
-def _heading_mark(line: _Line, body: float) -> str:
+def _heading_prefix(line: _Line, body_height: float) -> str:
     letters = sum(character.isalpha() for character in line.text)
-    if body <= 0 or len(line.text) > _HEADING_CHARS or letters < 2:  # one alone is an initial or a formula's
+    # a single letter is a drop cap or part of a formula
+    if body_height <= 0 or len(line.text) > _HEADING_CHARS or letters < 2:
         return ""
-    return next((mark for ratio, mark in _HEADING_RATIOS if line.height >= ratio * body), "")
+    return next((prefix for ratio, prefix in _HEADING_RATIOS if line.height >= ratio * body_height), "")
 
 
-def _starts_paragraph(before: _Line, line: _Line, leading: float, page_left: float) -> bool:
-    gap = before.end_bottom - line.bottom
+def _starts_paragraph(previous: _Line, line: _Line, leading: float, page_left: float) -> bool:
+    gap = previous.end_bottom - line.bottom
     if gap < -line.height or (leading and gap > max(1.35 * leading, 1.35 * line.height)):
         return True
     if _NUMBERED.match(line.text):
         return False
-    indent = line.left - before.left
+    indent = line.left - previous.left
     return (
-        indent > 0.8 * line.height and before.left - page_left < line.height and bool(_SENTENCE_END.search(before.text))
+        indent > 0.8 * line.height
+        and previous.left - page_left < line.height
+        and bool(_SENTENCE_END.search(previous.text))
     )

@@ -1,9 +1,8 @@
-"""The one lock around PDFium.
+"""The process-wide lock around PDFium.
 
-PDFium is not thread-safe: no two of its functions may run at once in a process, not even on different documents
-(https://pdfium.googlesource.com/pdfium/+/main/public/fpdfview.h, "the caller must serialize the calls"). Whatever
-calls pypdfium2, and whatever closes its objects, holds this lock meanwhile. Hold it for a page, not for a document,
-so that a long document does not keep the others waiting.
+PDFium is not thread-safe, even across documents (https://pdfium.googlesource.com/pdfium/+/main/public/fpdfview.h: "the
+caller must serialize the calls"). Hold this lock for every pypdfium2 call, including closing its objects. Hold it per
+page, so that a long document does not block other threads.
 """
 
 from __future__ import annotations

@@ -1,12 +1,10 @@
-"""The local parser and the page counter in processes of their own, with a limit of memory and one of time each.
+"""A pool of child processes that run the local parser and the page counter under memory and time limits.
 
-PDFium and the other readers are not made for hostile files: 2 KB can ask for gigabytes, or for hours. What happens in
-a child (`llamaparse.local.child`) ends with the child. Children stay alive between documents, so that small ones cost
-a message and no start.
+PDFium and the other readers are not safe against hostile files: 2 KB can demand gigabytes or hours. A child process
+contains the damage. Children are reused, so a small document does not pay for a process start.
 
-The two ends of a Unix socket: the parent sends a descriptor of the document and a JSON object, the child answers with
-a JSON object; each is preceded by its length in four bytes. A child whose parent ends, however, sees the socket hang
-up, and ends at once.
+Over a Unix socket, the parent sends the document's file descriptor and a JSON task, and the child replies with JSON.
+Each message has a four-byte length prefix. A child exits as soon as the socket closes, however its parent ended.
 """
 
 from __future__ import annotations
@@ -30,153 +28,150 @@ from typing import IO, Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, OrderRefused, ParsegateError, StoreUnavailable, Waiting
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
-from llamaparse.estimates.upper_bounds import not_counted
+from llamaparse.estimates.upper_bounds import estimate_unreadable
 
-LENGTH: Final = struct.Struct(">I")
-MOST_CHILDREN: Final = 2
+LENGTH_PREFIX: Final = struct.Struct(">I")
+MAX_CHILDREN: Final = 2
 MEMORY_BYTES: Final = 1536 * 1024 * 1024
-"""Of address space, for each child."""
-KEPT_BYTES: Final = 400 * 1024 * 1024
-"""A child that has grown beyond this is not used again, so that one document's memory is not kept for ever."""
-PARSE_S: Final = 45.0
-COUNT_S: Final = 20.0
-WAIT_S: Final = 5.0
-"""How long a free child is waited for in the thread."""
-START_S: Final = 60.0
-TRIES: Final = 2
-"""A child may die by no fault of its document, as when the system runs out of memory: a second one tries it again."""
-MOST_ANSWER_BYTES: Final = 16 * 1024 * 1024
-"""Text and Markdown of thousands of pages: whoever stores and serves it holds it several times in memory."""
+"""The address space limit of each child."""
+MAX_RESIDENT_BYTES: Final = 400 * 1024 * 1024
+"""A child that grows beyond this is replaced, so that one document's memory is not retained forever."""
+PARSE_TIMEOUT_S: Final = 45.0
+COUNT_TIMEOUT_S: Final = 20.0
+ACQUIRE_TIMEOUT_S: Final = 5.0
+"""How long a thread waits for a free child."""
+START_TIMEOUT_S: Final = 60.0
+MAX_TRIES: Final = 2
+"""A child can die for reasons unrelated to its document, such as the OOM killer, so a second child retries."""
+MAX_RESPONSE_BYTES: Final = 16 * 1024 * 1024
+"""Enough for thousands of pages. Storing and serving a result keeps several copies of it in memory."""
 
-_CHUNK: Final = 1024 * 1024
-_KEPT_VARIABLES: Final = ("PATH", "HOME", "LANG", "LC_ALL", "LC_CTYPE", "TMPDIR", "LD_LIBRARY_PATH", "PYTHONPATH")
-"""A child has no use for keys and passwords, and what reads strangers' files should not have them."""
+_CHUNK_BYTES: Final = 1024 * 1024
+_INHERITED_VARIABLES: Final = ("PATH", "HOME", "LANG", "LC_ALL", "LC_CTYPE", "TMPDIR", "LD_LIBRARY_PATH", "PYTHONPATH")
+"""A child reads untrusted files, so it must not inherit keys or passwords."""
 _REFUSALS: Final = {"DocumentRefused": DocumentRefused, "OrderRefused": OrderRefused}
 
 
-class ParserMistake(Exception):
-    """The local parser failed by a mistake of its own; the text says how."""
+class ParserInternalError(Exception):
+    """The local parser raised an unexpected exception."""
 
 
-class _Died(Exception):
-    """A child ended without an answer."""
+class _ChildDied(Exception):
+    """A child exited without responding."""
 
 
 class ParserPool:
-    """Parses and counts in children, which start when they are needed. Any thread may call it. Close it after use.
+    """Parses and counts in child processes that start on demand. Thread-safe.
 
-    Make it after a fork, never before.
+    Create the pool after any fork, and close it after use.
 
     Args:
-        most: how many children may run at once.
-        memory_bytes: of address space, for each.
-        kept_bytes: of memory that a child may hold between two documents.
-        parse_s, count_s: seconds that a document may take, from when it has a child.
-        wait_s: seconds to wait for a free child.
+        memory_bytes: the address space limit of each child.
+        max_resident_bytes: the memory that a child may retain between documents.
+        parse_s, count_s: the time limit per document, from when it gets a child.
+        wait_s: how long to wait for a free child.
     """
 
     def __init__(
         self,
         *,
-        most: int = MOST_CHILDREN,
+        max_children: int = MAX_CHILDREN,
         memory_bytes: int = MEMORY_BYTES,
-        kept_bytes: int = KEPT_BYTES,
-        parse_s: float = PARSE_S,
-        count_s: float = COUNT_S,
-        wait_s: float = WAIT_S,
+        max_resident_bytes: int = MAX_RESIDENT_BYTES,
+        parse_s: float = PARSE_TIMEOUT_S,
+        count_s: float = COUNT_TIMEOUT_S,
+        wait_s: float = ACQUIRE_TIMEOUT_S,
     ) -> None:
-        self._memory_bytes, self._kept_bytes = memory_bytes, kept_bytes
+        self._memory_bytes, self._max_resident_bytes = memory_bytes, max_resident_bytes
         self._parse_s, self._count_s, self._wait_s = parse_s, count_s, wait_s
-        self._most, self._places = most, threading.BoundedSemaphore(most)
+        self._max_children, self._permits = max_children, threading.BoundedSemaphore(max_children)
         self._lock = threading.Lock()
         self._idle: list[_Child] = []
-        self._all: set[_Child] = set()
-        self._is_closed = self._is_ready = False
-        weakref.finalize(self, _end_all, self._all)
+        self._children: set[_Child] = set()
+        self._is_closed = self._is_warm = False
+        weakref.finalize(self, _close_all, self._children)
 
     def parse(
         self, content: BinaryIO, filename: str, *, max_pages: int | None = None, target_pages: str | None = None
     ) -> ParsedDocument:
-        """As `llamaparse.local.parser.parse_locally`.
+        """Run `parse_locally` in a child.
 
         Raises:
-            DocumentRefused: also with DOCUMENT_TOO_LARGE if it takes more memory or time than a document may.
+            DocumentRefused: also DOCUMENT_TOO_LARGE if the document exceeds the memory or time limit.
             OrderRefused: `target_pages` is malformed.
             Waiting: every child is busy.
-            StoreUnavailable: the document can't be read, or no child started, now.
-            ParserMistake: see there.
+            StoreUnavailable: the document cannot be read, or no child could be started.
+            ParserInternalError: the parser raised an unexpected exception.
         """
         task = {"do": "parse", "filename": filename, "max_pages": max_pages, "target_pages": target_pages}
-        answer = self._ask(task, content, self._parse_s)
-        return ParsedDocument(tuple(ParsedPage(*page) for page in answer["pages"]))
+        response = self._run(task, content, self._parse_s)
+        return ParsedDocument(tuple(ParsedPage(*page) for page in response["pages"]))
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
-        """As `count_pages`; what takes too much to be counted gets a ceiling by its size.
+        """Run `count_pages` in a child. A document that exceeds the limits is estimated from its size.
 
         Args:
-            limit_s: seconds until there must be an answer, if fewer than usual; the start of a child is among them.
+            limit_s: a shorter time limit than usual, which includes starting a child.
 
         Raises:
-            Waiting, StoreUnavailable, ParserMistake: as for `parse`.
+            Waiting, StoreUnavailable, ParserInternalError: as for `parse`.
         """
-        until = math.inf if limit_s is None else time.monotonic() + limit_s
+        deadline = math.inf if limit_s is None else time.monotonic() + limit_s
         try:
-            answer = self._ask({"do": "count", "filename": filename}, content, self._count_s, until)
+            response = self._run({"do": "count", "filename": filename}, content, self._count_s, deadline)
         except DocumentRefused:
-            return not_counted(content, filename)
-        return PageCount(*answer["count"])
+            return estimate_unreadable(content, filename)
+        return PageCount(*response["count"])
 
-    def get_ready(self) -> None:
-        """Let children load their readers now, which takes a second: documents are about to be parsed. Returns at once.
-
-        Only the first call does anything.
-        """
+    def warm_up(self) -> None:
+        """Start the children and load their readers in the background, which takes a second. Later calls do nothing."""
         with self._lock:
-            was_ready, self._is_ready = self._is_ready, True
-        if not was_ready:
-            with suppress(RuntimeError):  # no thread is to be had now: whoever parses waits
-                for _ in range(self._most):
-                    threading.Thread(target=self._load, name="local parser gets ready", daemon=True).start()
+            was_warm, self._is_warm = self._is_warm, True
+        if not was_warm:
+            with suppress(RuntimeError):  # no thread available; the first parse starts a child instead
+                for _ in range(self._max_children):
+                    threading.Thread(target=self._warm_up_child, name="local parser gets ready", daemon=True).start()
 
-    def _load(self) -> None:
-        with suppress(ParsegateError):  # whoever parses finds out, and says so
+    def _warm_up_child(self) -> None:
+        with suppress(ParsegateError):  # a real parse will report the error
             self.parse(io.BytesIO(b"ready"), "ready.txt")
 
     def close(self) -> None:
-        """End every child, busy ones too."""
+        """Stop every child, including busy ones."""
         with self._lock:
             self._is_closed = True
             idle, self._idle = self._idle, []
-            busy = self._all.difference(idle)
+            busy = self._children.difference(idle)
         for child in idle:
-            self._end(child)
-        for child in busy:  # whose thread closes its socket
+            self._discard(child)
+        for child in busy:  # the thread using a busy child closes its socket
             child.kill()
 
-    def _ask(self, task: dict[str, Any], content: BinaryIO, limit_s: float, until: float = math.inf) -> dict[str, Any]:
+    def _run(
+        self, task: dict[str, Any], content: BinaryIO, limit_s: float, deadline: float = math.inf
+    ) -> dict[str, Any]:
         with _as_file(content) as descriptor:
-            for _ in range(TRIES):
-                with self._child() as child, suppress(_Died):
-                    # All tries together have one limit: a document that kills children takes no longer than others.
-                    until = min(until, time.monotonic() + limit_s)
-                    return _unpacked(child.ask(task, descriptor, until))
-        raise too_much()
+            for _ in range(MAX_TRIES):
+                with self._borrow_child() as child, suppress(_ChildDied):
+                    # All tries share one deadline, so a document that kills children takes no longer than any other.
+                    deadline = min(deadline, time.monotonic() + limit_s)
+                    return _raise_for_error(child.request(task, descriptor, deadline))
+        raise resource_limit_error()
 
     @contextmanager
-    def _child(self) -> Iterator[_Child]:
-        """A child for one document."""
-        if not self._places.acquire(timeout=self._wait_s):
+    def _borrow_child(self) -> Iterator[_Child]:
+        if not self._permits.acquire(timeout=self._wait_s):
             raise Waiting("all local parsers are busy")
         try:
-            child = self._take()
+            child = self._acquire()
             try:
                 yield child
             finally:
-                self._give_back(child)
+                self._release(child)
         finally:
-            self._places.release()
+            self._permits.release()
 
-    def _take(self) -> _Child:
+    def _acquire(self) -> _Child:
         while True:
             with self._lock:
                 if self._is_closed:
@@ -186,50 +181,50 @@ class ParserPool:
                 break
             if child.is_alive:
                 return child
-            self._end(child)
-        child = _Child(self._memory_bytes, self._kept_bytes)
+            self._discard(child)
+        child = _Child(self._memory_bytes, self._max_resident_bytes)
         with self._lock:
-            self._all.add(child)
+            self._children.add(child)
         return child
 
-    def _give_back(self, child: _Child) -> None:
+    def _release(self, child: _Child) -> None:
         with self._lock:
             if child.is_usable and not self._is_closed:
                 self._idle.append(child)
                 return
-        self._end(child)
+        self._discard(child)
 
-    def _end(self, child: _Child) -> None:
+    def _discard(self, child: _Child) -> None:
         with self._lock:
-            self._all.discard(child)
-        child.end()
+            self._children.discard(child)
+        child.close()
 
 
 class _Child:
-    """The parent's end of a child.
+    """The parent's handle on a child process.
 
     Raises:
-        StoreUnavailable: it did not start.
+        StoreUnavailable: the child did not start.
     """
 
-    def __init__(self, memory_bytes: int, kept_bytes: int) -> None:
-        self._socket, theirs = socket.socketpair()
+    def __init__(self, memory_bytes: int, max_resident_bytes: int) -> None:
+        self._socket, child_socket = socket.socketpair()
         self.is_usable = False
-        numbers = (theirs.fileno(), memory_bytes, kept_bytes)
-        command = [sys.executable, "-P", "-m", "llamaparse.local.child", *map(str, numbers)]
-        environment = {name: os.environ[name] for name in _KEPT_VARIABLES if name in os.environ}
+        arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
+        command = [sys.executable, "-P", "-m", "llamaparse.local.child", *map(str, arguments)]
+        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
         try:
-            with theirs:
+            with child_socket:
                 self._process = subprocess.Popen(  # noqa: S603 - this program itself
-                    command, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL, env=environment
+                    command, pass_fds=[child_socket.fileno()], stdin=subprocess.DEVNULL, env=environment
                 )
         except OSError as error:
             self._socket.close()
             raise StoreUnavailable(f"cannot start a local parser: {error.strerror or error}") from error
         try:
-            self._receive(time.monotonic() + START_S)
-        except (OSError, _Died):
-            self.end()
+            self._receive(time.monotonic() + START_TIMEOUT_S)
+        except (OSError, _ChildDied):
+            self.close()
             raise StoreUnavailable(
                 f"a local parser failed to start and exited with status {self._process.returncode}"
             ) from None
@@ -238,83 +233,83 @@ class _Child:
     def is_alive(self) -> bool:
         return self._process.poll() is None
 
-    def ask(self, task: dict[str, Any], descriptor: int, until: float) -> dict[str, Any]:
-        """Its answer.
+    def request(self, task: dict[str, Any], descriptor: int, deadline: float) -> dict[str, Any]:
+        """Send a task and return the response.
 
         Args:
-            until: when it must have come, by `time.monotonic`.
+            deadline: a `time.monotonic` value.
 
         Raises:
-            DocumentRefused: none came in time.
-            _Died: it ended.
+            DocumentRefused: no response came before the deadline.
+            _ChildDied: the child exited.
         """
         self.is_usable = False
-        limit_s = max(until - time.monotonic(), 0.001)
+        limit_s = max(deadline - time.monotonic(), 0.001)
         body = json.dumps({**task, "limit_s": limit_s}).encode()
         try:
             self._socket.settimeout(limit_s)
-            socket.send_fds(self._socket, [LENGTH.pack(len(body))], [descriptor])
+            socket.send_fds(self._socket, [LENGTH_PREFIX.pack(len(body))], [descriptor])
             self._socket.sendall(body)
-            answer = self._receive(until)
+            response = self._receive(deadline)
         except TimeoutError:
-            raise too_much() from None
+            raise resource_limit_error() from None
         except OSError as error:
-            raise _Died from error
-        self.is_usable = not answer.get("retires")
-        return answer
+            raise _ChildDied from error
+        self.is_usable = not response.get("retires")
+        return response
 
     def kill(self) -> None:
         self._process.kill()
         self._process.wait()
 
-    def end(self) -> None:
+    def close(self) -> None:
         self.kill()
         self._socket.close()
 
-    def _receive(self, until: float) -> dict[str, Any]:
-        (length,) = LENGTH.unpack(self._read(LENGTH.size, until))
-        if length > MOST_ANSWER_BYTES:
-            raise too_much()
-        answer: dict[str, Any] = json.loads(self._read(length, until).decode("utf-8", "surrogatepass"))
-        return answer
+    def _receive(self, deadline: float) -> dict[str, Any]:
+        (length,) = LENGTH_PREFIX.unpack(self._read(LENGTH_PREFIX.size, deadline))
+        if length > MAX_RESPONSE_BYTES:
+            raise resource_limit_error()
+        response: dict[str, Any] = json.loads(self._read(length, deadline).decode("utf-8", "surrogatepass"))
+        return response
 
-    def _read(self, size: int, until: float) -> bytearray:
-        read = bytearray()
-        while len(read) < size:
-            self._socket.settimeout(max(until - time.monotonic(), 0.001))
-            piece = self._socket.recv(min(size - len(read), _CHUNK))
-            if not piece:
-                raise _Died
-            read += piece
-        return read
+    def _read(self, size: int, deadline: float) -> bytearray:
+        buffer = bytearray()
+        while len(buffer) < size:
+            self._socket.settimeout(max(deadline - time.monotonic(), 0.001))
+            chunk = self._socket.recv(min(size - len(buffer), _CHUNK_BYTES))
+            if not chunk:
+                raise _ChildDied
+            buffer += chunk
+        return buffer
 
 
-def too_much() -> DocumentRefused:
-    """The document took too much."""
+def resource_limit_error() -> DocumentRefused:
+    """Return the error for a document that exceeded the memory or time limit."""
     return DocumentRefused(
         "Reading the document exceeded the memory or time limit. Split it into smaller files.",
         reason="DOCUMENT_TOO_LARGE",
     )
 
 
-def _end_all(children: set[_Child]) -> None:
+def _close_all(children: set[_Child]) -> None:
     for child in tuple(children):
-        child.end()
+        child.close()
     children.clear()
 
 
-def _unpacked(answer: dict[str, Any]) -> dict[str, Any]:
-    if "refused" in answer:
-        name, message, reason = answer["refused"]
+def _raise_for_error(response: dict[str, Any]) -> dict[str, Any]:
+    if "refused" in response:
+        name, message, reason = response["refused"]
         raise _REFUSALS[name](message, reason=reason)
-    if "mistake" in answer:
-        raise ParserMistake(answer["mistake"])
-    return answer
+    if "mistake" in response:
+        raise ParserInternalError(response["mistake"])
+    return response
 
 
 @contextmanager
 def _as_file(content: BinaryIO) -> Iterator[int]:
-    """A descriptor of `content`, or of a copy without a name."""
+    """Yield the file descriptor of `content`, or of a temporary copy if it has none."""
     try:
         descriptor = content.fileno()
     except (OSError, AttributeError):
@@ -328,7 +323,7 @@ def _as_file(content: BinaryIO) -> Iterator[int]:
 def _copy(content: BinaryIO, copy: IO[bytes]) -> None:
     try:
         content.seek(0)
-        shutil.copyfileobj(content, copy, _CHUNK)
+        shutil.copyfileobj(content, copy, _CHUNK_BYTES)
         copy.flush()
     except OSError as error:
         raise StoreUnavailable(f"cannot make a temporary copy of the document: {error.strerror or error}") from error

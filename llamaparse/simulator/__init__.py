@@ -1,13 +1,13 @@
-"""A LlamaCloud-compatible server for tests, demos and laptops. It stands in for the provider's parse API v2.
+"""A LlamaCloud-compatible server for tests and demos, implementing the provider's parse API v2.
 
     with serve(SimulatorSettings(faults={"create-answer-lost": 0.1})) as running:
         client = LlamaCloud(api_key="llx-any", base_url=running.base_url)
 
-It is the judge of the gateway's client, so it shares no schema, price or signature code with it: all it knows of the
-provider is written down here a second time, from the provider's own SDK and documentation.
+It is used to test the gateway's client, so it shares no schema, price or signature code with it. Its behaviour is
+written independently from the provider's SDK and documentation.
 
-Keys: any ``llx-...`` works and is a project of its own; ``llx-wrong`` is refused (401); with ``llx-broke...`` creating
-a job answers 402. Faults: `FAULTS`. Truth: ``GET /_sim/stats``.
+Each ``llx-...`` key is a separate project. ``llx-wrong`` gets 401, and ``llx-broke...`` gets 402 when it creates a job.
+`FAULTS` lists the injectable faults. ``GET /_sim/stats`` reports what was actually created and billed.
 """
 
 from __future__ import annotations

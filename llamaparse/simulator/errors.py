@@ -1,4 +1,4 @@
-"""Answers that are not 2xx, with the provider's bodies: ``{"detail": ...}``."""
+"""Error responses in the provider's format: ``{"detail": ...}``."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 
 class ApiError(Exception):
-    """Ends a call with `status` and ``{"detail": detail}``; the error handler adds the correlation id of a 5xx."""
+    """Ends a request with `status` and ``{"detail": detail}``. The error handler adds a correlation id to a 5xx."""
 
     def __init__(self, status: int, detail: object) -> None:
         super().__init__(status, detail)
@@ -14,8 +14,8 @@ class ApiError(Exception):
         self.detail = detail
 
 
-def invalid(location: Iterable[str | int], message: str, kind: str = "value_error") -> ApiError:
-    """422 with a validation list of one entry, as FastAPI writes it."""
+def validation_error(location: Iterable[str | int], message: str, kind: str = "value_error") -> ApiError:
+    """Return a 422 with a single validation entry, in FastAPI's format."""
     return ApiError(422, [{"type": kind, "loc": list(location), "msg": message}])
 
 

@@ -1,4 +1,4 @@
-"""What can go wrong on purpose, how often, and a seeded die for each."""
+"""Fault injection: the available faults, their rates and a seeded random generator for each."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ FAULTS: Final[Mapping[str, str]] = MappingProxyType(
         "download-redirect": "download: 302 to another path of the simulator",
         # uploading a file
         "upload-500": "file upload: 500, no file",
-        # the life of a job
+        # job lifecycle
         "job-stuck": "the job stays PENDING forever",
         "job-timeout": "the job ends FAILED with TIMEOUT",
         "job-fails": "the job ends FAILED with INTERNAL_ERROR, an undocumented error code",
@@ -63,11 +63,11 @@ FAULTS: Final[Mapping[str, str]] = MappingProxyType(
 """Every fault and its effect. A fault's rate is the share of calls, jobs or events that it affects."""
 
 
-def checked_rates(rates: Mapping[str, object]) -> dict[str, float]:
-    """The rates as numbers.
+def validate_rates(rates: Mapping[str, object]) -> dict[str, float]:
+    """Validate fault rates and convert them to floats.
 
     Raises:
-        ValueError: a name that is not in `FAULTS`, or a rate that is not a number from 0 to 1.
+        ValueError: a name is not in `FAULTS`, or a rate is not a number from 0 to 1.
     """
     checked: dict[str, float] = {}
     for name, rate in rates.items():
@@ -80,33 +80,33 @@ def checked_rates(rates: Mapping[str, object]) -> dict[str, float]:
 
 
 class Faults:
-    """The rates now in force.
+    """The current fault rates.
 
-    Each fault has a die of its own, seeded with the simulator's seed and its name: switching one on does not change
-    when the others strike.
+    Each fault has its own generator, seeded with the simulator's seed and the fault's name, so enabling one does not
+    change when the others fire.
     """
 
     def __init__(self, seed: int, rates: Mapping[str, float]) -> None:
-        self._rates = dict.fromkeys(FAULTS, 0.0) | checked_rates(rates)
-        self._dice = {name: random.Random(f"{seed}/{name}") for name in FAULTS}  # noqa: S311 - repeatable, not secret
-        self.struck: Counter[str] = Counter()
+        self._rates = dict.fromkeys(FAULTS, 0.0) | validate_rates(rates)
+        self._generators = {name: random.Random(f"{seed}/{name}") for name in FAULTS}  # noqa: S311 - repeatable, not secret
+        self.fired: Counter[str] = Counter()
 
     @property
     def rates(self) -> dict[str, float]:
         return dict(self._rates)
 
     def update(self, rates: Mapping[str, object]) -> None:
-        """Change the named rates, or none of them.
+        """Change the given rates atomically.
 
         Raises:
-            ValueError: see `checked_rates`.
+            ValueError: see `validate_rates`.
         """
-        self._rates.update(checked_rates(rates))
+        self._rates.update(validate_rates(rates))
 
-    def strikes(self, name: str) -> bool:
-        """Throw the die. A fault that is switched off throws none, so that it costs no number of the sequence."""
+    def fires(self, name: str) -> bool:
+        """Decide whether a fault fires now. A disabled fault draws no random number."""
         rate = self._rates[name]
-        if rate == 0 or self._dice[name].random() >= rate:
+        if rate == 0 or self._generators[name].random() >= rate:
             return False
-        self.struck[name] += 1
+        self.fired[name] += 1
         return True

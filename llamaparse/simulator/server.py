@@ -1,4 +1,4 @@
-"""Runs a simulator on uvicorn: in the background for tests and demos, or in the foreground for a person."""
+"""Run a simulator on uvicorn, in a background thread or in the foreground."""
 
 from __future__ import annotations
 
@@ -22,15 +22,14 @@ from llamaparse.simulator.simulator import Simulator
 LOOPBACK: Final = "127.0.0.1"
 BACKLOG: Final = 2048
 STOP_GRACE_S: Final = 1
-"""How long calls in progress may take when the server is told to stop."""
+"""How long requests in progress may take at shutdown."""
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 
 
 class TransportProtocol(HttpToolsProtocol):
-    """uvicorn's HTTP protocol, which lets the application reach its connection, as faults must be able to break it.
+    """uvicorn's HTTP protocol, exposing the connection to the application so that faults can break it.
 
-    uvicorn gives each request a copy of `app_state` as ``scope["state"]``, for each of its protocols; so nothing in
-    its inside is touched.
+    uvicorn passes a copy of `app_state` to each request as ``scope["state"]``, so no private API is needed.
     """
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override] # as uvicorn has it
@@ -44,7 +43,7 @@ class TransportProtocol(HttpToolsProtocol):
 
 
 class Server(uvicorn.Server):
-    """Says when it accepts connections, and ends quietly on a signal instead of raising it again."""
+    """Reports when it accepts connections, and exits on a signal without re-raising it."""
 
     def __init__(self, config: uvicorn.Config, on_ready: Callable[[], None]) -> None:
         super().__init__(config)
@@ -59,19 +58,19 @@ class Server(uvicorn.Server):
         if threading.current_thread() is not threading.main_thread():
             yield
             return
-        former = {number: signal.signal(number, self.handle_exit) for number in STOP_SIGNALS}
+        previous = {number: signal.signal(number, self.handle_exit) for number in STOP_SIGNALS}
         try:
             yield
         finally:
-            for number, handler in former.items():
+            for number, handler in previous.items():
                 signal.signal(number, handler)
 
 
 class RunningSimulator:
-    """A simulator on a thread with an event loop of its own.
+    """A simulator running on its own thread and event loop.
 
     Attributes:
-        simulator: its state belongs to that loop; from other threads speak HTTP to `base_url`.
+        simulator: its state belongs to that loop. From other threads, use HTTP at `base_url`.
         base_url: for example ``http://127.0.0.1:40123``.
     """
 
@@ -105,10 +104,10 @@ def serve(
     port: int = 0,
     clock: Callable[[], float] = time.monotonic,
 ) -> RunningSimulator:
-    """Start a simulator in the background and return when it accepts connections. Port 0 takes a free one.
+    """Start a simulator in the background and return once it accepts connections. Port 0 picks a free port.
 
     Raises:
-        OSError: the port is in use, or the host is not ours.
+        OSError: the port is in use, or the host is not a local address.
     """
     return RunningSimulator(create_simulator(settings, clock), host, port)
 
@@ -119,16 +118,13 @@ def run(
     port: int = 9009,
     on_ready: Callable[[str], None] = lambda _base_url: None,
 ) -> None:
-    """Serve until SIGTERM or SIGINT, then stop cleanly and return.
+    """Serve until SIGTERM or SIGINT, then stop cleanly and return. Port 0 picks a free port.
 
     Args:
-        settings: how it behaves.
-        host: an address of this machine.
-        port: 0 takes a free one.
         on_ready: called with the base URL once connections are accepted.
 
     Raises:
-        OSError: the port is in use, or the host is not ours.
+        OSError: the port is in use, or the host is not a local address.
     """
     listener = _listener(host, port)
     base_url = _url(listener)
@@ -155,5 +151,5 @@ def _listener(host: str, port: int) -> socket.socket:
 
 def _url(listener: socket.socket) -> str:
     host, port = listener.getsockname()[:2]
-    reachable = {"0.0.0.0": LOOPBACK, "::": "::1"}.get(host, host)  # noqa: S104 - only told apart, not bound
+    reachable = {"0.0.0.0": LOOPBACK, "::": "::1"}.get(host, host)  # noqa: S104 - compared, not bound
     return f"http://[{reachable}]:{port}" if ":" in reachable else f"http://{reachable}:{port}"

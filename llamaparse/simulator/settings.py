@@ -1,4 +1,4 @@
-"""What a simulator can be told at its start. Times are seconds unless the name says otherwise."""
+"""The simulator's settings. Times are in seconds unless the name says otherwise."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from llamaparse.simulator.faults import checked_rates
+from llamaparse.simulator.faults import validate_rates
 
 DURATIONS: Final = (
     "latency_s",
@@ -30,10 +30,10 @@ class Limit:
 
     @classmethod
     def parse(cls, text: str) -> Limit:
-        """Read ``50/10``: 50 calls in any 10 seconds.
+        """Parse a limit such as ``50/10``: 50 calls in any 10 seconds.
 
         Raises:
-            ValueError: it is not two positive numbers around a slash.
+            ValueError: the text is not two positive numbers separated by a slash.
         """
         match = re.fullmatch(r"(\d{1,9})/(\d{1,9}(?:\.\d{1,6})?)", text.strip())
         if match is None or int(match[1]) < 1 or float(match[2]) <= 0:
@@ -43,11 +43,11 @@ class Limit:
 
 @dataclass(frozen=True)
 class SimulatorSettings:
-    """Everything that shapes a simulator. The defaults are the provider's published numbers where it publishes any.
+    """A simulator's configuration. The defaults are the provider's published numbers where they exist.
 
-    Published: the two limits, 512 MB, 48 hours, three webhook attempts after waits of 1 s and 2 s with 30 s each,
-    64 KB of text a page. Not published, and so guessed: the limits of `user_metadata`, page sizes of the list, the
-    largest page count.
+    Published: both rate limits, 512 MB per file, the 48-hour cache, three webhook attempts of 30 s after waits of 1 s
+    and 2 s, and 64 KB of text per page. Guessed: the `user_metadata` limits, list page sizes and the maximum page
+    count.
     """
 
     seed: int = 0
@@ -76,17 +76,17 @@ class SimulatorSettings:
     metadata_max_value_chars: int = 512
     cache_hours: float = 48.0
     cache_entries: int = 10_000
-    """How many results the cache holds before it forgets the oldest."""
+    """The cache's capacity. The oldest results are evicted first."""
     source_timeout_s: float = 30.0
-    """The longest a `source_url` may take to connect, or fall silent."""
+    """The connect and read timeout for a `source_url`."""
     late_create_s: float = 3.0
-    """Fault `create-answer-late`, `create-504-late-job`: how long after its answer the job is made."""
+    """Faults `create-answer-late` and `create-504-late-job`: the delay before the job is created."""
     slow_s: float = 5.0
-    """Fault `slow`: how long the answer is held back."""
+    """Fault `slow`: the delay of the response."""
     webhook_late_s: float = 3.0
-    """Fault `webhook-late`: how long the event is held back."""
+    """Fault `webhook-late`: the delay of the event."""
     fault_list_lag_s: float = 5.0
-    """Fault `list-lag`: how long the struck job is missing from the list."""
+    """Fault `list-lag`: how long the job is missing from the list."""
     webhook_before_answer_wait_s: float = 5.0
     """Fault `webhook-before-answer`: how long the create call waits for the job's webhooks at most."""
     max_running_jobs: int | None = None
@@ -99,7 +99,7 @@ class SimulatorSettings:
     def __post_init__(self) -> None:
         Limit.parse(self.parse_limit)
         Limit.parse(self.upload_limit)
-        checked_rates(self.faults)
+        validate_rates(self.faults)
         if self.max_running_jobs is not None and self.max_running_jobs < 1:
             raise ValueError(f"Invalid max_running_jobs {self.max_running_jobs!r}. Use 1 or more, or leave it unset.")
         if self.image_bytes < 0:

@@ -1,4 +1,4 @@
-"""One simulated provider: all its state, and what it knows of itself."""
+"""The simulated provider's state and statistics."""
 
 from __future__ import annotations
 
@@ -10,26 +10,26 @@ from functools import lru_cache
 from typing import Final
 
 from llamaparse.simulator.api.asgi import AsgiApp
-from llamaparse.simulator.api.parse_request import ParseOrder
+from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.errors import ApiError
 from llamaparse.simulator.faults import Faults
-from llamaparse.simulator.provider.background import Background
+from llamaparse.simulator.provider.background import BackgroundTasks
 from llamaparse.simulator.provider.files import FileStore, StoredFile
 from llamaparse.simulator.provider.job import Job, JobStatus
-from llamaparse.simulator.provider.jobs import Jobs
+from llamaparse.simulator.provider.jobs import JobStore
 from llamaparse.simulator.provider.links import Links
 from llamaparse.simulator.provider.rate_limit import SlidingWindow, WindowPeak
-from llamaparse.simulator.provider.webhooks import Webhooks
+from llamaparse.simulator.provider.webhooks import WebhookSender
 from llamaparse.simulator.results.outputs import Outputs
 from llamaparse.simulator.settings import Limit, SimulatorSettings
 
-RENDERED_RESULTS: Final = 32
+OUTPUT_CACHE_SIZE: Final = 32
 """How many results keep their rendered outputs between a GET and the downloads that follow it."""
 
 
 @dataclass
-class Tally:
-    """Calls, whatever they were answered with. `requests` counts those under /api, so no downloads."""
+class RequestCounts:
+    """Request counts, regardless of the response. `requests` covers /api only, so it excludes downloads."""
 
     requests: int = 0
     answers_429: int = 0
@@ -42,15 +42,14 @@ class Tally:
 
 
 class Simulator:
-    """Everything lives in one event loop: call its methods there, or speak HTTP to it.
+    """A simulated provider. Call its methods only on its event loop, or use HTTP.
 
     Args:
-        settings: how it behaves.
-        clock: seconds; rules limits, the cache's age, links, late usage and the list's lag. Latencies and waits use the
-            event loop's time.
+        clock: monotonic seconds, used for rate limits, cache and link expiry, usage delay and list lag. Latencies and
+            waits use the event loop's time.
 
     Attributes:
-        app: its ASGI application, which `create_simulator` sets.
+        app: the ASGI application, set by `create_simulator`.
     """
 
     app: AsgiApp
@@ -58,67 +57,67 @@ class Simulator:
     def __init__(self, settings: SimulatorSettings, clock: Callable[[], float] = time.monotonic) -> None:
         self.settings = settings
         self.clock = clock
-        self._begin()
+        self._init_state()
 
-    def _begin(self) -> None:
-        self.tally = Tally()
+    def _init_state(self) -> None:
+        self.tally = RequestCounts()
         self.faults = Faults(self.settings.seed, self.settings.faults)
         self.files = FileStore(self.settings)
         self.links = Links(self.clock)
-        self._outputs = lru_cache(RENDERED_RESULTS)(Outputs)
+        self._outputs = lru_cache(OUTPUT_CACHE_SIZE)(Outputs)
         self._forbidden: set[str] = set()
-        self.background = Background()
-        self.webhooks = Webhooks(self.settings, self.faults, self.background)
-        self.jobs = Jobs(self.settings, self.clock, self.files, self.faults, self.webhooks, self.background)
+        self.background = BackgroundTasks()
+        self.webhooks = WebhookSender(self.settings, self.faults, self.background)
+        self.jobs = JobStore(self.settings, self.clock, self.files, self.faults, self.webhooks, self.background)
         parse_limit = Limit.parse(self.settings.parse_limit)
         # The provider counts parse creations for the organization and uploads for the project.
         self._creates = SlidingWindow(parse_limit, self.clock)
         self._uploads: dict[str, SlidingWindow] = {}
         self._granted_peak = WindowPeak(parse_limit.seconds, self.clock)
-        self._asked_peak = WindowPeak(parse_limit.seconds, self.clock)
+        self._requested_peak = WindowPeak(parse_limit.seconds, self.clock)
 
     def may_create(self) -> bool:
-        """Take a place in the window of parse creations."""
-        self._asked_peak.count()
-        if not self._creates.take():
+        """Count a create call against the rate limit. Return False if it exceeds the limit."""
+        self._requested_peak.record()
+        if not self._creates.try_acquire():
             return False
-        self._granted_peak.count()
+        self._granted_peak.record()
         return True
 
     def may_upload(self, project_id: str) -> bool:
-        """Take a place in the project's window of uploads."""
+        """Count an upload against the project's rate limit. Return False if it exceeds the limit."""
         window = self._uploads.get(project_id)
         if window is None:
             window = SlidingWindow(Limit.parse(self.settings.upload_limit), self.clock)
             self._uploads[project_id] = window
-        return window.take()
+        return window.try_acquire()
 
     def outputs(self, job: Job) -> Outputs | None:
         return None if job.result is None else self._outputs(job.result)
 
     def check_access(self, resource: str, label: str) -> None:
-        """Apply the fault `document-forbidden`. A resource that it struck once stays forbidden.
+        """Apply the `document-forbidden` fault. An affected resource stays forbidden.
 
         Raises:
             ApiError: 403, naming the resource by `label`.
         """
-        if resource in self._forbidden or self.faults.strikes("document-forbidden"):
+        if resource in self._forbidden or self.faults.fires("document-forbidden"):
             self._forbidden.add(resource)
             raise ApiError(403, f"You do not have access to {label}: it belongs to another project")
 
-    def create_late(self, order: ParseOrder, project_id: str, source: StoredFile | None) -> None:
-        """Make a job some time after its creator has been told nothing, or that it was not made."""
+    def create_late(self, order: ParseParams, project_id: str, source: StoredFile | None) -> None:
+        """Create a job after a delay, when the caller has already seen an error or no response."""
 
-        async def make() -> None:
+        async def create() -> None:
             await asyncio.sleep(self.settings.late_create_s)
             self.jobs.create(order, project_id, source)
 
-        self.background.start(make())
+        self.background.start(create())
 
     async def reset(self) -> None:
-        """Forget everything and throw the dice from the start again. The faults are those of the settings."""
+        """Clear all state, reseed the random generators and restore the configured fault rates."""
         await self.close()
-        self._begin()
+        self._init_state()
 
     async def close(self) -> None:
         await self.background.cancel_all()
@@ -127,7 +126,7 @@ class Simulator:
         self.files.close()
 
     def stats(self) -> dict[str, object]:
-        """The truth: what was made and billed, whatever the answers said."""
+        """Return what was actually created and billed, regardless of what responses reported."""
         jobs = list(self.jobs)
         return {
             **asdict(self.tally),
@@ -137,20 +136,20 @@ class Simulator:
             "jobs_deleted": sum(job.deleted for job in jobs),
             "max_jobs_running": self.jobs.peak_running,
             "cache_hits": sum(job.cache_hit for job in jobs) + self.tally.earlier_jobs_returned,
-            "by_parsegate_job": _tagged(jobs, "parsegate_job", lambda _job: 1),
-            "by_parsegate_attempt": _tagged(jobs, "parsegate_attempt", lambda _job: 1),
+            "by_parsegate_job": _sum_by_tag(jobs, "parsegate_job", lambda _job: 1),
+            "by_parsegate_attempt": _sum_by_tag(jobs, "parsegate_attempt", lambda _job: 1),
             "credits_billed": sum(job.billed for job in jobs),
-            "credits_by_job": _tagged(jobs, "parsegate_job", lambda job: job.billed),
-            "credits_by_attempt": _tagged(jobs, "parsegate_attempt", lambda job: job.billed),
+            "credits_by_job": _sum_by_tag(jobs, "parsegate_job", lambda job: job.billed),
+            "credits_by_attempt": _sum_by_tag(jobs, "parsegate_attempt", lambda job: job.billed),
             "max_creates_in_window": self._granted_peak.peak,
-            "max_create_requests_in_window": self._asked_peak.peak,
+            "max_create_requests_in_window": self._requested_peak.peak,
             "webhooks": dict(self.webhooks.counts),
-            "faults": dict(self.faults.struck),
+            "faults": dict(self.faults.fired),
         }
 
 
-def _tagged(jobs: list[Job], key: str, amount: Callable[[Job], float]) -> dict[str, float]:
-    """Sums by a tag of `user_metadata`, over the jobs that carry it."""
+def _sum_by_tag(jobs: list[Job], key: str, amount: Callable[[Job], float]) -> dict[str, float]:
+    """Sum `amount` by the value of a `user_metadata` key, over the jobs that have it."""
     sums: dict[str, float] = {}
     for job in jobs:
         if (tag := job.metadata.get(key)) is not None:

@@ -1,4 +1,4 @@
-"""The command ``parsegate``. Commands are loaded when they run, so that ``--help`` stays quick."""
+"""The ``parsegate`` command. Subcommands are imported on use, so that ``--help`` stays fast."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ import click
 from domain.errors import ParsegateError
 from parsegate.cli.formatting import sentence
 
-UNWRITABLE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO})
-"""What goes wrong with standard output and no place else: files and sockets are guarded where they are used."""
+STDOUT_ERRNOS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO})
+"""These errors can only come from standard output, because other files and sockets handle their own."""
 
 
 @dataclass(frozen=True)
-class Lazy:
-    """Where a command is, and its one line of help."""
+class LazyCommand:
+    """A command's import location and one-line help."""
 
     module: str
     name: str
@@ -28,31 +28,33 @@ class Lazy:
 
 
 COMMANDS: Final = {
-    "demo": Lazy("parsegate.cli.commands.demo", "demo", "Parse the bundled samples with the simulator."),
-    "up": Lazy("parsegate.cli.commands.run", "up", "Run the gateway, workers and scheduler in one process."),
-    "gateway": Lazy("parsegate.cli.commands.run", "gateway", "Run only the HTTP gateway."),
-    "worker": Lazy("parsegate.cli.commands.run", "worker", "Run only workers."),
-    "clock": Lazy("parsegate.cli.commands.run", "clock", "Run only the scheduler."),
-    "simulator": Lazy("parsegate.cli.commands.run", "simulator", "Run a LlamaCloud-compatible simulator."),
-    "submit": Lazy("parsegate.cli.commands.client", "submit", "Submit documents for parsing."),
-    "quote": Lazy("parsegate.cli.commands.money", "quote", "Show what documents would cost."),
-    "jobs": Lazy("parsegate.cli.commands.jobs", "jobs", "List, inspect, cancel, retry and delete jobs."),
-    "result": Lazy("parsegate.cli.commands.result", "result", "Print a job's result, or save its files."),
-    "budget": Lazy("parsegate.cli.commands.money", "budget", "Show or set budgets."),
-    "usage": Lazy("parsegate.cli.commands.money", "usage", "Report costs by day, tenant, user, tag or tier."),
-    "drifts": Lazy("parsegate.cli.commands.drifts", "drifts", "List and explain billing discrepancies."),
-    "limits": Lazy("parsegate.cli.commands.limits", "limits", "Show or set the rate limits for provider calls."),
-    "mode": Lazy("parsegate.cli.commands.client", "mode", "Show or set the mode: real, mock or hybrid."),
-    "webhooks": Lazy("parsegate.cli.commands.webhooks", "webhooks", "Inspect callbacks and rejected webhooks."),
-    "dead-letters": Lazy(
+    "demo": LazyCommand("parsegate.cli.commands.demo", "demo", "Parse the bundled samples with the simulator."),
+    "up": LazyCommand("parsegate.cli.commands.run", "up", "Run the gateway, workers and scheduler in one process."),
+    "gateway": LazyCommand("parsegate.cli.commands.run", "gateway", "Run only the HTTP gateway."),
+    "worker": LazyCommand("parsegate.cli.commands.run", "worker", "Run only workers."),
+    "clock": LazyCommand("parsegate.cli.commands.run", "clock", "Run only the scheduler."),
+    "simulator": LazyCommand("parsegate.cli.commands.run", "simulator", "Run a LlamaCloud-compatible simulator."),
+    "submit": LazyCommand("parsegate.cli.commands.client", "submit", "Submit documents for parsing."),
+    "quote": LazyCommand("parsegate.cli.commands.money", "quote", "Show what documents would cost."),
+    "jobs": LazyCommand("parsegate.cli.commands.jobs", "jobs", "List, inspect, cancel, retry and delete jobs."),
+    "result": LazyCommand("parsegate.cli.commands.result", "result", "Print a job's result, or save its files."),
+    "budget": LazyCommand("parsegate.cli.commands.money", "budget", "Show or set budgets."),
+    "usage": LazyCommand("parsegate.cli.commands.money", "usage", "Report costs by day, tenant, user, tag or tier."),
+    "drifts": LazyCommand("parsegate.cli.commands.drifts", "drifts", "List and explain billing discrepancies."),
+    "limits": LazyCommand("parsegate.cli.commands.limits", "limits", "Show or set the rate limits for provider calls."),
+    "mode": LazyCommand("parsegate.cli.commands.client", "mode", "Show or set the mode: real, mock or hybrid."),
+    "webhooks": LazyCommand("parsegate.cli.commands.webhooks", "webhooks", "Inspect callbacks and rejected webhooks."),
+    "dead-letters": LazyCommand(
         "parsegate.cli.commands.dead_letters", "dead_letters", "Inspect, replay or drop dead letters."
     ),
-    "token": Lazy("parsegate.cli.commands.operate", "token", "Create, list and revoke API tokens."),
-    "audit": Lazy("parsegate.cli.commands.audit", "audit", "Show changes to budgets, modes, limits and tokens."),
-    "secrets": Lazy("parsegate.cli.commands.secrets", "secrets", "Show signing secrets and rotate the secret key."),
-    "db": Lazy("parsegate.cli.commands.operate", "db", "Migrate the database, or mark it as restored."),
-    "doctor": Lazy("parsegate.cli.commands.doctor", "doctor", "Check settings and dependencies."),
-    "live-check": Lazy("parsegate.cli.commands.live_check", "live_check", "Test the real provider (billable)."),
+    "token": LazyCommand("parsegate.cli.commands.operate", "token", "Create, list and revoke API tokens."),
+    "audit": LazyCommand("parsegate.cli.commands.audit", "audit", "Show changes to budgets, modes, limits and tokens."),
+    "secrets": LazyCommand(
+        "parsegate.cli.commands.secrets", "secrets", "Show signing secrets and rotate the secret key."
+    ),
+    "db": LazyCommand("parsegate.cli.commands.operate", "db", "Migrate the database, or mark it as restored."),
+    "doctor": LazyCommand("parsegate.cli.commands.doctor", "doctor", "Check settings and dependencies."),
+    "live-check": LazyCommand("parsegate.cli.commands.live_check", "live_check", "Test the real provider (billable)."),
 }
 
 
@@ -60,11 +62,9 @@ class LazyGroup(click.Group):
     """A group that loads a command only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Every command, in the order of `COMMANDS`."""
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Load one command."""
         lazy = COMMANDS.get(cmd_name)
         if lazy is None:
             return None
@@ -89,9 +89,9 @@ def cli() -> None:
 
 
 def main() -> None:
-    """Run the command line; every error is one sentence on standard error.
+    """Run the command line and print any error as one line on standard error.
 
-    Exits with 2 for bad usage, 1 for failure.
+    Exits with status 2 for a usage error and 1 for a failure.
     """
     try:
         status = cli.main(standalone_mode=False)
@@ -102,37 +102,37 @@ def main() -> None:
         sys.exit(2)
     except click.UsageError as error:
         hint = f" See '{error.ctx.command_path} --help'." if error.ctx is not None else ""
-        # Click lists choices on lines of their own.
-        _say(f"{sentence(' '.join(error.format_message().split()))}{hint}")
+        # Click puts each choice on its own line.
+        _print_error(f"{sentence(' '.join(error.format_message().split()))}{hint}")
         sys.exit(2)
     except click.ClickException as error:
-        _say(error.format_message())
+        _print_error(error.format_message())
         sys.exit(1)
     except (click.Abort, KeyboardInterrupt):
-        _say("Aborted.")
+        _print_error("Aborted.")
         sys.exit(130)
     except ParsegateError as error:
-        _say(str(error))
+        _print_error(str(error))
         sys.exit(1)
     except BrokenPipeError:
-        # The reader of our output has gone; nothing is to be said to nobody.
-        _give_up_output()
+        # The process reading our output has exited, so exit silently.
+        _discard_stdout()
         sys.exit(1)
     except Exception as error:
         if os.environ.get("PARSEGATE_DEBUG"):
             raise
-        if isinstance(error, OSError) and error.errno in UNWRITABLE:
-            _give_up_output()
-            _say(f"Cannot write to standard output: {error.strerror}.")
+        if isinstance(error, OSError) and error.errno in STDOUT_ERRNOS:
+            _discard_stdout()
+            _print_error(f"Cannot write to standard output: {error.strerror}.")
         else:
-            _say(f"Unexpected {type(error).__name__}: {sentence(error)} Set PARSEGATE_DEBUG=1 for a traceback.")
+            _print_error(f"Unexpected {type(error).__name__}: {sentence(error)} Set PARSEGATE_DEBUG=1 for a traceback.")
         sys.exit(1)
 
 
-def _give_up_output() -> None:
-    """Let what is still in the buffer go nowhere: Python writes it once more at its end."""
+def _discard_stdout() -> None:
+    """Redirect standard output to the null device, because Python flushes it again at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _say(text: str) -> None:
+def _print_error(text: str) -> None:
     print(f"parsegate: {text}", file=sys.stderr, flush=True)

@@ -7,7 +7,7 @@ from decimal import Decimal
 from domain.money.amounts import format_usd
 
 
-def dollars(amount: float) -> str:
+def format_dollars(amount: float) -> str:
     """Format a dollar amount from an API response."""
     return format_usd(Decimal(str(amount)))
 

@@ -1,4 +1,4 @@
-"""Tables about money, for people."""
+"""Terminal tables for quotes, budgets and usage."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from rich import box
 from rich.markup import escape
 from rich.table import Table
 
-from parsegate.cli.formatting import dollars
-from parsegate.cli.tables import plain
+from parsegate.cli.formatting import format_dollars
+from parsegate.cli.tables import printable
 
 
-def quote_table(said: Mapping[str, Any]) -> Table:
-    """A quote as the HTTP interface gives it: a row for each file, and the totals."""
-    files = said["files"]
+def quote_table(quote: Mapping[str, Any]) -> Table:
+    """Build a table with a row for each file of a quote, and the total."""
+    files = quote["files"]
     table = _table({"document": "left", "pages": "right", "tier": "left", "credits": "right", "dollars": "right"})
     table.add_column("starts")
     for file in files:
@@ -24,26 +24,26 @@ def quote_table(said: Mapping[str, Any]) -> Table:
             continue
         table.add_row(
             _cell(file["filename"]),
-            _pages(file),
+            _format_pages(file),
             file["tier"],
-            _number(file["credits"]),
-            dollars(file["usd"]),
-            _starts(said, file),
+            _format_number(file["credits"]),
+            format_dollars(file["usd"]),
+            _format_start(quote, file),
         )
     if len(files) > 1:
         table.add_section()
         table.add_row(
             _total_label(files),
-            f"{said['pages']:,}",
+            f"{quote['pages']:,}",
             "",
-            _number(said["credits"]),
-            dollars(said["usd"]),
-            _starts(said, said),
+            _format_number(quote["credits"]),
+            format_dollars(quote["usd"]),
+            _format_start(quote, quote),
         )
     return table
 
 
-def _pages(file: Mapping[str, Any]) -> str:
+def _format_pages(file: Mapping[str, Any]) -> str:
     if not file["pages_guessed"]:
         return f"{file['pages']:,}"
     estimate = f"~{file['estimated_pages']:,}, " if "estimated_pages" in file else ""
@@ -55,23 +55,23 @@ def _total_label(files: Sequence[Mapping[str, Any]]) -> str:
     return f"{len(files)} documents" if priced == len(files) else f"{priced} of {len(files)} documents"
 
 
-def quote_notes(said: Mapping[str, Any]) -> Iterator[str]:
-    """What a person should know beside the table, a line each."""
-    is_paid = said["mode"] != "mock"
-    for file in said["files"]:
+def quote_notes(quote: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the notes to print under a quote table."""
+    is_paid = quote["mode"] != "mock"
+    for file in quote["files"]:
         if file["reason"] and (is_paid or "error" in file):
-            yield f"{plain(file['filename'])}: {file['reason']}"
-    if any(file["pages_guessed"] for file in said["files"]):
+            yield f"{printable(file['filename'])}: {file['reason']}"
+    if any(file["pages_guessed"] for file in quote["files"]):
         yield "~ is an estimate and <= the page limit. The limit's price is reserved, but only parsed pages are billed."
-    if any("sheets" in file for file in said["files"]):
+    if any("sheets" in file for file in quote["files"]):
         yield "Spreadsheets are priced by sheets and cells at an assumed rate. A page limit may not cap their bill."
     if not is_paid:
         yield "In mock mode, documents are parsed locally at no cost. The prices shown are for LlamaParse."
         return
-    if not said["fits"] and said["pages"]:
-        yield from _what_becomes(said)
-    if said["waiting"]:
-        waiting = said["waiting"]
+    if not quote["fits"] and quote["pages"]:
+        yield from _over_budget_notes(quote)
+    if quote["waiting"]:
+        waiting = quote["waiting"]
         yield (
             "1 document is already waiting and goes first."
             if waiting == 1
@@ -79,15 +79,15 @@ def quote_notes(said: Mapping[str, Any]) -> Iterator[str]:
         )
 
 
-def _what_becomes(said: Mapping[str, Any]) -> Iterator[str]:
-    """What is done with documents that do not fit."""
-    match said["on_budget_exhausted"]:
+def _over_budget_notes(quote: Mapping[str, Any]) -> Iterator[str]:
+    """Explain what happens to documents that exceed the budget."""
+    match quote["on_budget_exhausted"]:
         case "reject":
             yield "Documents that exceed the budget are rejected (PARSEGATE_ON_BUDGET_EXHAUSTED=reject)."
         case "mock":
             yield "Documents that exceed the budget are parsed locally (PARSEGATE_ON_BUDGET_EXHAUSTED=mock)."
         case _:
-            starts = {file["starts_at"] for file in said["files"] if not file["fits"]}
+            starts = {file["starts_at"] for file in quote["files"] if not file["fits"]}
             if starts != {"never"}:
                 yield "Documents that exceed the remaining budget wait until they fit."
             if "never" in starts:
@@ -95,46 +95,51 @@ def _what_becomes(said: Mapping[str, Any]) -> Iterator[str]:
 
 
 def budget_tables(budgets: Sequence[Mapping[str, Any]]) -> Iterator[Table]:
-    """Budgets as the HTTP interface gives them, a row each; ever narrower, and no amount is ever cut."""
+    """Yield progressively narrower budget tables. Amounts are never truncated."""
     for dropped in (set(), {"forecast"}, {"forecast", "resets"}):
-        headings = [heading for heading in _BUDGET if heading not in dropped]
+        headings = [heading for heading in _BUDGET_COLUMNS if heading not in dropped]
         table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
         for heading in headings:
             is_name = heading == "budget"
-            right = heading in {"limit", "spent", "reserved", "remaining"}
-            table.add_column(heading, justify="right" if right else "left", overflow="fold", no_wrap=not is_name)
+            right_aligned = heading in {"limit", "spent", "reserved", "remaining"}
+            table.add_column(
+                heading, justify="right" if right_aligned else "left", overflow="fold", no_wrap=not is_name
+            )
         for budget in budgets:
-            table.add_row(*(_BUDGET[heading](budget) for heading in headings))
+            table.add_row(*(_BUDGET_COLUMNS[heading](budget) for heading in headings))
         yield table
 
 
-def budget_notes(said: Mapping[str, Any]) -> Iterator[str]:
-    """What a person should know beside the table, a line each."""
-    if said["daily_limit_usd"] is None:
-        yield str(said["note"])
-    for budget in said["budgets"]:
+def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the notes to print under a budget table."""
+    if response["daily_limit_usd"] is None:
+        yield str(response["note"])
+    for budget in response["budgets"]:
         if budget["note"]:
-            yield f"{plain(budget['budget'])}: {budget['note']}"
+            yield f"{printable(budget['budget'])}: {budget['note']}"
         if budget["extra_until"]:
-            extra, until = _converted(budget, budget["extra_usd"]), _time(budget["extra_until"])
-            yield f"{plain(budget['budget'])}: Increased by {extra} until {until}."
-        reached = budget["forecast"]["reaches_limit_at"]
-        if reached and not budget["note"]:
-            yield f"{plain(budget['budget'])}: At the current rate, the budget runs out around {_time(reached)}."
+            extra, until = _format_in_budget_unit(budget, budget["extra_usd"]), _format_time(budget["extra_until"])
+            yield f"{printable(budget['budget'])}: Increased by {extra} until {until}."
+        exhausted_at = budget["forecast"]["reaches_limit_at"]
+        if exhausted_at and not budget["note"]:
+            name, when = printable(budget["budget"]), _format_time(exhausted_at)
+            yield f"{name}: At the current rate, the budget runs out around {when}."
 
 
-def usage_table(said: Mapping[str, Any]) -> Table:
-    """A usage report as the HTTP interface gives it: a row for each key, and the total."""
-    table = _table({said["by"]: "left", "documents": "right", "pages": "right", "credits": "right", "dollars": "right"})
-    for row in said["rows"]:
-        table.add_row(_cell(row["key"]), *_sums(row))
+def usage_table(report: Mapping[str, Any]) -> Table:
+    """Build a table with a row for each group of a usage report, and the total."""
+    table = _table(
+        {report["by"]: "left", "documents": "right", "pages": "right", "credits": "right", "dollars": "right"}
+    )
+    for row in report["rows"]:
+        table.add_row(_cell(row["key"]), *_usage_cells(row))
     table.add_section()
-    table.add_row("total", *_sums(said))
+    table.add_row("total", *_usage_cells(report))
     return table
 
 
-def _sums(row: Mapping[str, Any]) -> tuple[str, ...]:
-    return f"{row['documents']:,}", f"{row['pages']:,}", _number(row["credits"]), dollars(row["usd"])
+def _usage_cells(row: Mapping[str, Any]) -> tuple[str, ...]:
+    return f"{row['documents']:,}", f"{row['pages']:,}", _format_number(row["credits"]), format_dollars(row["usd"])
 
 
 def _table(columns: Mapping[str, Any]) -> Table:
@@ -145,61 +150,65 @@ def _table(columns: Mapping[str, Any]) -> Table:
 
 
 def _cell(text: object) -> str:
-    """The same in a table, where brackets would be markup."""
-    return escape(plain(text))
+    """Make untrusted text safe for a table cell, where Rich reads brackets as markup."""
+    return escape(printable(text))
 
 
-def _number(amount: float) -> str:
+def _format_number(amount: float) -> str:
     return f"{amount:,.3f}".rstrip("0").rstrip(".")
 
 
-def _limit(budget: Mapping[str, Any]) -> str:
+def _format_limit(budget: Mapping[str, Any]) -> str:
     if budget["limit_usd"] == "unlimited":
         return "unlimited"
-    extra = f" + {_converted(budget, budget['extra_usd'])}" if budget["extra_usd"] else ""
-    return _amount(budget, "limit") + extra
+    extra = f" + {_format_in_budget_unit(budget, budget['extra_usd'])}" if budget["extra_usd"] else ""
+    return _format_amount(budget, "limit") + extra
 
 
-def _amount(budget: Mapping[str, Any], name: str) -> str:
-    """One of a budget's amounts, in the unit of its limit."""
-    return _credits(budget[f"{name}_credits"]) if budget.get("unit") == "credits" else dollars(budget[f"{name}_usd"])
+def _format_amount(budget: Mapping[str, Any], name: str) -> str:
+    """Format one of a budget's amounts in the unit of its limit."""
+    return (
+        _format_credits(budget[f"{name}_credits"])
+        if budget.get("unit") == "credits"
+        else format_dollars(budget[f"{name}_usd"])
+    )
 
 
-def _converted(budget: Mapping[str, Any], usd: float) -> str:
-    """An amount that the API gives in dollars only, in the unit of a budget's limit."""
+def _format_in_budget_unit(budget: Mapping[str, Any], usd: float) -> str:
+    """Format an amount that the API gives only in dollars in the unit of the budget's limit."""
     if budget.get("unit") == "credits" and budget["limit_usd"]:
-        return _credits(round(usd * budget["limit_credits"] / budget["limit_usd"], 1))
-    return dollars(usd)
+        return _format_credits(round(usd * budget["limit_credits"] / budget["limit_usd"], 1))
+    return format_dollars(usd)
 
 
-def _credits(amount: float) -> str:
-    return "1 credit" if amount == 1 else f"{_number(amount)} credits"
+def _format_credits(amount: float) -> str:
+    return "1 credit" if amount == 1 else f"{_format_number(amount)} credits"
 
 
-def _starts(quote: Mapping[str, Any], said: Mapping[str, Any]) -> str:
-    """When a part of a quote, or all of it, could start. What is parsed here needs no budget."""
-    if said["fits"] or quote["mode"] == "mock":
+def _format_start(quote: Mapping[str, Any], entry: Mapping[str, Any]) -> str:
+    """Format when one file, or the whole quote, could start. Local parsing needs no budget."""
+    if entry["fits"] or quote["mode"] == "mock":
         return "now"
-    return "never" if said["starts_at"] == "never" else _time(said["starts_at"])
+    return "never" if entry["starts_at"] == "never" else _format_time(entry["starts_at"])
 
 
-def _forecast(budget: Mapping[str, Any]) -> str:
+def _format_forecast(budget: Mapping[str, Any]) -> str:
     expected, low, high = (
-        _converted(budget, budget["forecast"][f"{name}_usd"]) for name in ("expected", "low", "high")
+        _format_in_budget_unit(budget, budget["forecast"][f"{name}_usd"]) for name in ("expected", "low", "high")
     )
     return f"{expected} ({low} to {high})"
 
 
-def _time(text: str) -> str:
+def _format_time(text: str) -> str:
     return f"{text[:10]} {text[11:16]} UTC"
 
 
-_BUDGET: Final[Mapping[str, Callable[[Mapping[str, Any]], str]]] = {
+_BUDGET_COLUMNS: Final[Mapping[str, Callable[[Mapping[str, Any]], str]]] = {
     "budget": lambda budget: _cell(budget["budget"]),
-    "limit": _limit,
-    "spent": lambda budget: _amount(budget, "spent"),
-    "reserved": lambda budget: _amount(budget, "reserved"),
-    "remaining": lambda budget: "-" if budget["free_usd"] is None else _amount(budget, "free"),
-    "resets": lambda budget: _time(budget["window"]["ends_at"]),
-    "forecast": _forecast,
+    "limit": _format_limit,
+    "spent": lambda budget: _format_amount(budget, "spent"),
+    "reserved": lambda budget: _format_amount(budget, "reserved"),
+    "remaining": lambda budget: "-" if budget["free_usd"] is None else _format_amount(budget, "free"),
+    "resets": lambda budget: _format_time(budget["window"]["ends_at"]),
+    "forecast": _format_forecast,
 }

@@ -1,4 +1,4 @@
-"""Tables for people, at the width that there is: columns go before anything is cut."""
+"""Terminal tables. A table that is too wide drops columns instead of truncating values."""
 
 from __future__ import annotations
 
@@ -13,56 +13,56 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
-from parsegate.cli.formatting import dollars
+from parsegate.cli.formatting import format_dollars
 
 Job = Mapping[str, Any]
 
 STATE_STYLES: Final = {"completed": "green", "failed": "red", "rejected": "red", "cancelled": "yellow"}
-WIDTH: Final = 160
-"""Where the output is no terminal, and `COLUMNS` does not say."""
+DEFAULT_WIDTH: Final = 160
+"""Used when the output is not a terminal and `COLUMNS` is not set."""
 
 
 def print_jobs(jobs: Sequence[Job]) -> None:
-    """Jobs as the HTTP interface gives them, a row each, on standard output."""
+    """Print jobs from the API as a table."""
     console = _console()
     console.print(job_table(jobs, console))
 
 
 def job_table(jobs: Sequence[Job], console: Console) -> Table:
-    """The widest table of jobs that the console has room for; the last resort folds the names."""
-    left = list(_COLUMNS)
-    table = _job_table(jobs, left)
+    """Build the widest job table that fits the console, wrapping file names as a last resort."""
+    headings = list(_COLUMNS)
+    table = _job_table(jobs, headings)
     for dropped in ("seconds", "tier", "dollars", "provenance", "credits"):
         if Measurement.get(console, console.options.update_width(10_000), table).maximum <= console.width:
             break
-        left.remove(dropped)
-        table = _job_table(jobs, left)
+        headings.remove(dropped)
+        table = _job_table(jobs, headings)
     return table
 
 
 def job_notes(jobs: Sequence[Job]) -> Iterator[str]:
-    """Why jobs did not complete and what their results lack, a line each."""
+    """Yield a line for each result warning and for the reason why each job did not complete."""
     yield from job_warnings(jobs)
     for job in jobs:
         if job["state"] != "completed" and (job.get("message") or job.get("reason")):
             reason = f" ({job['reason']})" if job.get("reason") and job.get("message") else ""
-            yield plain(f"{job['filename']}: {job.get('message') or job['reason']}{reason}")
+            yield printable(f"{job['filename']}: {job.get('message') or job['reason']}{reason}")
 
 
 def job_warnings(jobs: Sequence[Job]) -> Iterator[str]:
-    """What the results of jobs lack, a line each."""
+    """Yield a line for each result warning."""
     for job in jobs:
         for warning in job.get("warnings", ()):
-            yield plain(f"warning: {job['filename']}: {warning}")
+            yield printable(f"warning: {job['filename']}: {warning}")
 
 
 def print_table(table: Table) -> None:
-    """On standard output; as wide as it needs where that is not a terminal."""
+    """Print a table on standard output."""
     _console().print(table)
 
 
 def print_widest(tables: Iterable[Table]) -> None:
-    """The first table for which there is room, or else the last, on standard output."""
+    """Print the first table that fits the console, or the last if none does."""
     console, table = _console(), Table()
     for table in tables:
         if Measurement.get(console, console.options.update_width(10_000), table).maximum <= console.width:
@@ -71,72 +71,74 @@ def print_widest(tables: Iterable[Table]) -> None:
 
 
 def text_table(*headings: str) -> Table:
-    """An empty table of texts."""
+    """Create an empty table with these columns."""
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, padding=(0, 1, 0, 0))
     for heading in headings:
         table.add_column(heading, overflow="fold")
     return table
 
 
-def print_rows(rows: Sequence[Mapping[str, object]], *, folds: Collection[str] = (), drops: Sequence[str] = ()) -> None:
-    """A table of texts, on standard output; a row says its cells by heading, and all have the same.
+def print_rows(
+    rows: Sequence[Mapping[str, object]], *, wrap: Collection[str] = (), optional: Sequence[str] = ()
+) -> None:
+    """Print rows as a table. Every row maps the same headings to its cells.
 
     Args:
-        folds: headings whose cells may take several lines; all others are told whole.
-        drops: headings that go, in this order, while the table is wider than the console.
+        wrap: the columns that may wrap onto several lines.
+        optional: the columns to drop, in this order, while the table is wider than the console.
     """
-    console, left = _console(), list(rows[0])
-    table = _rows_table(rows, left, folds)
-    for dropped in drops:
+    console, headings = _console(), list(rows[0])
+    table = _rows_table(rows, headings, wrap)
+    for dropped in optional:
         if Measurement.get(console, console.options.update_width(10_000), table).maximum <= console.width:
             break
-        left.remove(dropped)
-        table = _rows_table(rows, left, folds)
+        headings.remove(dropped)
+        table = _rows_table(rows, headings, wrap)
     console.print(table)
 
 
-def _rows_table(rows: Sequence[Mapping[str, object]], headings: Sequence[str], folds: Collection[str]) -> Table:
+def _rows_table(rows: Sequence[Mapping[str, object]], headings: Sequence[str], wrap: Collection[str]) -> Table:
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, padding=(0, 1, 0, 0))
     for heading in headings:
-        table.add_column(heading, overflow="fold", no_wrap=heading not in folds)
+        table.add_column(heading, overflow="fold", no_wrap=heading not in wrap)
     for row in rows:
         table.add_row(*text_cells(*(row[heading] for heading in headings)))
     return table
 
 
 def text_cells(*texts: object) -> tuple[Text, ...]:
-    """Texts from outside as cells."""
-    return tuple(Text(plain(text)) for text in texts)
+    """Convert untrusted values to table cells."""
+    return tuple(Text(printable(text)) for text in texts)
 
 
-def plain(text: object) -> str:
-    """A text from outside, without what a terminal would obey."""
+def printable(text: object) -> str:
+    """Replace control characters in untrusted text, so that a terminal cannot interpret them."""
     return "".join(character if character.isprintable() else "\ufffd" for character in str(text))
 
 
 def _console() -> Console:
     console = Console()
     if not console.is_terminal and not os.environ.get("COLUMNS", "").isdigit():
-        console = Console(width=WIDTH)
+        console = Console(width=DEFAULT_WIDTH)
     return console
 
 
 def _job_table(jobs: Sequence[Job], headings: Sequence[str]) -> Table:
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, padding=(0, 1, 0, 0))
     for heading in headings:
-        right = heading in {"pages", "credits", "dollars", "seconds"}
-        name = heading == "document"
-        table.add_column(heading, justify="right" if right else "left", overflow="fold", no_wrap=not name)
+        right_aligned = heading in {"pages", "credits", "dollars", "seconds"}
+        is_name = heading == "document"
+        table.add_column(heading, justify="right" if right_aligned else "left", overflow="fold", no_wrap=not is_name)
     for job in jobs:
         table.add_row(*(_COLUMNS[heading](job) for heading in headings))
     return table
 
 
-def _state(job: Job) -> Text:
+def _state_cell(job: Job) -> Text:
     return Text(str(job["state"]), STATE_STYLES.get(job["state"], "cyan"))
 
 
-def _pages(job: Job) -> Text:
+def _pages_cell(job: Job) -> Text:
     if job.get("parsed_pages") is not None:
         return Text(str(job["parsed_pages"]))
     if job["pages"] is None:
@@ -144,25 +146,25 @@ def _pages(job: Job) -> Text:
     return Text(f"<= {job['pages']}" if job.get("pages_guessed") else str(job["pages"]))
 
 
-def _seconds(job: Job) -> Text:
+def _seconds_cell(job: Job) -> Text:
     if not job["finished_at"]:
         return Text("-")
-    taken = datetime.fromisoformat(job["finished_at"]) - datetime.fromisoformat(job["created_at"])
-    return Text(f"{taken.total_seconds():.1f}")
+    elapsed = datetime.fromisoformat(job["finished_at"]) - datetime.fromisoformat(job["created_at"])
+    return Text(f"{elapsed.total_seconds():.1f}")
 
 
 _COLUMNS: Final[Mapping[str, Callable[[Job], Text]]] = {
-    "document": lambda job: Text(plain(job["filename"])),
-    "pages": _pages,
-    "tier": lambda job: Text(plain(job["tier"])),
+    "document": lambda job: Text(printable(job["filename"])),
+    "pages": _pages_cell,
+    "tier": lambda job: Text(printable(job["tier"])),
     "credits": lambda job: Text(f"{job['credits']:g}"),
-    "dollars": lambda job: Text(dollars(job["usd"])),
-    "state": _state,
+    "dollars": lambda job: Text(format_dollars(job["usd"])),
+    "state": _state_cell,
     "provenance": lambda job: Text(str(job["provenance"] or "-")),
-    "seconds": _seconds,
+    "seconds": _seconds_cell,
 }
 
 
-def time_words(text: str) -> str:
-    """RFC 3339 as people read it, to a second."""
+def format_time(text: str) -> str:
+    """Format an RFC 3339 timestamp for display, to the second."""
     return f"{text[:10]} {text[11:19]}"

@@ -1,4 +1,4 @@
-"""Following jobs to their end, while what they wait for is seen."""
+"""Watch jobs until they finish, and show what they are waiting for."""
 
 from __future__ import annotations
 
@@ -15,82 +15,86 @@ from rich.text import Text
 
 from domain.errors import ParsegateError
 from domain.job.states import FINAL, JobState
-from parsegate.cli.http_client import Api
-from parsegate.cli.tables import plain
+from parsegate.cli.http_client import ApiClient
+from parsegate.cli.tables import printable
 
 Job = Mapping[str, Any]
-Show = Callable[[Sequence[Job]], None]
+ProgressCallback = Callable[[Sequence[Job]], None]
 
-MOST_LINES: Final = 5
-"""How many messages are shown under the bar at once."""
+MAX_MESSAGE_LINES: Final = 5
+"""The maximum number of job messages shown under the progress bar."""
 
 
-def follow(api: Api, ordered: Sequence[dict[str, Any]], names: Sequence[str], *, bar: bool) -> list[dict[str, Any]]:
-    """The jobs once all have ended. What is interrupted says how to go on looking.
+def watch_jobs(
+    api: ApiClient, submitted: Sequence[dict[str, Any]], names: Sequence[str], *, bar: bool
+) -> list[dict[str, Any]]:
+    """Wait for the jobs to finish and return them. If interrupted, print how to check on the unfinished ones.
 
     Args:
-        bar: show a progress bar, on a terminal; otherwise each new message is a line on standard error.
+        bar: show a progress bar on a terminal. Otherwise, print each new message on standard error.
     """
     console = Console(stderr=True)
-    watching = progress_bar(console, names, transient=True) if bar and console.is_terminal else _lines(names)
-    now = list(ordered)
+    display = progress_bar(console, names, transient=True) if bar and console.is_terminal else _line_printer(names)
+    jobs = list(submitted)
     try:
-        with watching as show:
-            for now in api.follow([job["job_id"] for job in ordered]):
-                show(now)
+        with display as show:
+            for jobs in api.follow([job["job_id"] for job in submitted]):
+                show(jobs)
     except (KeyboardInterrupt, ParsegateError):
-        for name, job in zip(names, now, strict=True):
-            if not has_ended(job):
-                click.echo(f"Not finished. Check with: parsegate jobs show {job['job_id']}  ({plain(name)})", err=True)
+        for name, job in zip(names, jobs, strict=True):
+            if not is_finished(job):
+                click.echo(
+                    f"Not finished. Check with: parsegate jobs show {job['job_id']}  ({printable(name)})", err=True
+                )
         raise
-    return now
+    return jobs
 
 
-def has_ended(job: Job) -> bool:
-    """True if nothing more happens to a job by itself."""
+def is_finished(job: Job) -> bool:
+    """Return True if the job is in a final state."""
     return JobState(job["state"]) in FINAL
 
 
 def count_states(jobs: Sequence[Job]) -> str:
-    """How many jobs are in each state, such as ``2 completed, 1 parsing``."""
+    """Summarize the jobs by state, such as ``2 completed, 1 parsing``."""
     counts = Counter(str(job["state"]) for job in jobs)
     return ", ".join(f"{count} {state}" for state, count in counts.items())
 
 
 @contextlib.contextmanager
-def progress_bar(console: Console, names: Sequence[str], *, transient: bool) -> Iterator[Show]:
-    """A bar, and under it how many jobs are in each state and what the unfinished ones say."""
+def progress_bar(console: Console, names: Sequence[str], *, transient: bool) -> Iterator[ProgressCallback]:
+    """Show a progress bar with the counts by state and the messages of unfinished jobs."""
     progress = Progress(BarColumn(), MofNCompleteColumn(), TimeElapsedColumn(), console=console)
     task = progress.add_task("", total=len(names))
     with Live(Group(progress, Text("submitted")), console=console, transient=transient) as live:
 
         def show(jobs: Sequence[Job]) -> None:
-            progress.update(task, completed=sum(map(has_ended, jobs)))
-            said = list(_messages(names, jobs).values())
-            more = [f"and {len(said) - MOST_LINES} more"] if len(said) > MOST_LINES else []
-            lines = [count_states(jobs), *said[:MOST_LINES], *more]
+            progress.update(task, completed=sum(map(is_finished, jobs)))
+            messages = list(_messages(names, jobs).values())
+            more = [f"and {len(messages) - MAX_MESSAGE_LINES} more"] if len(messages) > MAX_MESSAGE_LINES else []
+            lines = [count_states(jobs), *messages[:MAX_MESSAGE_LINES], *more]
             live.update(Group(progress, *map(Text, lines)))
 
         yield show
 
 
 @contextlib.contextmanager
-def _lines(names: Sequence[str]) -> Iterator[Show]:
-    said: dict[str, str] = {}
+def _line_printer(names: Sequence[str]) -> Iterator[ProgressCallback]:
+    printed: dict[str, str] = {}
 
     def show(jobs: Sequence[Job]) -> None:
         for job_id, line in _messages(names, jobs).items():
-            if said.get(job_id) != line:
-                said[job_id] = line
+            if printed.get(job_id) != line:
+                printed[job_id] = line
                 click.echo(line, err=True)
 
     yield show
 
 
 def _messages(names: Sequence[str], jobs: Sequence[Job]) -> dict[str, str]:
-    """What unfinished jobs say of themselves, by their ids."""
+    """Return the status lines of unfinished jobs, by job id."""
     return {
-        str(job["job_id"]): plain(f"{name}: {job['state']}, job {job['job_id']}: {job['message']}")
+        str(job["job_id"]): printable(f"{name}: {job['state']}, job {job['job_id']}: {job['message']}")
         for name, job in zip(names, jobs, strict=True)
-        if not has_ended(job) and job.get("message")
+        if not is_finished(job) and job.get("message")
     }

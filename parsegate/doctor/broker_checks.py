@@ -1,4 +1,4 @@
-"""What `parsegate doctor` looks at in RabbitMQ: version, queues, rights, dead letters, and policies where it may."""
+"""The RabbitMQ checks of `parsegate doctor`: version, queues, permissions, dead letters, workers and policies."""
 
 from __future__ import annotations
 
@@ -24,49 +24,50 @@ from domain.config.sources import redact_url
 from domain.errors import BadSetting, StoreUnavailable
 from domain.wire.messages import QUEUES, declarations
 
-WAIT_S: Final = 5.0
-LEAST_VERSION: Final = (3, 10)
-"""The first whose quorum queues move dead letters at least once, refuse when full, and take policies."""
-_ALL: Final = (*QUEUES, *(f"{name}.XQ" for name in QUEUES))
+TIMEOUT_S: Final = 5.0
+MIN_VERSION: Final = (3, 10)
+"""The first version whose quorum queues dead-letter at least once, reject when full and accept policies."""
+_ALL_QUEUES: Final = (*QUEUES, *(f"{name}.XQ" for name in QUEUES))
 
 
-def look_at_broker(url: str) -> str:
-    """What was seen of RabbitMQ, in a sentence. It is asked to declare what it has, which makes nothing new
-    but a binding that was lost.
+def check_broker(url: str) -> str:
+    """Check RabbitMQ and return a summary.
+
+    This redeclares the existing queues and exchanges, which changes nothing except to restore a lost binding.
 
     Raises:
-        BadSetting: the URL is malformed, the server is too old, or the user lacks a right.
-        StoreUnavailable: it can't be used now.
+        BadSetting: the URL is malformed, the server is too old, or the user lacks a permission.
+        StoreUnavailable: RabbitMQ is unavailable.
     """
-    with _connected(url) as connection:
-        version = _version(connection)
-        if missing := _missing(connection):
+    with _connect(url) as connection:
+        version = _check_version(connection)
+        if missing := _find_missing(connection):
             names = ", ".join(missing)
             return f"{version} at {display_address(url)} accepts the login; a gateway or worker will create {names}"
-        dead = sum(_count(connection, f"{name}.XQ") for name in QUEUES)
-        _try_rights(connection)
-    said = f"; {dead} dead letters ('parsegate dead-letters list')" if dead else ""
-    return f"{version} at {display_address(url)} accepts the login and has all required queues and permissions{said}"
+        dead_count = sum(_message_count(connection, f"{name}.XQ") for name in QUEUES)
+        _check_permissions(connection)
+    suffix = f"; {dead_count} dead letters ('parsegate dead-letters list')" if dead_count else ""
+    return f"{version} at {display_address(url)} accepts the login and has all required queues and permissions{suffix}"
 
 
-def look_at_workers(url: str) -> str:
-    """Whether somebody takes messages from each queue.
+def check_workers(url: str) -> str:
+    """Check that each queue has a consumer, and return a summary.
 
     Raises:
-        StoreUnavailable: messages wait, and nobody takes them; or RabbitMQ can't be used now.
+        StoreUnavailable: a queue has messages but no consumer, or RabbitMQ is unavailable.
     """
-    with _connected(url) as connection:
-        if _missing(connection):
+    with _connect(url) as connection:
+        if _find_missing(connection):
             return "no worker has run yet; start 'parsegate worker'"
-        seen = {queue: connection.channel().queue_declare(queue, passive=True).method for queue in QUEUES}
-    idle = [queue for queue, found in seen.items() if not found.consumer_count]
-    if waiting := [f"{queue} ({seen[queue].message_count})" for queue in idle if seen[queue].message_count]:
+        stats = {queue: connection.channel().queue_declare(queue, passive=True).method for queue in QUEUES}
+    idle = [queue for queue, status in stats.items() if not status.consumer_count]
+    if waiting := [f"{queue} ({stats[queue].message_count})" for queue in idle if stats[queue].message_count]:
         raise StoreUnavailable(f"No worker is consuming the messages in {', '.join(waiting)}.")
     return f"these empty queues have no worker: {', '.join(idle)}" if idle else "every queue has a worker"
 
 
 @contextmanager
-def _connected(url: str) -> Iterator[pika.BlockingConnection]:
+def _connect(url: str) -> Iterator[pika.BlockingConnection]:
     try:
         parameters = pika.URLParameters(
             build_amqp_url(url, name="parsegate doctor", blocked_timeout_s=BLOCKED_TIMEOUT_S)
@@ -80,51 +81,53 @@ def _connected(url: str) -> Iterator[pika.BlockingConnection]:
         raise classify_broker_error(error) from error
 
 
-def look_at_policies(management: str, amqp_url: str) -> str:
-    """Whether each queue has a policy, which limits its length. Only the management pages tell.
+def check_policies(management_url: str, amqp_url: str) -> str:
+    """Check that each queue has a policy to limit its length. Only the management API shows policies.
 
     Args:
-        management: their address, with user and password if they are not those of `amqp_url`.
+        management_url: includes a user and password if they differ from those in `amqp_url`.
 
     Raises:
-        BadSetting: a queue has none, or the user may not see them.
-        StoreUnavailable: the pages do not answer.
+        BadSetting: a queue has no policy, or the user may not see policies.
+        StoreUnavailable: the management API is unreachable.
     """
-    if re.fullmatch(r"https?://([^/?#@]*@)?[\w.:\[\]-]+/?", management) is None:
-        # Not repeated: it may hold a password where none is looked for.
+    if re.fullmatch(r"https?://([^/?#@]*@)?[\w.:\[\]-]+/?", management_url) is None:
+        # Do not echo the URL: a malformed one may contain a password that redaction would miss.
         raise BadSetting("Invalid --management URL. Use http://HOST:PORT or http://USER:PASSWORD@HOST:PORT.")
-    asked, broker, shown = urlsplit(management), urlsplit(amqp_url), redact_url(management)
-    user = asked if asked.username else broker
-    address = f"{asked.scheme}://{asked.netloc.rpartition('@')[2]}/api/queues/{broker.path[1:]}"
+    management, broker, display_url = urlsplit(management_url), urlsplit(amqp_url), redact_url(management_url)
+    user = management if management.username else broker
+    address = f"{management.scheme}://{management.netloc.rpartition('@')[2]}/api/queues/{broker.path[1:]}"
     try:
         login = unquote(user.username or ""), unquote(user.password or "")
-        # No proxy from the environment is told the password.
-        answer = httpx.get(address, auth=login, timeout=WAIT_S, trust_env=False)
+        # Ignore proxies from the environment, which would see the password.
+        response = httpx.get(address, auth=login, timeout=TIMEOUT_S, trust_env=False)
     except (httpx.HTTPError, httpx.InvalidURL) as error:
-        raise StoreUnavailable(f"Cannot reach {shown} ({type(error).__name__}).") from None
-    if answer.status_code != 200:
-        raise BadSetting(f"{shown} returned HTTP {answer.status_code}. Put a user with the monitoring tag in the URL.")
+        raise StoreUnavailable(f"Cannot reach {display_url} ({type(error).__name__}).") from None
+    if response.status_code != 200:
+        raise BadSetting(
+            f"{display_url} returned HTTP {response.status_code}. Put a user with the monitoring tag in the URL."
+        )
     try:
-        found = {queue["name"]: queue.get("policy") for queue in answer.json()}
+        policies = {queue["name"]: queue.get("policy") for queue in response.json()}
     except (ValueError, TypeError, KeyError, AttributeError):
-        raise BadSetting(f"{shown} is not RabbitMQ's management API. Check --management.") from None
-    if without := [name for name in _ALL if not found.get(name)]:
-        words = "These queues have no policy and can fill the disk"
-        raise BadSetting(f"{words}: {', '.join(without)}. Import definitions.json; see docs/rabbitmq.md.")
-    return f"every queue has a policy: {', '.join(sorted({str(found[name]) for name in _ALL}))}"
+        raise BadSetting(f"{display_url} is not RabbitMQ's management API. Check --management.") from None
+    if without_policy := [name for name in _ALL_QUEUES if not policies.get(name)]:
+        message = "These queues have no policy and can fill the disk"
+        raise BadSetting(f"{message}: {', '.join(without_policy)}. Import definitions.json; see docs/rabbitmq.md.")
+    return f"every queue has a policy: {', '.join(sorted({str(policies[name]) for name in _ALL_QUEUES}))}"
 
 
-def _version(connection: Any) -> str:
-    said = str(connection._impl.server_properties.get("version", "0"))
-    numbers = tuple(int(part) for part in said.split(".")[:2] if part.isdigit())
-    if numbers < LEAST_VERSION:
-        minimum = ".".join(map(str, LEAST_VERSION))
-        raise BadSetting(f"RabbitMQ {said} is too old. Upgrade to {minimum} or newer.")
-    return f"RabbitMQ {said}"
+def _check_version(connection: Any) -> str:
+    version = str(connection._impl.server_properties.get("version", "0"))
+    numbers = tuple(int(part) for part in version.split(".")[:2] if part.isdigit())
+    if numbers < MIN_VERSION:
+        minimum = ".".join(map(str, MIN_VERSION))
+        raise BadSetting(f"RabbitMQ {version} is too old. Upgrade to {minimum} or newer.")
+    return f"RabbitMQ {version}"
 
 
-def _try_rights(connection: Any) -> None:
-    """Declare what there is, and publish to nobody."""
+def _check_permissions(connection: Any) -> None:
+    """Redeclare the topology and publish an unroutable message."""
     channel = connection.channel()
     channel.confirm_delivery()
     try:
@@ -133,24 +136,24 @@ def _try_rights(connection: Any) -> None:
         channel.basic_publish("", f"parsegate-doctor-{uuid4().hex}", b"", mandatory=True)
     except UnroutableError:
         return
-    except ChannelClosedByBroker as refused:
-        words = "Grant the user the permissions in" if refused.reply_code == 403 else "See"
+    except ChannelClosedByBroker as error:
+        message = "Grant the user the permissions in" if error.reply_code == 403 else "See"
         raise BadSetting(
-            f"RabbitMQ refused a required operation ({refused.reply_text}). {words} docs/rabbitmq.md."
+            f"RabbitMQ refused a required operation ({error.reply_text}). {message} docs/rabbitmq.md."
         ) from None
 
 
-def _missing(connection: Any) -> list[str]:
-    """The queues and exchanges that are not there."""
-    found = []
+def _find_missing(connection: Any) -> list[str]:
+    """Return the queues and exchanges that do not exist."""
+    missing = []
     for method, arguments in declarations():
         if method != "queue_bind":
             try:
                 getattr(connection.channel(), method)(**arguments, passive=True)
             except ChannelClosedByBroker:
-                found.append(arguments.get("queue") or arguments["exchange"])
-    return found
+                missing.append(arguments.get("queue") or arguments["exchange"])
+    return missing
 
 
-def _count(connection: Any, queue: str) -> int:
+def _message_count(connection: Any, queue: str) -> int:
     return int(connection.channel().queue_declare(queue, passive=True).method.message_count)

@@ -13,12 +13,12 @@ from domain.money.pricing import Terms
 from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.provider import DownloadFailed
 from llamaparse.schemas import Job, JobStatus
-from parsegate.doctor.live_session import Differs, Observation, Sample, Session
-from parsegate.doctor.sample_xlsx import XLSX_TYPE, small_xlsx
+from parsegate.doctor.live_session import Observation, Sample, Session, UnexpectedBehaviour
+from parsegate.doctor.sample_xlsx import XLSX_TYPE, build_xlsx
 
 SHEETS: Final = 2
 CELLS_PER_SHEET: Final = 3
-REPORT: Final = "report it with this output"
+REPORT_ADVICE: Final = "report it with this output"
 _INVALID: Final = (HTTPStatus.BAD_REQUEST, HTTPStatus.UNSUPPORTED_MEDIA_TYPE, HTTPStatus.UNPROCESSABLE_ENTITY)
 
 
@@ -32,23 +32,25 @@ def spreadsheet_allowance(terms: Terms) -> int:
     return max(spreadsheet_estimate(terms), SHEETS * (1 + CELLS_PER_SHEET) * terms.page_price)
 
 
-def metadata(session: Session, sent: Mapping[str, str], created: Job, listed: Job | None) -> Observation:
+def probe_metadata(session: Session, sent: Mapping[str, str], created: Job, listed: Job | None) -> Observation:
     """Whether Parsegate's five metadata entries are accepted, and which responses return them."""
     if session.metadata_refusal is not None:
-        words = f"one entry is accepted, but not the five that Parsegate sends: {session.metadata_refusal}"
-        raise Differs(words, f"do not go live: every job would be refused; {REPORT}", "refused")
+        message = f"one entry is accepted, but not the five that Parsegate sends: {session.metadata_refusal}"
+        raise UnexpectedBehaviour(message, f"do not go live: every job would be refused; {REPORT_ADVICE}", "refused")
     jobs = {"create": created, "get": session.get(created.id).job} | ({"list": listed} if listed else {})
     returned = {name: job.user_metadata for name, job in jobs.items() if job.user_metadata}
     if altered := [name for name, entries in returned.items() if not sent.items() <= entries.items()]:
-        words = f"entries are missing or changed in the responses to {', '.join(altered)}"
-        raise Differs(words, f"do not go live: jobs could not be matched after a lost response; {REPORT}", "altered")
-    words = f"all five entries are accepted, and returned by {', '.join(returned)}"
+        message = f"entries are missing or changed in the responses to {', '.join(altered)}"
+        raise UnexpectedBehaviour(
+            message, f"do not go live: jobs could not be matched after a lost response; {REPORT_ADVICE}", "altered"
+        )
+    message = f"all five entries are accepted, and returned by {', '.join(returned)}"
     if omitted := [name for name in jobs if name not in returned]:
-        return Observation(f"omitted_by_{'_'.join(omitted)}", f"{words}, but not by {', '.join(omitted)}")
-    return Observation("returned", words)
+        return Observation(f"omitted_by_{'_'.join(omitted)}", f"{message}, but not by {', '.join(omitted)}")
+    return Observation("returned", message)
 
 
-def fast_markdown(session: Session, job_id: str) -> Observation:
+def probe_fast_markdown(session: Session, job_id: str) -> Observation:
     """Whether the latest version of ``fast`` has Markdown."""
     try:
         pages = session.get(job_id, "markdown").markdown_pages
@@ -61,14 +63,14 @@ def fast_markdown(session: Session, job_id: str) -> Observation:
     return Observation("available", "the latest version of fast has Markdown")
 
 
-def link(session: Session, job_id: str) -> Observation:
+def probe_link(session: Session, job_id: str) -> Observation:
     """Whether a presigned link can be downloaded as a worker does it: without the key, through the address guard."""
     files = session.get(job_id, "text_content_metadata").raw.get("result_content_metadata")
     entries = files.items() if isinstance(files, dict) else ()
-    found = [(key, entry) for key, entry in entries if isinstance(entry, dict) and entry.get("presigned_url")]
-    if not found:
+    links = [(key, entry) for key, entry in entries if isinstance(entry, dict) and entry.get("presigned_url")]
+    if not links:
         return Observation("none", "the provider offers no link to the text")
-    key, entry = found[0]
+    key, entry = links[0]
     guard = AddressGuard(session.settings.private_hosts)
     try:
         with (
@@ -78,23 +80,23 @@ def link(session: Session, job_id: str) -> Observation:
             size = sum(map(len, file.chunks))
     except DownloadFailed as error:
         if error.permanent:  # its message names the host, which may be a private one
-            words, mend = "the link was refused", "if its host is private, add it to PARSEGATE_PRIVATE_HOSTS"
+            message, fix = "the link was refused", "if its host is private, add it to PARSEGATE_PRIVATE_HOSTS"
         else:
-            words, mend = f"the download failed: {error}", "check that your firewall lets it through, and try again"
-        raise Differs(f"{words}, so results would lack their files", mend, "failed") from None
+            message, fix = f"the download failed: {error}", "check that your firewall lets it through, and try again"
+        raise UnexpectedBehaviour(f"{message}, so results would lack their files", fix, "failed") from None
     announced = entry.get("size_bytes")
     if announced and announced != size:
-        raise Differs(f"expected {announced} bytes but received {size}", REPORT, "wrong_size")
-    words = f"{size} bytes of {file.content_type or 'no stated type'} downloaded without the key (listed as {key!r})"
-    return Observation("downloaded", words)
+        raise UnexpectedBehaviour(f"expected {announced} bytes but received {size}", REPORT_ADVICE, "wrong_size")
+    message = f"{size} bytes of {file.content_type or 'no stated type'} downloaded without the key (listed as {key!r})"
+    return Observation("downloaded", message)
 
 
-def same_file(session: Session, sample: Sample, first_id: str, settle_s: float) -> Observation:
+def probe_same_file(session: Session, sample: Sample, first_id: str, settle_s: float) -> Observation:
     """What the provider's cache does with the same bytes and options under different metadata."""
     job = session.submit(sample)
     if job.id == first_id:
         return Observation("earlier_job", f"the create call returns the earlier job ({job.status}), not a new one")
-    _completed(session, job.id, "the same PDF")
+    _require_completed(session, job.id, "the same PDF")
     billed = session.cost(job.id, settle_s)
     if billed is None:
         return Observation("new_job_no_usage", f"a new job; its usage is still null after {settle_s:.0f} s")
@@ -106,7 +108,7 @@ def same_file(session: Session, sample: Sample, first_id: str, settle_s: float) 
     return Observation("free_unmarked", "a new job at 0 credits, not marked as a cache hit")
 
 
-def failed_job(session: Session, settle_s: float) -> Observation:
+def probe_failed_job(session: Session, settle_s: float) -> Observation:
     """What a broken PDF costs, and how its failure is reported."""
     try:
         job = session.submit(Sample("live-check-broken.pdf", f"%PDF-1.7\n% {session.check_id}\n".encode()))
@@ -114,32 +116,36 @@ def failed_job(session: Session, settle_s: float) -> Observation:
         if error.status not in _INVALID:
             raise
         return Observation("refused", f"a broken PDF is refused with {error.status}, before a job exists")
-    job = session.ended(job.id)
+    job = session.wait_until_final(job.id)
     billed = session.cost(job.id, settle_s)
     reason = failure_reason(job.error_message)
     detail = repr((job.error_message or "")[:200]) if reason == "UNKNOWN" else reason
-    words = f"a broken PDF ends as {job.status} ({detail})"
+    message = f"a broken PDF ends as {job.status} ({detail})"
     if billed is None:
-        return Observation("usage_null", f"{words}; its usage is still null after {settle_s:.0f} s")
-    return Observation("billed" if billed else "free", f"{words} and costs {format_credits_with_unit(billed)}")
+        return Observation("usage_null", f"{message}; its usage is still null after {settle_s:.0f} s")
+    return Observation("billed" if billed else "free", f"{message} and costs {format_credits_with_unit(billed)}")
 
 
-def spreadsheet(session: Session, settle_s: float) -> Observation:
+def probe_spreadsheet(session: Session, settle_s: float) -> Observation:
     """Whether a small workbook costs no more than Parsegate estimates."""
     cells = [[f"{session.check_id} {sheet} {row}" for row in range(CELLS_PER_SHEET)] for sheet in range(SHEETS)]
-    job = session.submit(Sample("live-check.xlsx", small_xlsx(cells), XLSX_TYPE), max_pages=SHEETS)
-    _completed(session, job.id, "a small workbook")
+    job = session.submit(Sample("live-check.xlsx", build_xlsx(cells), XLSX_TYPE), max_pages=SHEETS)
+    _require_completed(session, job.id, "a small workbook")
     billed, expected = session.cost(job.id, settle_s), spreadsheet_estimate(session.terms)
-    what = f"{SHEETS} sheets of {CELLS_PER_SHEET} cells"
+    description = f"{SHEETS} sheets of {CELLS_PER_SHEET} cells"
     if billed is None:
-        return Observation("usage_null", f"the usage for {what} is still null after {settle_s:.0f} s")
-    words = f"{what} cost {format_credits_with_unit(billed)}; Parsegate estimates {format_credits(expected)}"
+        return Observation("usage_null", f"the usage for {description} is still null after {settle_s:.0f} s")
+    message = f"{description} cost {format_credits_with_unit(billed)}; Parsegate estimates {format_credits(expected)}"
     if billed > expected:
-        raise Differs(words, f"raise sheet and thousand_cells in PARSEGATE_PRICES, and {REPORT}", "above_estimate")
-    return Observation("as_estimated" if billed == expected else "below_estimate", words)
+        raise UnexpectedBehaviour(
+            message, f"raise sheet and thousand_cells in PARSEGATE_PRICES, and {REPORT_ADVICE}", "above_estimate"
+        )
+    return Observation("as_estimated" if billed == expected else "below_estimate", message)
 
 
-def _completed(session: Session, job_id: str, what: str) -> None:
-    job = session.ended(job_id)
+def _require_completed(session: Session, job_id: str, description: str) -> None:
+    job = session.wait_until_final(job_id)
     if job.status is not JobStatus.COMPLETED:
-        raise Differs(f"{what} ended as {job.status}: {job.error_message}", REPORT, "not_completed")
+        raise UnexpectedBehaviour(
+            f"{description} ended as {job.status}: {job.error_message}", REPORT_ADVICE, "not_completed"
+        )

@@ -27,7 +27,7 @@ TAG: Final = TAG_KEYS["attempt_id"]
 FIRST_PAUSE_S: Final = 0.1
 MAX_PAUSE_S: Final = 5.0
 """The free plan allows 20 requests a minute."""
-_PRIVATE: Final = {
+_REDACTIONS: Final = {
     re.compile(r"\b[a-z][a-z0-9+.-]*://[^\s'\"]+", re.IGNORECASE): "[url]",
     re.compile(r"llx-[\w-]+"): "[key]",
     re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE): "[id]",
@@ -35,19 +35,19 @@ _PRIVATE: Final = {
 _T = TypeVar("_T")
 
 
-class Differs(ParsegateError):
+class UnexpectedBehaviour(ParsegateError):
     """The provider does not behave as Parsegate assumes.
 
     Args:
-        mend: what to do about it.
+        fix: the suggested action.
         observed: a short code for the behaviour.
     """
 
     reason = "differs"
 
-    def __init__(self, words: str, mend: str, observed: str = "differs") -> None:
-        super().__init__(words)
-        self.mend, self.observed = mend, observed
+    def __init__(self, message: str, fix: str, observed: str = "differs") -> None:
+        super().__init__(message)
+        self.fix, self.observed = fix, observed
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ class Observation:
     """Behaviour that Parsegate handles: a short code for programs, and a sentence."""
 
     observed: str
-    words: str
+    message: str
 
 
 @dataclass(frozen=True)
@@ -98,32 +98,32 @@ class Session:
 
     def call(self, request: Callable[[], _T], retry_on: type[ParsegateError] = Transient) -> _T:
         """Make a call, repeating it after `retry_on` for up to `wait_s`."""
-        end, pause_s = time.monotonic() + self.wait_s, FIRST_PAUSE_S
+        deadline, pause_s = time.monotonic() + self.wait_s, FIRST_PAUSE_S
         while True:
             try:
                 return request()
             except retry_on:
-                if time.monotonic() >= end:
+                if time.monotonic() >= deadline:
                     raise
-            pause_s = _pause(pause_s, end)
+            pause_s = _pause(pause_s, deadline)
 
-    def poll(self, look: Callable[[], _T | None], seconds: float) -> _T | None:
+    def poll(self, fetch: Callable[[], _T | None], seconds: float) -> _T | None:
         """The first value that is not None, or None after `seconds`."""
-        end, pause_s = time.monotonic() + seconds, FIRST_PAUSE_S
-        while (found := self.call(look)) is None and time.monotonic() < end:
-            pause_s = _pause(pause_s, end)
-        return found
+        deadline, pause_s = time.monotonic() + seconds, FIRST_PAUSE_S
+        while (value := self.call(fetch)) is None and time.monotonic() < deadline:
+            pause_s = _pause(pause_s, deadline)
+        return value
 
-    def wait_for(self, look: Callable[[], _T | None], words: str, mend: str) -> _T:
+    def wait_for(self, fetch: Callable[[], _T | None], message: str, fix: str) -> _T:
         """The first value that is not None.
 
         Raises:
             Differs: there was none within `wait_s`.
         """
-        found = self.poll(look, self.wait_s)
-        if found is None:
-            raise Differs(f"{words} after {self.wait_s:g} s", mend, "timeout")
-        return found
+        value = self.poll(fetch, self.wait_s)
+        if value is None:
+            raise UnexpectedBehaviour(f"{message} after {self.wait_s:g} s", fix, "timeout")
+        return value
 
     def submit(
         self,
@@ -162,30 +162,30 @@ class Session:
         """The job with these expansions."""
         return self.call(lambda: self.client.get_job(job_id, expand))
 
-    def ended(self, job_id: str) -> Job:
-        """The job once it is in a final state."""
+    def wait_until_final(self, job_id: str) -> Job:
+        """Wait for a job to reach a final state and return it."""
 
-        def look() -> Job | None:
+        def fetch() -> Job | None:
             job = self.client.get_job(job_id).job
             return job if job.status.is_final else None
 
-        job = self.wait_for(look, "the job has not ended", "try again later, or with a longer --wait")
+        job = self.wait_for(fetch, "the job has not ended", "try again later, or with a longer --wait")
         self._unfinished.discard(job_id)
         return job
 
     def cost(self, job_id: str, seconds: float) -> int | None:
         """The millicredits reported for a job. Null and 0 may be provisional, so they count only after `seconds`."""
 
-        def look() -> int | None:
+        def fetch() -> int | None:
             self.billed[job_id] = self.client.get_job(job_id, ["usage"]).job.millicredits
             return self.billed[job_id] or None
 
-        self.poll(look, seconds)
+        self.poll(fetch, seconds)
         return self.billed[job_id]
 
-    def redacted(self, text: str) -> str:
+    def redact(self, text: str) -> str:
         """`text` without keys, URLs, host names and ids: the provider's own messages may quote any of them."""
-        for pattern, placeholder in _PRIVATE.items():
+        for pattern, placeholder in _REDACTIONS.items():
             text = pattern.sub(placeholder, text)
         hosts = (urlsplit(url or "").hostname for url in (self.settings.base_url, self.settings.public_url))
         for name in filter(None, (*self._project_ids, *hosts)):
@@ -199,12 +199,12 @@ class Session:
             (self.client.delete_job, self.billed),
             (self.client.delete_file, self._files),
         ):
-            for one in ids:
+            for resource_id in ids:
                 with suppress(ParsegateError):
-                    self.call(partial(remove, one), ProviderBusy)
+                    self.call(partial(remove, resource_id), ProviderBusy)
 
 
-def _pause(seconds: float, end: float) -> float:
+def _pause(seconds: float, deadline: float) -> float:
     """Sleep, but not past `end`, and return the length of the next pause."""
-    time.sleep(max(0.0, min(seconds, end - time.monotonic())))
+    time.sleep(max(0.0, min(seconds, deadline - time.monotonic())))
     return min(2 * seconds, MAX_PAUSE_S)

@@ -1,4 +1,4 @@
-"""A PDF of a few lines, for who needs one of so many pages and nothing else."""
+"""Generate a minimal PDF with a given number of pages."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ import pypdfium2
 from pypdfium2 import raw
 
 
-def small_pdf(pages: Sequence[str]) -> bytes:
-    """A PDF with a line of text on each page."""
-    written = io.BytesIO()
+def build_pdf(pages: Sequence[str]) -> bytes:
+    """Build a PDF with one line of text on each page."""
+    buffer = io.BytesIO()
     with pypdfium2.PdfDocument.new() as document:
-        for words in pages:
+        for text in pages:
             page = document.new_page(612, 792)
             line = raw.FPDFPageObj_NewTextObj(document, b"Helvetica", 12)
-            encoded = ctypes.create_string_buffer(f"{words}\0".encode("utf-16-le"))
+            encoded = ctypes.create_string_buffer(f"{text}\0".encode("utf-16-le"))
             raw.FPDFText_SetText(line, ctypes.cast(encoded, raw.FPDF_WIDESTRING))
             raw.FPDFPageObj_Transform(line, 1, 0, 0, 1, 72, 720)
             raw.FPDFPage_InsertObject(page, line)
             page.gen_content()
-        document.save(written)
-    return written.getvalue()
+        document.save(buffer)
+    return buffer.getvalue()

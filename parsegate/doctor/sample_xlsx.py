@@ -14,8 +14,8 @@ _MAIN: Final = f"{_SCHEMAS}/spreadsheetml/2006/main"
 _RELATIONSHIPS: Final = f"{_SCHEMAS}/officeDocument/2006/relationships"
 
 
-def small_xlsx(sheets: Sequence[Sequence[str]]) -> bytes:
-    """A workbook with one column of text on each sheet."""
+def build_xlsx(sheets: Sequence[Sequence[str]]) -> bytes:
+    """Build a workbook with one column of text on each sheet."""
     paths = [f"worksheets/sheet{number}.xml" for number in range(1, len(sheets) + 1)]
     sheet_type = XLSX_TYPE.removesuffix(".sheet") + ".worksheet+xml"
     overrides = "".join(f'<Override PartName="/xl/{path}" ContentType="{sheet_type}"/>' for path in paths)
@@ -32,11 +32,11 @@ def small_xlsx(sheets: Sequence[Sequence[str]]) -> bytes:
             f'<workbook xmlns="{_MAIN}" xmlns:r="{_RELATIONSHIPS}"><sheets>{entries}</sheets></workbook>'
         ),
     } | {f"xl/{path}": _worksheet(cells) for path, cells in zip(paths, sheets, strict=True)}
-    written = io.BytesIO()
-    with zipfile.ZipFile(written, "w", zipfile.ZIP_DEFLATED) as archive:
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
         for name, xml in parts.items():
             archive.writestr(name, f'<?xml version="1.0" encoding="UTF-8" standalone="yes"?>\n{xml}')
-    return written.getvalue()
+    return buffer.getvalue()
 
 
 def _relationships(kind: str, targets: Sequence[str]) -> str:

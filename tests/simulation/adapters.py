@@ -193,7 +193,7 @@ class Parsers:
         """See `llamaparse.local.pool.ParserPool.count`."""
         return count_pages(content, filename)
 
-    def get_ready(self) -> None:
+    def warm_up(self) -> None:
         """There is nothing to load."""
 
     def close(self) -> None:

@@ -24,7 +24,7 @@ from gateway.http.middleware import recheck_token
 from gateway.http.spool import Spool
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
-from llamaparse.local.pool import MOST_CHILDREN, ParserPool
+from llamaparse.local.pool import MAX_CHILDREN, ParserPool
 from models.storage.store import Store
 
 MAX_FILES: Final = 100
@@ -33,7 +33,7 @@ MAX_PER_TOKEN: Final = 32
 """Concurrent forms. Each has one temporary file on disk."""
 MAX_DOCUMENTS: Final = 10_000
 MAX_PAGES: Final = 1_000_000
-MAX_COUNTS_PER_TENANT: Final = MOST_CHILDREN
+MAX_COUNTS_PER_TENANT: Final = MAX_CHILDREN
 """Documents counted at once. More would only block pool threads while they wait for a parser process."""
 WAIT_S: Final = 5.0
 """How long a document waits for a permit."""

@@ -1,4 +1,4 @@
-"""The types of ASGI, as far as the simulator speaks it itself (https://asgi.readthedocs.io)."""
+"""The ASGI types that the simulator uses (https://asgi.readthedocs.io)."""
 
 from __future__ import annotations
 

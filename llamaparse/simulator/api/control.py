@@ -1,12 +1,12 @@
-"""``/_sim``: the simulator's own routes. They ask for no key and are struck by no fault."""
+"""``/_sim``: the simulator's control routes. They need no key and are exempt from faults."""
 
 from __future__ import annotations
 
 import falcon
 import falcon.asgi
 
-from llamaparse.simulator.api.http import answer, json_body
-from llamaparse.simulator.errors import invalid
+from llamaparse.simulator.api.http import read_json, send_json
+from llamaparse.simulator.errors import validation_error
 from llamaparse.simulator.faults import FAULTS
 from llamaparse.simulator.simulator import Simulator
 
@@ -19,42 +19,44 @@ class Stats:
         self._simulator = simulator
 
     async def on_get(self, _req: Request, resp: Response) -> None:
-        answer(resp, self._simulator.stats())
+        send_json(resp, self._simulator.stats())
 
 
 class FaultRates:
-    """GET answers all rates; PUT changes those that it names and answers all."""
+    """GET returns all fault rates. PUT changes the given ones and returns all."""
 
     def __init__(self, simulator: Simulator) -> None:
         self._simulator = simulator
 
     async def on_get(self, _req: Request, resp: Response) -> None:
-        answer(resp, self._simulator.faults.rates)
+        send_json(resp, self._simulator.faults.rates)
 
     async def on_put(self, req: Request, resp: Response) -> None:
-        rates = await json_body(req)
+        rates = await read_json(req)
         if not isinstance(rates, dict):
-            raise invalid(("body",), f"Send an object that maps fault names to rates. Faults: {', '.join(FAULTS)}.")
+            raise validation_error(
+                ("body",), f"Send an object that maps fault names to rates. Faults: {', '.join(FAULTS)}."
+            )
         try:
             self._simulator.faults.update(rates)
         except ValueError as error:
-            raise invalid(("body",), str(error)) from error
-        answer(resp, self._simulator.faults.rates)
+            raise validation_error(("body",), str(error)) from error
+        send_json(resp, self._simulator.faults.rates)
 
 
 class Pause:
-    """After PUT new jobs stay pending, as at a provider with a backlog; after DELETE they all begin."""
+    """PUT keeps new jobs pending, as at a provider with a backlog. DELETE starts them."""
 
     def __init__(self, simulator: Simulator) -> None:
         self._simulator = simulator
 
     async def on_put(self, _req: Request, resp: Response) -> None:
-        self._simulator.jobs.working.clear()
-        answer(resp, {"paused": True})
+        self._simulator.jobs.unpaused.clear()
+        send_json(resp, {"paused": True})
 
     async def on_delete(self, _req: Request, resp: Response) -> None:
-        self._simulator.jobs.working.set()
-        answer(resp, {"paused": False})
+        self._simulator.jobs.unpaused.set()
+        send_json(resp, {"paused": False})
 
 
 class Reset:
@@ -63,26 +65,26 @@ class Reset:
 
     async def on_post(self, _req: Request, resp: Response) -> None:
         await self._simulator.reset()
-        answer(resp, {"reset": True})
+        send_json(resp, {"reset": True})
 
 
 class ExpireLinks:
-    """After POST every link issued so far answers 403; a new GET of the job gives links that work."""
+    """POST makes every link issued so far return 403. Fetching the job again gives new links."""
 
     def __init__(self, simulator: Simulator) -> None:
         self._simulator = simulator
 
     async def on_post(self, _req: Request, resp: Response) -> None:
         self._simulator.links.expire_all()
-        answer(resp, {"expired": True})
+        send_json(resp, {"expired": True})
 
 
 class ForgetJobs:
-    """After POST every job made so far answers 404, and the cache is empty."""
+    """POST makes every existing job return 404 and empties the cache."""
 
     def __init__(self, simulator: Simulator) -> None:
         self._simulator = simulator
 
     async def on_post(self, _req: Request, resp: Response) -> None:
         self._simulator.jobs.forget_all()
-        answer(resp, {"forgotten": True})
+        send_json(resp, {"forgotten": True})

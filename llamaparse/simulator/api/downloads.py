@@ -1,4 +1,4 @@
-"""``/_sim/download``: the object store that presigned URLs lead to. It needs no key."""
+"""``/_sim/download``: the object store behind presigned URLs. It needs no key."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from typing import Final
 import falcon
 import falcon.asgi
 
-from llamaparse.simulator.api.network_faults import Connection, connection_of
+from llamaparse.simulator.api.network_faults import Connection, client_connection
 from llamaparse.simulator.errors import INTERNAL, ApiError
 from llamaparse.simulator.provider.links import PREFIX
 from llamaparse.simulator.results.blob import CHUNK_BYTES, Blob
 from llamaparse.simulator.simulator import Simulator
 
-MOVED: Final = "moved/"
+REDIRECT_PREFIX: Final = "moved/"
 """Prefix of the path that the fault `download-redirect` sends a client to."""
 
 
@@ -27,22 +27,24 @@ class Downloads:
         self._simulator = simulator
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, path: str) -> None:
-        simulator, strikes = self._simulator, self._simulator.faults.strikes
+        simulator, fires = self._simulator, self._simulator.faults.fires
         simulator.tally.downloads += 1
         simulator.tally.downloads_with_authorization += req.get_header("Authorization") is not None
-        simulator.links.check(req, path.removeprefix(MOVED))
-        if not path.startswith(MOVED) and strikes("download-redirect"):
+        simulator.links.verify(req, path.removeprefix(REDIRECT_PREFIX))
+        if not path.startswith(REDIRECT_PREFIX) and fires("download-redirect"):
             resp.status = falcon.HTTP_302
-            resp.set_header("Location", f"{req.prefix}{PREFIX}{MOVED}{path}?{req.query_string}")
+            resp.set_header("Location", f"{req.prefix}{PREFIX}{REDIRECT_PREFIX}{path}?{req.query_string}")
             return
-        if strikes("download-fails"):
+        if fires("download-fails"):
             raise ApiError(*INTERNAL)
-        blob = self._find(path.removeprefix(MOVED))
+        blob = self._find(path.removeprefix(REDIRECT_PREFIX))
         if blob is None:
             raise ApiError(404, "Not Found")
         resp.content_type = blob.content_type
         resp.content_length = blob.size
-        resp.stream = _first_half(blob, connection_of(req.scope)) if strikes("download-truncated") else _whole(blob)
+        resp.stream = (
+            _stream_first_half(blob, client_connection(req.scope)) if fires("download-truncated") else _stream_all(blob)
+        )
 
     def _find(self, path: str) -> Blob | None:
         match path.split("/"):
@@ -63,17 +65,17 @@ def _file_chunks(path: Path) -> Iterator[bytes]:
             yield chunk
 
 
-async def _whole(blob: Blob) -> AsyncIterator[bytes]:
+async def _stream_all(blob: Blob) -> AsyncIterator[bytes]:
     for chunk in blob.chunks():
         yield chunk
-        await asyncio.sleep(0)  # a fast reader must not keep the event loop to itself
+        await asyncio.sleep(0)  # do not let a fast reader monopolize the event loop
 
 
-async def _first_half(blob: Blob, connection: Connection) -> AsyncIterator[bytes]:
+async def _stream_first_half(blob: Blob, connection: Connection) -> AsyncIterator[bytes]:
     remaining = blob.size // 2
     for chunk in blob.chunks():
         yield chunk[:remaining]
         remaining -= len(chunk)
         if remaining <= 0:
             break
-    await connection.hang_up(reset=False)
+    await connection.disconnect(reset=False)

@@ -11,10 +11,10 @@ import falcon
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field
 
-from llamaparse.simulator.api.http import answer, json_body, page_of, page_size, text_list, validated
+from llamaparse.simulator.api.http import list_param, page_size_param, paginate_rows, read_json, send_json, validate
 from llamaparse.simulator.api.uploads import Form, read_form
-from llamaparse.simulator.api.views import file_view, instant
-from llamaparse.simulator.errors import INTERNAL, TOO_MANY_REQUESTS, ApiError, invalid
+from llamaparse.simulator.api.views import file_view, format_timestamp
+from llamaparse.simulator.errors import INTERNAL, TOO_MANY_REQUESTS, ApiError, validation_error
 from llamaparse.simulator.provider.files import StoredFile
 from llamaparse.simulator.simulator import Simulator
 
@@ -27,7 +27,7 @@ Response = falcon.asgi.Response
 
 
 class FileFilter(BaseModel):
-    """SDK, `FileQueryParams.Filter`; every file here was uploaded by hand, so `data_source_id` matches none."""
+    """The SDK's `FileQueryParams.Filter`. Files here have no data source, so `data_source_id` matches none."""
 
     model_config = ConfigDict(extra="forbid")
 
@@ -38,7 +38,7 @@ class FileFilter(BaseModel):
     only_manually_uploaded: bool | None = None
     project_id: str | None = None
 
-    def takes(self, file: StoredFile) -> bool:
+    def matches(self, file: StoredFile) -> bool:
         return (
             self.data_source_id is None
             and self.external_file_id in (None, file.external_file_id)
@@ -67,32 +67,34 @@ class Files:
             raise ApiError(*TOO_MANY_REQUESTS)
         form = await read_form(req, simulator.files, simulator.settings.max_file_bytes)
         try:
-            purpose = _purpose(form)
-            if simulator.faults.strikes("upload-500"):
+            purpose = _validate_purpose(form)
+            if simulator.faults.fires("upload-500"):
                 raise ApiError(*INTERNAL)
         except ApiError:
             form.discard()
             raise
-        external = form.text("external_file_id")
+        external_id = form.text("external_file_id")
         file = simulator.files.add(
-            form.file, req.context.project_id, form.filename, purpose=purpose, external_file_id=external
+            form.file, req.context.project_id, form.filename, purpose=purpose, external_file_id=external_id
         )
         simulator.tally.uploads += 1
-        answer(resp, file_view(file))
+        send_json(resp, file_view(file))
 
     async def on_get(self, req: Request, resp: Response) -> None:
         settings = self._simulator.settings
         order_by = req.get_param("order_by")
         if order_by not in (None, "name", "id", "created_at"):
-            raise invalid(("query", "order_by"), "Input should be 'name', 'id' or 'created_at'")
-        asked = FileFilter(
+            raise validation_error(("query", "order_by"), "Input should be 'name', 'id' or 'created_at'")
+        file_filter = FileFilter(
             external_file_id=req.get_param("external_file_id"),
-            file_ids=text_list(req, "file_ids") or None,
+            file_ids=list_param(req, "file_ids") or None,
             file_name=req.get_param("file_name"),
         )
-        files = [file for file in self._simulator.files.of_project(req.context.project_id) if asked.takes(file)]
-        size = page_size(req, settings.page_size, settings.max_page_size)
-        answer(resp, _page(files, order_by, size, req.get_param("page_token"), "query"))
+        files = [
+            file for file in self._simulator.files.list_for_project(req.context.project_id) if file_filter.matches(file)
+        ]
+        size = page_size_param(req, settings.page_size, settings.max_page_size)
+        send_json(resp, _page_view(files, order_by, size, req.get_param("page_token"), "query"))
 
 
 class FilesQuery:
@@ -102,12 +104,14 @@ class FilesQuery:
         self._simulator = simulator
 
     async def on_post(self, req: Request, resp: Response) -> None:
-        settings, data = self._simulator.settings, await json_body(req)
-        query = validated(lambda: FileQuery.model_validate(data), "body")
-        asked = query.filter or FileFilter()
-        files = [file for file in self._simulator.files.of_project(req.context.project_id) if asked.takes(file)]
+        settings, data = self._simulator.settings, await read_json(req)
+        query = validate(lambda: FileQuery.model_validate(data), "body")
+        file_filter = query.filter or FileFilter()
+        files = [
+            file for file in self._simulator.files.list_for_project(req.context.project_id) if file_filter.matches(file)
+        ]
         size = min(query.page_size or settings.page_size, settings.max_page_size)
-        answer(resp, _page(files, None, size, query.page_token, "body"))
+        send_json(resp, _page_view(files, None, size, query.page_token, "body"))
 
 
 class FileItem:
@@ -115,7 +119,7 @@ class FileItem:
         self._simulator = simulator
 
     async def on_get(self, req: Request, resp: Response, file_id: str) -> None:
-        answer(resp, file_view(self._simulator.files.get(file_id, req.context.project_id)))
+        send_json(resp, file_view(self._simulator.files.get(file_id, req.context.project_id)))
 
     async def on_delete(self, req: Request, resp: Response, file_id: str) -> None:
         self._simulator.files.delete(self._simulator.files.get(file_id, req.context.project_id))
@@ -128,38 +132,38 @@ class FileContent:
 
     async def on_get(self, req: Request, resp: Response, file_id: str) -> None:
         file = self._simulator.files.get(file_id, req.context.project_id)
-        asked = req.get_param("expires_at_seconds")
-        if asked and not (re.fullmatch("[0-9]{1,9}", asked) and 0 < int(asked) <= MAX_LINK_LIFETIME_S):
-            raise invalid(("query", "expires_at_seconds"), f"Input should be from 1 to {MAX_LINK_LIFETIME_S}")
-        lifetime_s = int(asked) if asked else self._simulator.settings.link_lifetime_s
+        lifetime = req.get_param("expires_at_seconds")
+        if lifetime and not (re.fullmatch("[0-9]{1,9}", lifetime) and 0 < int(lifetime) <= MAX_LINK_LIFETIME_S):
+            raise validation_error(("query", "expires_at_seconds"), f"Input should be from 1 to {MAX_LINK_LIFETIME_S}")
+        lifetime_s = int(lifetime) if lifetime else self._simulator.settings.link_lifetime_s
         expires = datetime.now(UTC) + timedelta(seconds=lifetime_s)
-        answer(
+        send_json(
             resp,
             {
-                "url": self._simulator.links.to(req, f"files/{file.id}", lifetime_s),
-                "expires_at": instant(expires),
+                "url": self._simulator.links.sign(req, f"files/{file.id}", lifetime_s),
+                "expires_at": format_timestamp(expires),
                 "form_fields": None,
             },
         )
 
 
-def _purpose(form: Form) -> str:
+def _validate_purpose(form: Form) -> str:
     purpose = form.text("purpose")
     if purpose is None:
-        raise invalid(("body", "purpose"), "Field required", "missing")
+        raise validation_error(("body", "purpose"), "Field required", "missing")
     if purpose not in PURPOSES:
-        raise invalid(("body", "purpose"), f"Input should be one of {', '.join(PURPOSES)}", "enum")
+        raise validation_error(("body", "purpose"), f"Input should be one of {', '.join(PURPOSES)}", "enum")
     return purpose
 
 
-def _page(
+def _page_view(
     files: Sequence[StoredFile], order_by: str | None, size: int, token: str | None, location: str
 ) -> dict[str, object]:
     if order_by in ("name", "id"):
         ranked = sorted(files, key=lambda file: (file.name if order_by == "name" else "", file.id))
-        rank = {file.id: len(ranked) - place for place, file in enumerate(ranked)}
+        rank = {file.id: len(ranked) - index for index, file in enumerate(ranked)}
     else:
         ranked, rank = list(files), {file.id: file.sequence for file in files}
-    page = page_of(ranked, lambda file: rank[file.id], size, token, location)
+    page = paginate_rows(ranked, lambda file: rank[file.id], size, token, location)
     rows = [file_view(file) for file in page.items]
     return {"items": rows, "next_page_token": page.next_page_token, "total_size": None}

@@ -1,4 +1,4 @@
-"""What the resources share: reading bodies and parameters, writing JSON, and pages of lists."""
+"""Helpers shared by the resources: request parsing, JSON responses and pagination."""
 
 from __future__ import annotations
 
@@ -14,74 +14,73 @@ import falcon
 import falcon.asgi
 from pydantic import TypeAdapter, ValidationError
 
-from llamaparse.simulator.errors import ApiError, invalid
+from llamaparse.simulator.errors import ApiError, validation_error
 
 T = TypeVar("T")
-JSON_LIMIT: Final = 1024 * 1024
-"""The largest JSON body in bytes."""
+MAX_JSON_BYTES: Final = 1024 * 1024
 
 
-def answer(resp: falcon.asgi.Response, value: object, status: int = 200) -> None:
-    """JSON in ASCII: text may hold half of a surrogate pair, which UTF-8 has no bytes for."""
+def send_json(resp: falcon.asgi.Response, value: object, status: int = 200) -> None:
+    """Send JSON as ASCII, because text may contain a lone surrogate, which UTF-8 cannot encode."""
     resp.status = status
     resp.content_type = falcon.MEDIA_JSON
     resp.data = json.dumps(value).encode("ascii")
 
 
-async def json_body(req: falcon.asgi.Request) -> object:
-    """The body as JSON.
+async def read_json(req: falcon.asgi.Request) -> object:
+    """Read the request body as JSON.
 
     Raises:
-        ApiError: 413, it is too long; 422, it is not JSON.
+        ApiError: 413 if it is too long, 422 if it is not JSON.
     """
-    raw = await req.stream.read(JSON_LIMIT + 1)
-    if len(raw) > JSON_LIMIT:
+    raw = await req.stream.read(MAX_JSON_BYTES + 1)
+    if len(raw) > MAX_JSON_BYTES:
         raise ApiError(413, "Request body too large")
-    return decoded_json(raw, "body")
+    return decode_json(raw, "body")
 
 
-def decoded_json(raw: bytes, *location: str) -> object:
-    """JSON as the standard has it: no NaN, no infinity, no half of a surrogate pair.
+def decode_json(raw: bytes, *location: str) -> object:
+    """Decode strict JSON: no NaN, infinity or lone surrogates.
 
     Raises:
         ApiError: 422.
     """
     try:
         text = raw.decode()
-        value: object = json.loads(text, parse_constant=_refuse_constant)
+        value: object = json.loads(text, parse_constant=_reject_constant)
         json.dumps(value, ensure_ascii=False).encode()
     except json.JSONDecodeError as error:
-        raise invalid((*location, error.pos), f"JSON decode error: {error.msg}", "json_invalid") from error
+        raise validation_error((*location, error.pos), f"JSON decode error: {error.msg}", "json_invalid") from error
     except (ValueError, RecursionError) as error:
-        raise invalid(location, f"JSON decode error: {error}", "json_invalid") from error
+        raise validation_error(location, f"JSON decode error: {error}", "json_invalid") from error
     return value
 
 
-def _refuse_constant(name: str) -> NoReturn:
+def _reject_constant(name: str) -> NoReturn:
     raise ValueError(f"{name} is not JSON")
 
 
-def validated(check: Callable[[], T], *location: str) -> T:
-    """What `check` returns.
+def validate(check: Callable[[], T], *location: str) -> T:
+    """Return the result of `check`.
 
     Raises:
-        ApiError: 422 with pydantic's findings, each below `location`.
+        ApiError: 422 with pydantic's errors, each prefixed with `location`.
     """
     try:
         return check()
     except ValidationError as error:
-        findings = error.errors(include_url=False, include_input=False, include_context=False)
-        detail = [{"type": e["type"], "loc": [*location, *e["loc"]], "msg": e["msg"]} for e in findings]
+        errors = error.errors(include_url=False, include_input=False, include_context=False)
+        detail = [{"type": e["type"], "loc": [*location, *e["loc"]], "msg": e["msg"]} for e in errors]
         raise ApiError(422, detail) from error
 
 
-def text_list(req: falcon.asgi.Request, name: str) -> list[str]:
-    """A parameter that may be given several times, or with commas."""
+def list_param(req: falcon.asgi.Request, name: str) -> list[str]:
+    """Read a query parameter that may be repeated or comma-separated."""
     return [part for value in req.get_param_as_list(name) or () for part in value.split(",") if part]
 
 
-def moment(req: falcon.asgi.Request, name: str) -> datetime | None:
-    """A time in ISO 8601; without an offset it is UTC.
+def datetime_param(req: falcon.asgi.Request, name: str) -> datetime | None:
+    """Read an ISO 8601 query parameter, as UTC if it has no offset.
 
     Raises:
         ApiError: 422.
@@ -89,49 +88,51 @@ def moment(req: falcon.asgi.Request, name: str) -> datetime | None:
     text = req.get_param(name)
     if text is None:
         return None
-    found = validated(lambda: TypeAdapter(datetime).validate_python(text), "query", name)
-    return found if found.tzinfo else found.replace(tzinfo=UTC)
+    parsed = validate(lambda: TypeAdapter(datetime).validate_python(text), "query", name)
+    return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True)
-class PageOf(Generic[T]):
+class ListPage(Generic[T]):
     items: Sequence[T]
     next_page_token: str | None
 
 
-def page_of(
+def paginate_rows(
     rows: Sequence[T], sequence: Callable[[T], int], size: int, token: str | None, location: str = "query"
-) -> PageOf[T]:
-    """One page of rows that are sorted newest first.
+) -> ListPage[T]:
+    """Return one page of rows that are sorted newest first.
 
-    The token names the last row of the page before, not a number of rows: what is added meanwhile moves nothing.
+    The token identifies the previous page's last row rather than an offset, so new rows do not shift pages.
 
     Raises:
-        ApiError: 422, the token is none of ours.
+        ApiError: 422 for an invalid token.
     """
     if token is not None:
-        last = _sequence_in(token, location)
+        last = _decode_page_token(token, location)
         rows = [row for row in rows if sequence(row) < last]
     page = rows[:size]
-    more = len(rows) > size
-    return PageOf(page, base64.urlsafe_b64encode(f"before:{sequence(page[-1])}".encode()).decode() if more else None)
+    has_more = len(rows) > size
+    return ListPage(
+        page, base64.urlsafe_b64encode(f"before:{sequence(page[-1])}".encode()).decode() if has_more else None
+    )
 
 
-def _sequence_in(token: str, location: str) -> int:
+def _decode_page_token(token: str, location: str) -> int:
     try:
         text = base64.b64decode(token.encode(), altchars=b"-_", validate=True).decode()
     except ValueError:
         text = ""
     if (match := re.fullmatch(r"before:([0-9]{1,18})", text)) is None:
-        raise invalid((location, "page_token"), "Invalid page token")
+        raise validation_error((location, "page_token"), "Invalid page token")
     return int(match[1])
 
 
-def page_size(req: falcon.asgi.Request, default: int, largest: int) -> int:
-    """Raises: ApiError: 422, it is no number from 1 to `largest`."""
+def page_size_param(req: falcon.asgi.Request, default: int, maximum: int) -> int:
+    """Read `page_size`. Raises a 422 `ApiError` unless it is from 1 to `maximum`."""
     text = req.get_param("page_size")
     if text is None:
         return default
-    if re.fullmatch(r"[0-9]{1,9}", text) is None or not 1 <= int(text) <= largest:
-        raise invalid(("query", "page_size"), f"Input should be a whole number from 1 to {largest}")
+    if re.fullmatch(r"[0-9]{1,9}", text) is None or not 1 <= int(text) <= maximum:
+        raise validation_error(("query", "page_size"), f"Input should be a whole number from 1 to {maximum}")
     return int(text)

@@ -1,4 +1,4 @@
-"""The outermost layer: everything that can go wrong between an answer and its reader."""
+"""ASGI middleware that injects network faults: resets, proxy errors and slow, truncated or lost responses."""
 
 from __future__ import annotations
 
@@ -14,43 +14,42 @@ from llamaparse.simulator.api.asgi import AsgiApp, Message, Receive, Scope, Send
 from llamaparse.simulator.errors import TOO_MANY_REQUESTS, UNAUTHORIZED
 from llamaparse.simulator.simulator import Simulator
 
-EXCHANGE: Final = "parsegate.simulator.exchange"
-"""Where the scope keeps the `Exchange` of a call."""
+REQUEST_STATE_KEY: Final = "parsegate.simulator.exchange"
 PROXY_PAGE: Final = (
     b"<html>\r\n<head><title>502 Bad Gateway</title></head>\r\n<body>\r\n<center><h1>502 Bad Gateway</h1></center>\r\n"
     b"<hr><center>nginx</center>\r\n</body>\r\n</html>\r\n"
 )
 RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
-"""SO_LINGER on, 0 s: closing sends a reset instead of an orderly end."""
+"""SO_LINGER with a timeout of 0, so that closing sends a TCP reset."""
 
 
 @dataclass
-class Exchange:
-    """One call on its way through the application; `dropped`: close the connection instead of answering."""
+class RequestState:
+    """Set `dropped` to close the connection instead of responding."""
 
     dropped: bool = False
 
 
 @dataclass(frozen=True)
 class Connection:
-    """The client's connection, put into the scope's state by `server.TransportProtocol`."""
+    """The client's connection, which `server.TransportProtocol` puts into the scope's state."""
 
     transport: asyncio.Transport
     lost: asyncio.Event
 
-    async def hang_up(self, *, reset: bool) -> None:
-        """Close it without another byte: orderly, or with a TCP reset."""
+    async def disconnect(self, *, reset: bool) -> None:
+        """Close the connection without sending more, either normally or with a TCP reset."""
         if reset:
-            held: socket.socket = self.transport.get_extra_info("socket")
-            held.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET_ON_CLOSE)
+            sock: socket.socket = self.transport.get_extra_info("socket")
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET_ON_CLOSE)
             self.transport.abort()
         else:
             self.transport.close()
         await self.lost.wait()
 
 
-class Wire:
-    """Counts the calls under /api and lets the faults of the wire strike them; other paths pass untouched."""
+class NetworkFaults:
+    """Counts requests under /api and applies network faults to them. Other paths pass through."""
 
     def __init__(self, app: AsgiApp, simulator: Simulator) -> None:
         self._app = app
@@ -61,21 +60,21 @@ class Wire:
             await self._app(scope, receive, send)
             return
         self._simulator.tally.requests += 1
-        strikes = self._simulator.faults.strikes
-        if strikes("reset"):
-            await connection_of(scope).hang_up(reset=True)
-        elif strikes("html-error"):
-            await _answer(send, 502, b"text/html", PROXY_PAGE)
-        elif strikes("too-many-requests"):
+        fires = self._simulator.faults.fires
+        if fires("reset"):
+            await client_connection(scope).disconnect(reset=True)
+        elif fires("html-error"):
+            await _send_response(send, 502, b"text/html", PROXY_PAGE)
+        elif fires("too-many-requests"):
             self._simulator.tally.answers_429 += 1
-            await _refuse(send, *TOO_MANY_REQUESTS)
-        elif strikes("unauthorized"):
-            await _refuse(send, *UNAUTHORIZED)
+            await _send_error(send, *TOO_MANY_REQUESTS)
+        elif fires("unauthorized"):
+            await _send_error(send, *UNAUTHORIZED)
         else:
-            await self._pass_on(scope, receive, send)
+            await self._forward(scope, receive, send)
 
-    async def _pass_on(self, scope: Scope, receive: Receive, send: Send) -> None:
-        exchange = Exchange()
+    async def _forward(self, scope: Scope, receive: Receive, send: Send) -> None:
+        state = RequestState()
         start: Message = {}
         body = bytearray()
 
@@ -85,35 +84,35 @@ class Wire:
             else:
                 body.extend(message.get("body", b""))
 
-        await self._app({**scope, EXCHANGE: exchange}, receive, collect)
-        if not start:  # the client had gone before the application could begin
+        await self._app({**scope, REQUEST_STATE_KEY: state}, receive, collect)
+        if not start:  # the client disconnected before the application responded
             return
         self._simulator.tally.answers_429 += start["status"] == 429
-        if exchange.dropped:
-            await connection_of(scope).hang_up(reset=False)
+        if state.dropped:
+            await client_connection(scope).disconnect(reset=False)
             return
-        if self._simulator.faults.strikes("slow"):
+        if self._simulator.faults.fires("slow"):
             await asyncio.sleep(self._simulator.settings.slow_s)
-        if body and start["status"] < 300 and self._simulator.faults.strikes("truncated-json"):
+        if body and start["status"] < 300 and self._simulator.faults.fires("truncated-json"):
             del body[len(body) // 2 :]
             start["headers"] = _with_length(start["headers"], len(body))
         await send(start)
         await send({"type": "http.response.body", "body": bytes(body)})
 
 
-def exchange_of(scope: Scope) -> Exchange:
-    found: Exchange = scope[EXCHANGE]
-    return found
+def request_state(scope: Scope) -> RequestState:
+    state: RequestState = scope[REQUEST_STATE_KEY]
+    return state
 
 
 def error_body(status: int, detail: object) -> dict[str, object]:
-    """``{"detail": ...}``, with a correlation id when it is the provider's own fault."""
+    """Build ``{"detail": ...}``, with a correlation id for a 5xx."""
     return {"detail": detail} | ({"correlation_id": str(uuid.uuid4())} if status >= 500 else {})
 
 
-def connection_of(scope: Scope) -> Connection:
-    found: Connection = scope["state"]["connection"]
-    return found
+def client_connection(scope: Scope) -> Connection:
+    connection: Connection = scope["state"]["connection"]
+    return connection
 
 
 def _with_length(headers: list[tuple[bytes, bytes]], length: int) -> list[tuple[bytes, bytes]]:
@@ -121,11 +120,11 @@ def _with_length(headers: list[tuple[bytes, bytes]], length: int) -> list[tuple[
     return [*kept, (b"content-length", str(length).encode())]
 
 
-async def _refuse(send: Send, status: int, detail: str) -> None:
-    await _answer(send, status, b"application/json", json.dumps(error_body(status, detail)).encode())
+async def _send_error(send: Send, status: int, detail: str) -> None:
+    await _send_response(send, status, b"application/json", json.dumps(error_body(status, detail)).encode())
 
 
-async def _answer(send: Send, status: int, content_type: bytes, body: bytes) -> None:
+async def _send_response(send: Send, status: int, content_type: bytes, body: bytes) -> None:
     headers = _with_length([(b"content-type", content_type)], len(body))
     await send({"type": "http.response.start", "status": status, "headers": headers})
     await send({"type": "http.response.body", "body": body})

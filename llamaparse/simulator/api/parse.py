@@ -11,102 +11,109 @@ from typing import Final
 
 import falcon.asgi
 
-from llamaparse.simulator.api.expansions import checked_expansions, expanded
+from llamaparse.simulator.api.expansions import render_expansions, validate_expansions
 from llamaparse.simulator.api.http import (
-    answer,
-    decoded_json,
-    json_body,
-    moment,
-    page_of,
-    page_size,
-    text_list,
-    validated,
+    datetime_param,
+    decode_json,
+    list_param,
+    page_size_param,
+    paginate_rows,
+    read_json,
+    send_json,
+    validate,
 )
-from llamaparse.simulator.api.network_faults import exchange_of
-from llamaparse.simulator.api.parse_request import ParseOrder
+from llamaparse.simulator.api.network_faults import request_state
+from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.api.uploads import Form, read_form
 from llamaparse.simulator.api.views import job_view
-from llamaparse.simulator.errors import GATEWAY_TIMEOUT, INTERNAL, OUT_OF_CREDITS, TOO_MANY_REQUESTS, ApiError, invalid
+from llamaparse.simulator.errors import (
+    GATEWAY_TIMEOUT,
+    INTERNAL,
+    OUT_OF_CREDITS,
+    TOO_MANY_REQUESTS,
+    ApiError,
+    validation_error,
+)
 from llamaparse.simulator.provider.files import StoredFile
 from llamaparse.simulator.provider.job import Job, JobStatus
 from llamaparse.simulator.provider.prices import VERSIONS
 from llamaparse.simulator.simulator import Simulator
 
-BROKE_KEY: Final = "llx-broke"
-"""Keys that begin so belong to an account without credits: creating a job answers 402, everything else works."""
+NO_CREDITS_KEY_PREFIX: Final = "llx-broke"
+"""Such a key's account has no credits: creating a job returns 402, and everything else works."""
 
 Request = falcon.asgi.Request
 Response = falcon.asgi.Response
 
 
-class Creation:
-    """The way from an order to a job, which both routes go: the gate first, then the faults on either side of it."""
+class JobCreator:
+    """Job creation as both create routes share it: admission, validation and fault injection."""
 
     def __init__(self, simulator: Simulator) -> None:
         self._simulator = simulator
 
     def admit(self, req: Request) -> None:
-        """Whether this caller may create a job now; asked before the body is read, as the provider's gate does.
+        """Check credits and the rate limit. As at the provider, this happens before the body is read.
 
         Raises:
             ApiError: 402 or 429.
         """
-        if req.context.key.startswith(BROKE_KEY) or self._simulator.faults.strikes("payment-required"):
+        if req.context.key.startswith(NO_CREDITS_KEY_PREFIX) or self._simulator.faults.fires("payment-required"):
             raise ApiError(*OUT_OF_CREDITS)
         if not self._simulator.may_create():
             raise ApiError(*TOO_MANY_REQUESTS)
 
-    def order(self, data: object, *location: str) -> ParseOrder:
-        """Raises: ApiError: 422, or 404 for a saved configuration (the simulator keeps none)."""
+    def parse_params(self, data: object, *location: str) -> ParseParams:
+        """Validate a request. Raises `ApiError`: 422, or 404 for a saved configuration, since none exist here."""
         settings = self._simulator.settings
         limits: Mapping[str, int] = {
             "entries": settings.metadata_max_entries,
             "key": settings.metadata_max_key_chars,
             "value": settings.metadata_max_value_chars,
         }
-        order = validated(lambda: ParseOrder.model_validate(data, context=limits), *location)
-        if order.configuration_id is not None:
-            raise ApiError(404, f"Configuration {order.configuration_id} not found")
-        if order.webhook_configuration_ids:
-            raise ApiError(404, f"Webhook configuration {order.webhook_configuration_ids[0]} not found")
-        return order
+        params = validate(lambda: ParseParams.model_validate(data, context=limits), *location)
+        if params.configuration_id is not None:
+            raise ApiError(404, f"Configuration {params.configuration_id} not found")
+        if params.webhook_configuration_ids:
+            raise ApiError(404, f"Webhook configuration {params.webhook_configuration_ids[0]} not found")
+        return params
 
-    async def create(self, req: Request, resp: Response, order: ParseOrder, source: StoredFile | None) -> None:
-        """Make the job, now, later or not at all, and answer or not.
+    async def create(self, req: Request, resp: Response, params: ParseParams, source: StoredFile | None) -> None:
+        """Create the job and respond. Faults may delay or skip either step.
 
         Raises:
-            ApiError: 403, 500 or 504, by a fault.
+            ApiError: 403, 500 or 504, from a fault.
         """
-        simulator, strikes, project_id = self._simulator, self._simulator.faults.strikes, req.context.project_id
+        simulator, fires, project_id = self._simulator, self._simulator.faults.fires, req.context.project_id
         if source is not None:
             simulator.check_access(source.sha256, f"file {source.id}")
-        if strikes("create-500-before"):
+        if fires("create-500-before"):
             raise ApiError(*INTERNAL)
-        if strikes("create-504-late-job"):
-            simulator.create_late(order, project_id, source)
+        if fires("create-504-late-job"):
+            simulator.create_late(params, project_id, source)
             raise ApiError(*GATEWAY_TIMEOUT)
-        if strikes("create-answer-late"):
-            simulator.create_late(order, project_id, source)
-            exchange_of(req.scope).dropped = True
+        if fires("create-answer-late"):
+            simulator.create_late(params, project_id, source)
+            request_state(req.scope).dropped = True
             return
-        job = simulator.jobs.earlier(order, project_id, source) if source else None
-        if job is not None and strikes("cache-returns-earlier-job"):
+        job = simulator.jobs.find_cached_job(params, project_id, source) if source else None
+        if job is not None and fires("cache-returns-earlier-job"):
             simulator.tally.earlier_jobs_returned += 1
         else:
-            job = simulator.jobs.create(order, project_id, source)
-        if strikes("create-500-after"):
+            job = simulator.jobs.create(params, project_id, source)
+        if fires("create-500-after"):
             raise ApiError(*INTERNAL)
-        exchange_of(req.scope).dropped = strikes("create-answer-lost")
-        if strikes("webhook-before-answer"):
+        request_state(req.scope).dropped = fires("create-answer-lost")
+        if fires("webhook-before-answer"):
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(simulator.settings.webhook_before_answer_wait_s):
-                    await simulator.jobs.ended(job)
-        answer(resp, job_view(job))
+                    await simulator.jobs.wait_until_done(job)
+        send_json(resp, job_view(job))
 
 
 @dataclass(frozen=True)
-class Filter:
-    """What the list is asked for; None and empty ask for everything."""
+class JobFilter:
+    """The filters of a list request. None or empty matches everything."""
 
     on_or_after: datetime | None
     on_or_before: datetime | None
@@ -114,19 +121,19 @@ class Filter:
     ids: frozenset[str]
 
     @classmethod
-    def of(cls, req: Request) -> Filter:
-        """Raises: ApiError: 422."""
+    def from_request(cls, req: Request) -> JobFilter:
+        """Read the filters. Raises a 422 `ApiError` if one is invalid."""
         status = req.get_param("status")
         if status is not None and status not in JobStatus.__members__:
-            raise invalid(("query", "status"), f"Input should be one of {', '.join(JobStatus)}", "enum")
+            raise validation_error(("query", "status"), f"Input should be one of {', '.join(JobStatus)}", "enum")
         return cls(
-            on_or_after=moment(req, "created_at_on_or_after"),
-            on_or_before=moment(req, "created_at_on_or_before"),
+            on_or_after=datetime_param(req, "created_at_on_or_after"),
+            on_or_before=datetime_param(req, "created_at_on_or_before"),
             status=JobStatus(status) if status else None,
-            ids=frozenset(text_list(req, "job_ids")),
+            ids=frozenset(list_param(req, "job_ids")),
         )
 
-    def takes(self, job: Job) -> bool:
+    def matches(self, job: Job) -> bool:
         return (
             (self.on_or_after is None or job.created_at >= self.on_or_after)
             and (self.on_or_before is None or job.created_at <= self.on_or_before)
@@ -136,56 +143,56 @@ class Filter:
 
 
 class ParseJobs:
-    def __init__(self, simulator: Simulator, creation: Creation) -> None:
+    def __init__(self, simulator: Simulator, creator: JobCreator) -> None:
         self._simulator = simulator
-        self._creation = creation
+        self._creator = creator
 
     async def on_post(self, req: Request, resp: Response) -> None:
-        self._creation.admit(req)
-        order = self._creation.order(await json_body(req), "body")
-        if (order.file_id is None) == (order.source_url is None):
-            raise invalid(("body",), "Exactly one of file_id and source_url must be provided")
+        self._creator.admit(req)
+        params = self._creator.parse_params(await read_json(req), "body")
+        if (params.file_id is None) == (params.source_url is None):
+            raise validation_error(("body",), "Exactly one of file_id and source_url must be provided")
         source = None
-        if order.file_id is not None:
-            source = self._simulator.files.get(order.file_id, req.context.project_id)
-        elif not (order.source_url or "").startswith(("http://", "https://")):
-            raise invalid(("body", "source_url"), "URL scheme should be 'http' or 'https'", "url_scheme")
-        await self._creation.create(req, resp, order, source)
+        if params.file_id is not None:
+            source = self._simulator.files.get(params.file_id, req.context.project_id)
+        elif not (params.source_url or "").startswith(("http://", "https://")):
+            raise validation_error(("body", "source_url"), "URL scheme should be 'http' or 'https'", "url_scheme")
+        await self._creator.create(req, resp, params, source)
 
     async def on_get(self, req: Request, resp: Response) -> None:
-        settings, asked = self._simulator.settings, Filter.of(req)
-        rows = [job for job in self._simulator.jobs.listed(req.context.project_id) if asked.takes(job)]
-        size = page_size(req, settings.page_size, settings.max_page_size)
-        page = page_of(rows, lambda job: job.sequence, size, req.get_param("page_token"))
+        settings, job_filter = self._simulator.settings, JobFilter.from_request(req)
+        rows = [job for job in self._simulator.jobs.list_for_project(req.context.project_id) if job_filter.matches(job)]
+        size = page_size_param(req, settings.page_size, settings.max_page_size)
+        page = paginate_rows(rows, lambda job: job.sequence, size, req.get_param("page_token"))
         rows_view = [job_view(job) for job in page.items]
-        answer(resp, {"items": rows_view, "next_page_token": page.next_page_token, "total_size": None})
+        send_json(resp, {"items": rows_view, "next_page_token": page.next_page_token, "total_size": None})
 
 
 class ParseUpload:
-    def __init__(self, simulator: Simulator, creation: Creation) -> None:
+    def __init__(self, simulator: Simulator, creator: JobCreator) -> None:
         self._simulator = simulator
-        self._creation = creation
+        self._creator = creator
 
     async def on_post(self, req: Request, resp: Response) -> None:
-        self._creation.admit(req)
+        self._creator.admit(req)
         form = await read_form(req, self._simulator.files, self._simulator.settings.max_file_bytes)
         try:
-            order = self._order(form)
+            params = self._form_params(form)
         except ApiError:
             form.discard()
             raise
         source = self._simulator.files.add(form.file, req.context.project_id, form.filename, purpose="parse")
         self._simulator.tally.uploads += 1
-        await self._creation.create(req, resp, order, source)
+        await self._creator.create(req, resp, params, source)
 
-    def _order(self, form: Form) -> ParseOrder:
+    def _form_params(self, form: Form) -> ParseParams:
         location = ("body", "configuration")
         if (raw := form.fields.get("configuration")) is None:
-            raise invalid(location, "Field required", "missing")
-        order = self._creation.order(decoded_json(raw, *location), *location)
-        if order.file_id is not None or order.source_url is not None:
-            raise invalid(location, "file_id and source_url can't be combined with an upload")
-        return order
+            raise validation_error(location, "Field required", "missing")
+        params = self._creator.parse_params(decode_json(raw, *location), *location)
+        if params.file_id is not None or params.source_url is not None:
+            raise validation_error(location, "file_id and source_url can't be combined with an upload")
+        return params
 
 
 class ParseJob:
@@ -196,25 +203,25 @@ class ParseJob:
         simulator = self._simulator
         job = simulator.jobs.get(job_id, req.context.project_id)
         simulator.check_access(job.id, f"job {job.id}")
-        names = checked_expansions(text_list(req, "expand"), job.order, simulator.faults)
+        names = validate_expansions(list_param(req, "expand"), job.params, simulator.faults)
 
         def link(name: str) -> str:
-            return simulator.links.to(req, f"results/{job.id}/{name}", simulator.settings.link_lifetime_s)
+            return simulator.links.sign(req, f"results/{job.id}/{name}", simulator.settings.link_lifetime_s)
 
         view = job_view(job)
-        credits = simulator.jobs.told_credits(job)
+        credits = simulator.jobs.reported_credits(job)
         if "usage" in names:
             view["usage"] = {"credits": credits}
-        if simulator.faults.strikes("get-without-metadata"):
+        if simulator.faults.fires("get-without-metadata"):
             del view["user_metadata"]
-        image_names = frozenset(text_list(req, "image_filenames"))
-        answer(resp, {"job": view} | expanded(job, simulator.outputs(job), names, image_names, link))
+        image_names = frozenset(list_param(req, "image_filenames"))
+        send_json(resp, {"job": view} | render_expansions(job, simulator.outputs(job), names, image_names, link))
 
     async def on_delete(self, req: Request, resp: Response, job_id: str) -> None:
         self._simulator.tally.delete_requests += 1
         job = self._simulator.jobs.get(job_id, req.context.project_id)
         self._simulator.jobs.delete(job)
-        answer(resp, {"id": job.id, "project_id": job.project_id})
+        send_json(resp, {"id": job.id, "project_id": job.project_id})
 
 
 class ParseCancel:
@@ -225,11 +232,11 @@ class ParseCancel:
         self._simulator.tally.cancel_requests += 1
         job = self._simulator.jobs.get(job_id, req.context.project_id)
         self._simulator.jobs.cancel(job)
-        answer(resp, job_view(job))
+        send_json(resp, job_view(job))
 
 
 class ParseVersions:
     async def on_get(self, _req: Request, resp: Response) -> None:
         by_tier: dict[str, object] = {tier: list(versions) for tier, versions in VERSIONS.items()}
         latest = {tier: versions[0] for tier, versions in VERSIONS.items()}
-        answer(resp, by_tier | {"latest": latest})
+        send_json(resp, by_tier | {"latest": latest})

@@ -1,7 +1,7 @@
-"""The body of ``POST /api/v2/parse``, as strict as the provider: unknown fields and impossible values are 422.
+"""The body of ``POST /api/v2/parse``. As at the provider, unknown fields and invalid values get 422.
 
-The shape is `llama_cloud.types.ParsingCreateParams` of SDK 2.19.0. The provider is a FastAPI application and so
-checks with pydantic; doing the same gives its errors (`loc`, `msg`, `type`) by construction.
+The shape is `llama_cloud.types.ParsingCreateParams` of SDK 2.19.0. The provider uses FastAPI, so validating with
+pydantic here produces the same errors (`loc`, `msg`, `type`).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from llamaparse.simulator.provider.prices import (
     FAST_MARKDOWN_SINCE,
     HIGH_CONFIDENCE_CREDITS_PER_PAGE,
     Tier,
-    resolved_version,
+    resolve_version,
 )
 
 Event = Literal[
@@ -33,7 +33,7 @@ ImageCategory = Literal["embedded", "layout", "screenshot"]
 DEFAULT_PAGE_FAILURE_RATIO: Final = 0.05
 """SDK, `ProcessingControlJobFailureConditions.allowed_page_failure_ratio`."""
 
-NOT_PART_OF_THE_RESULT: Final = {
+NOT_IN_CACHE_KEY: Final = {
     "client_name",
     "configuration_id",
     "disable_cache",
@@ -44,10 +44,10 @@ NOT_PART_OF_THE_RESULT: Final = {
     "webhook_configuration_ids",
     "webhook_configurations",
 }
-"""Fields that do not change what comes out, and so do not tell two orders apart in the cache."""
+"""Fields that do not affect the result."""
 
 
-class Strict(BaseModel):
+class StrictModel(BaseModel):
     """Unknown fields are errors, as with the provider (``Extra inputs are not permitted``)."""
 
     model_config = ConfigDict(extra="forbid")
@@ -55,17 +55,17 @@ class Strict(BaseModel):
 
 @dataclass(frozen=True)
 class PageSelection:
-    """Which pages of a document are asked for."""
+    """The requested pages of a document."""
 
     ranges: tuple[tuple[int, int], ...] | None = None
     max_pages: int | None = None
 
     @classmethod
     def parse(cls, text: str) -> PageSelection:
-        """Read ``1,3,5-8``: pages from 1, in any order, none twice.
+        """Parse ``1,3,5-8``: 1-based pages in any order.
 
         Raises:
-            ValueError: it is malformed, or a page is named twice.
+            ValueError: the text is malformed or repeats a page.
         """
         ranges = sorted(_ranges(text))
         for (_, last), (first, _) in pairwise(ranges):
@@ -73,14 +73,14 @@ class PageSelection:
                 raise ValueError(f"page {first} is a duplicate")
         return cls(ranges=tuple(ranges))
 
-    def of(self, total: int) -> Iterator[int]:
-        """The chosen pages of a document of `total` pages, in order. Pages beyond its end are left out."""
+    def page_numbers(self, total: int) -> Iterator[int]:
+        """Yield the selected page numbers in order, up to `total`."""
         if self.ranges is None:
             return iter(range(1, min(total, self.max_pages or total) + 1))
         return chain.from_iterable(range(first, min(last, total) + 1) for first, last in self.ranges)
 
     def count(self, total: int) -> int:
-        return sum(1 for _ in self.of(total))
+        return sum(1 for _ in self.page_numbers(total))
 
 
 def _ranges(text: str) -> Iterator[tuple[int, int]]:
@@ -94,13 +94,13 @@ def _ranges(text: str) -> Iterator[tuple[int, int]]:
         yield first, last
 
 
-class PageRanges(Strict):
+class PageRanges(StrictModel):
     max_pages: Annotated[int, Field(ge=1)] | None = None
     target_pages: Annotated[str, Field(max_length=10_000)] | None = None
 
     @field_validator("target_pages")
     @classmethod
-    def _well_formed(cls, value: str | None) -> str | None:
+    def _validate_target_pages(cls, value: str | None) -> str | None:
         if value is not None:
             PageSelection.parse(value)
         return value
@@ -112,7 +112,7 @@ class PageRanges(Strict):
         return PageSelection(max_pages=self.max_pages)
 
 
-class JobFailureConditions(Strict):
+class JobFailureConditions(StrictModel):
     allowed_page_failure_ratio: Annotated[float, Field(ge=0, le=1)] | None = None
     fail_on_buggy_font: bool | None = None
     fail_on_image_extraction_error: bool | None = None
@@ -120,18 +120,18 @@ class JobFailureConditions(Strict):
     fail_on_markdown_reconstruction_error: bool | None = None
 
 
-class Timeouts(Strict):
+class Timeouts(StrictModel):
     base_in_seconds: Annotated[int, Field(gt=0, le=7200)] | None = None
     extra_time_per_page_in_seconds: Annotated[int, Field(ge=0, le=300)] | None = None
 
 
-class ProcessingControl(Strict):
+class ProcessingControl(StrictModel):
     job_failure_conditions: JobFailureConditions = JobFailureConditions()
     timeouts: Timeouts = Timeouts()
 
 
 class AutoModeParsing(BaseModel):
-    """The part of a rule's `parsing_conf` that has a price; the rest is taken and ignored."""
+    """The fields of a rule's `parsing_conf` that affect the price. Others are accepted and ignored."""
 
     model_config = ConfigDict(extra="allow")
 
@@ -140,12 +140,12 @@ class AutoModeParsing(BaseModel):
 
     @field_validator("version")
     @classmethod
-    def _known(cls, value: str | None, info: ValidationInfo) -> str | None:
-        return _checked_version(value, info.data.get("tier"))
+    def _validate_version(cls, value: str | None, info: ValidationInfo) -> str | None:
+        return _check_version(value, info.data.get("tier"))
 
 
 class AutoModeRule(BaseModel):
-    """When its triggers hold, `parsing_conf` replaces the job's tier for that page. Unknown triggers never hold."""
+    """If its triggers match a page, `parsing_conf` replaces the job's tier for it. Unknown triggers never match."""
 
     model_config = ConfigDict(extra="allow")
 
@@ -153,15 +153,15 @@ class AutoModeRule(BaseModel):
     trigger_mode: str | None = None
 
 
-class CostOptimizer(Strict):
+class CostOptimizer(StrictModel):
     enable: bool | None = None
 
 
-class Ocr(Strict):
+class Ocr(StrictModel):
     languages: list[str] | None = None
 
 
-class ProcessingOptions(Strict):
+class ProcessingOptions(StrictModel):
     aggressive_table_extraction: bool | None = None
     auto_mode_configuration: list[AutoModeRule] | None = None
     confidence_score_effort: Literal["high"] | None = None
@@ -173,19 +173,19 @@ class ProcessingOptions(Strict):
     specialized_chart_parsing: Literal["agentic", "agentic_plus", "efficient"] | None = None
 
 
-class SpreadsheetInput(Strict):
+class SpreadsheetInput(StrictModel):
     detect_sub_tables_in_sheets: bool | None = None
     force_formula_computation_in_sheets: bool | None = None
     include_hidden_sheets: bool | None = None
 
 
-class PresentationInput(Strict):
+class PresentationInput(StrictModel):
     include_hidden_slides: bool | None = None
     out_of_bounds_content: bool | None = None
     skip_embedded_data: bool | None = None
 
 
-class InputOptions(Strict):
+class InputOptions(StrictModel):
     html: dict[str, bool | None] | None = None
     image: dict[str, bool | None] | None = None
     pdf: dict[str, object] | None = None
@@ -193,14 +193,14 @@ class InputOptions(Strict):
     spreadsheet: SpreadsheetInput = SpreadsheetInput()
 
 
-class TableOutput(Strict):
+class TableOutput(StrictModel):
     compact_markdown_tables: bool | None = None
     markdown_table_multiline_separator: str | None = None
     merge_continued_tables: bool | None = None
     output_tables_as_markdown: bool | None = None
 
 
-class MarkdownOutput(Strict):
+class MarkdownOutput(StrictModel):
     annotate_line_numbers: bool | None = None
     annotate_links: bool | None = None
     annotate_revisions: bool | None = None
@@ -208,12 +208,12 @@ class MarkdownOutput(Strict):
     tables: TableOutput = TableOutput()
 
 
-class SpreadsheetOutput(Strict):
+class SpreadsheetOutput(StrictModel):
     enable: bool | None = None
     guess_sheet_name: bool | None = None
 
 
-class OutputOptions(Strict):
+class OutputOptions(StrictModel):
     additional_outputs: list[Literal["stripped_md", "concatenated_stripped_txt", "word_bbox"]] = []
     extract_printed_page_number: bool | None = None
     granular_bboxes: list[Literal["cell", "line", "word"]] = []
@@ -225,7 +225,7 @@ class OutputOptions(Strict):
     watermark_handling: Literal["move_to_end", "move_to_start", "remove"] | None = None
 
 
-class WebhookConfiguration(Strict):
+class WebhookConfiguration(StrictModel):
     webhook_url: Annotated[str, Field(max_length=2000)] | None = None
     webhook_events: list[Event] | None = None
     webhook_headers: dict[str, str | int | float | bool] | None = None
@@ -234,25 +234,27 @@ class WebhookConfiguration(Strict):
 
     @field_validator("webhook_url")
     @classmethod
-    def _http(cls, value: str | None) -> str | None:
+    def _validate_url(cls, value: str | None) -> str | None:
         if value is not None and not value.startswith(("https://", "http://")):
             raise PydanticCustomError("url_scheme", "URL scheme should be 'http' or 'https'")
         return value
 
     @field_validator("webhook_headers")
     @classmethod
-    def _sendable(cls, value: dict[str, str | int | float | bool] | None) -> dict[str, str | int | float | bool] | None:
+    def _validate_headers(
+        cls, value: dict[str, str | int | float | bool] | None
+    ) -> dict[str, str | int | float | bool] | None:
         for name, text in (value or {}).items():
             if not name or not f"{name}{text}".isascii() or not f"{name}{text}".isprintable():
                 raise PydanticCustomError("header", "a header's name and value must be printable ASCII")
         return value
 
-    def wants(self, event: Event) -> bool:
-        """No list of events means all of them."""
+    def subscribes_to(self, event: Event) -> bool:
+        """A configuration without a list of events subscribes to all of them."""
         return self.webhook_url is not None and (self.webhook_events is None or event in self.webhook_events)
 
 
-class ParseOrder(Strict):
+class ParseParams(StrictModel):
     tier: Tier
     version: str
     agentic_options: dict[str, str | None] | None = None
@@ -275,12 +277,12 @@ class ParseOrder(Strict):
 
     @field_validator("version")
     @classmethod
-    def _known(cls, value: str, info: ValidationInfo) -> str:
-        return _checked_version(value, info.data.get("tier")) or value
+    def _validate_version(cls, value: str, info: ValidationInfo) -> str:
+        return _check_version(value, info.data.get("tier")) or value
 
     @field_validator("user_metadata")
     @classmethod
-    def _small(cls, value: dict[str, str] | None, info: ValidationInfo) -> dict[str, str] | None:
+    def _validate_metadata(cls, value: dict[str, str] | None, info: ValidationInfo) -> dict[str, str] | None:
         limits: Mapping[str, int] | None = info.context
         if value and limits:
             _check_metadata(value, limits)
@@ -292,7 +294,7 @@ class ParseOrder(Strict):
         return DEFAULT_PAGE_FAILURE_RATIO if ratio is None else ratio
 
     @model_validator(mode="after")
-    def _available_on_tier(self) -> ParseOrder:
+    def _validate_tier_options(self) -> ParseParams:
         if self.optimizes_cost and not self.is_agentic:
             raise PydanticCustomError("tier", "cost_optimizer is only available on the agentic and agentic_plus tiers")
         if self.tier == "fast" and not self.omits("forms"):
@@ -310,7 +312,7 @@ class ParseOrder(Strict):
 
     @property
     def has_markdown(self) -> bool:
-        return self.tier != "fast" or (resolved_version(self.tier, self.version) or "") >= FAST_MARKDOWN_SINCE
+        return self.tier != "fast" or (resolve_version(self.tier, self.version) or "") >= FAST_MARKDOWN_SINCE
 
     def omits(self, output: str) -> bool:
         """Whether `output`, a key of `result_content_metadata` or ``images``, needs an option that was not set."""
@@ -328,19 +330,19 @@ class ParseOrder(Strict):
         return not requested.get(output, True)
 
     def credits_per_page(self, tier: Tier | None = None) -> int:
-        """Credits for one page on this order's tier, or on the dearer one that a rule chose for it."""
+        """Return the price of one page on `tier`, which defaults to the request's tier."""
         extra = HIGH_CONFIDENCE_CREDITS_PER_PAGE if self.processing_options.confidence_score_effort == "high" else 0
         return CREDITS_PER_PAGE[tier or self.tier] + extra
 
     def fingerprint(self) -> str:
-        """The same for two orders whose results are the same: what the cache goes by, beside the file's bytes."""
-        options = self.model_dump(mode="json", exclude=NOT_PART_OF_THE_RESULT, exclude_none=True)
-        options["version"] = resolved_version(self.tier, self.version)
+        """Hash the options that affect the result. The cache key is this plus the file's hash."""
+        options = self.model_dump(mode="json", exclude=NOT_IN_CACHE_KEY, exclude_none=True)
+        options["version"] = resolve_version(self.tier, self.version)
         return hashlib.sha256(json.dumps(options, sort_keys=True).encode()).hexdigest()
 
 
-def _checked_version(version: str | None, tier: Tier | None) -> str | None:
-    if version is not None and tier is not None and resolved_version(tier, version) is None:
+def _check_version(version: str | None, tier: Tier | None) -> str | None:
+    if version is not None and tier is not None and resolve_version(tier, version) is None:
         raise PydanticCustomError(
             "parse_version",
             "Version '{version}' is not available for tier '{tier}'",

@@ -11,8 +11,8 @@ import falcon.asgi
 from falcon.asgi.multipart import BodyPart
 from falcon.errors import DelimiterError
 
-from llamaparse.simulator.errors import ApiError, invalid
-from llamaparse.simulator.provider.files import FileStore, Spooled, TooLarge
+from llamaparse.simulator.errors import ApiError, validation_error
+from llamaparse.simulator.provider.files import FileStore, FileTooLarge, SpooledFile
 
 MULTIPART_OVERHEAD: Final = 2 * 1024 * 1024
 """How much longer a body may be than its file: the other fields and the boundaries."""
@@ -20,10 +20,10 @@ MULTIPART_OVERHEAD: Final = 2 * 1024 * 1024
 
 @dataclass
 class Form:
-    """The fields of a form; its file lies on disk until somebody keeps or discards it."""
+    """A multipart form. Its file stays on disk until it is stored or discarded."""
 
     fields: dict[str, bytes]
-    file: Spooled
+    file: SpooledFile
     filename: str
 
     def text(self, name: str) -> str | None:
@@ -35,36 +35,36 @@ class Form:
 
 
 async def read_form(req: falcon.asgi.Request, store: FileStore, max_file_bytes: int) -> Form:
-    """Read a multipart body to its end.
+    """Read a whole multipart body.
 
     Raises:
-        ApiError: 413, the file is too large; 422, it is no multipart body, it breaks off, or it has no file.
+        ApiError: 413 if the file is too large; 422 if the body is not multipart, is truncated or has no file.
     """
     if not (req.content_type or "").lower().startswith("multipart/form-data"):
-        raise _no_file()
+        raise _no_file_error()
     if (req.content_length or 0) > max_file_bytes + MULTIPART_OVERHEAD:
-        raise _too_large()
+        raise _too_large_error()
     fields: dict[str, bytes] = {}
-    found: list[tuple[str, Spooled]] = []
+    files: list[tuple[str, SpooledFile]] = []
     complete = False
     try:
         async for part in await req.get_media():
-            if part.name == "file" and not found:
-                found.append((_base_name(part), await store.spool(_chunks(part))))
+            if part.name == "file" and not files:
+                files.append((_base_name(part), await store.spool(_chunks(part))))
             else:
                 fields[part.name or ""] = await part.get_data()
         complete = True
-    except TooLarge as error:
-        raise _too_large() from error
+    except FileTooLarge as error:
+        raise _too_large_error() from error
     except (falcon.MediaMalformedError, falcon.HTTPInvalidHeader, DelimiterError, UnicodeDecodeError) as error:
-        raise invalid(("body",), "There was an error parsing the body", "multipart_invalid") from error
+        raise validation_error(("body",), "There was an error parsing the body", "multipart_invalid") from error
     finally:
         if not complete:
-            for _name, spooled in found:
+            for _name, spooled in files:
                 spooled.path.unlink(missing_ok=True)
-    if not found:
-        raise _no_file()
-    filename, file = found[0]
+    if not files:
+        raise _no_file_error()
+    filename, file = files[0]
     return Form(fields, file, filename)
 
 
@@ -77,9 +77,9 @@ def _base_name(part: BodyPart) -> str:
     return (part.filename or "upload").replace("\\", "/").rpartition("/")[2] or "upload"
 
 
-def _no_file() -> ApiError:
-    return invalid(("body", "file"), "Field required", "missing")
+def _no_file_error() -> ApiError:
+    return validation_error(("body", "file"), "Field required", "missing")
 
 
-def _too_large() -> ApiError:
+def _too_large_error() -> ApiError:
     return ApiError(413, "File too large")

@@ -1,4 +1,4 @@
-"""What the provider says of a job or a file: the shapes of SDK 2.19.0 (`parsing_get_response`, `file_*_response`)."""
+"""Job and file responses in the shapes of SDK 2.19.0 (`parsing_get_response`, `file_*_response`)."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from llamaparse.simulator.results.items import Json
 
 
 def job_view(job: Job) -> Json:
-    """A job as it is created, listed, got and cancelled; `usage` comes only where it is asked for."""
+    """Render a job for the create, list, get and cancel responses. The get route adds `usage` on request."""
     return {
         "id": job.id,
         "project_id": job.project_id,
         "status": job.status.value,
-        "created_at": instant(job.created_at),
-        "updated_at": instant(job.updated_at),
+        "created_at": format_timestamp(job.created_at),
+        "updated_at": format_timestamp(job.updated_at),
         "error_message": job.error_message,
         "name": job.name,
-        "tier": job.order.tier,
-        "user_metadata": job.order.user_metadata,
+        "tier": job.params.tier,
+        "user_metadata": job.params.user_metadata,
     }
 
 
@@ -32,11 +32,11 @@ def file_view(file: StoredFile) -> Json:
         "project_id": file.project_id,
         "external_file_id": file.external_file_id,
         "file_type": PurePosixPath(file.name).suffix.lstrip(".").lower() or None,
-        "last_modified_at": instant(file.created_at),
+        "last_modified_at": format_timestamp(file.created_at),
         "expires_at": None,
         "purpose": file.purpose,
     }
 
 
-def instant(moment: datetime) -> str:
-    return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")
+def format_timestamp(value: datetime) -> str:
+    return value.astimezone(UTC).isoformat().replace("+00:00", "Z")

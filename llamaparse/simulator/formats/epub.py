@@ -8,20 +8,20 @@ from dataclasses import replace
 from urllib.parse import unquote
 
 from llamaparse.simulator.formats.markup import html_pages
-from llamaparse.simulator.formats.packages import part, part_bytes
-from llamaparse.simulator.formats.pages import Content, Unreadable
+from llamaparse.simulator.formats.packages import parse_part, read_part
+from llamaparse.simulator.formats.pages import Content, UnreadableDocument
 
 
-def epub(archive: zipfile.ZipFile) -> Content:
-    rootfile = part(archive, "META-INF/container.xml").find(".//{*}rootfile")
+def read_epub(archive: zipfile.ZipFile) -> Content:
+    rootfile = parse_part(archive, "META-INF/container.xml").find(".//{*}rootfile")
     if rootfile is None:
-        raise Unreadable("UNSUPPORTED_FILE_TYPE")
+        raise UnreadableDocument("UNSUPPORTED_FILE_TYPE")
     path = rootfile.get("full-path", "")
-    package = part(archive, path)
+    package = parse_part(archive, path)
     files = {item.get("id"): unquote(item.get("href", "")) for item in package.iterfind(".//{*}item")}
     chapters = dict.fromkeys(
         posixpath.normpath(posixpath.join(posixpath.dirname(path), files[entry.get("idref")]))
         for entry in package.iterfind(".//{*}itemref")
     )
-    pages = (page for name in chapters for page in html_pages(part_bytes(archive, name).decode(errors="replace")))
+    pages = (page for name in chapters for page in html_pages(read_part(archive, name).decode(errors="replace")))
     return Content("document", [replace(page, number=number) for number, page in enumerate(pages, 1)])

@@ -1,4 +1,4 @@
-"""Plain text, Markdown, HTML, RTF and CSV: formats that are text themselves."""
+"""Read the text-based formats: plain text, Markdown, HTML, RTF and CSV."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from llamaparse.simulator.formats.pages import (
     PAGE_BREAK,
     Block,
     Page,
-    Unreadable,
-    flow,
+    UnreadableDocument,
+    flow_pages,
     paginate,
     table_blocks,
     table_head,
@@ -24,7 +24,7 @@ from llamaparse.simulator.formats.pages import (
 )
 
 HEADINGS: Final = {f"h{level}": "#" * level + " " for level in range(1, 7)}
-ENDS_A_BLOCK: Final = {
+BLOCK_TAGS: Final = {
     *HEADINGS,
     *("address", "article", "aside", "blockquote", "br", "dd", "div", "dl", "dt", "figcaption", "footer", "form"),
     *("header", "hr", "li", "main", "nav", "ol", "p", "pre", "section", "table", "title", "ul"),
@@ -34,27 +34,26 @@ INVISIBLE: Final = {"script", "style", "template", "noscript"}
 
 
 def text_pages(text: str) -> Iterator[Page]:
-    """Plain text or Markdown: what is written is what comes out."""
+    """Paginate plain text or Markdown unchanged."""
     return paginate(Block(line, line) for line in text.splitlines())
 
 
 def rtf_pages(source: str) -> list[Page]:
-    """Raises: Unreadable: it is malformed."""
+    """Paginate RTF. Raises `UnreadableDocument` if it is malformed."""
     try:
         marked = re.sub(r"(?<!\\)\\page(?![a-z]) ?", r"\\par \\'0c\\par ", source)
         text = rtf_to_text(marked, errors="replace")  # type: ignore[no-untyped-call]
     except (ValueError, LookupError, TypeError, OverflowError) as error:
-        raise Unreadable("UNSUPPORTED_FILE_TYPE") from error
+        raise UnreadableDocument("UNSUPPORTED_FILE_TYPE") from error
     text = text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")  # RTF writes surrogate pairs
-    return flow(PAGE_BREAK if line == "\f" else Block(line, line) for line in text.split("\n") if line)
+    return flow_pages(PAGE_BREAK if line == "\f" else Block(line, line) for line in text.split("\n") if line)
 
 
 def csv_pages(text: str, delimiter: str | None) -> Iterator[Page]:
-    """A table; each page's Markdown repeats the first row as its head.
+    """Paginate a table, repeating the first row as the Markdown header of each page.
 
     Args:
-        text: the file.
-        delimiter: None takes the commonest of ``, ; tab |`` in the first line.
+        delimiter: if None, the most frequent of ``, ; tab |`` in the first line.
     """
     first_line = text.partition("\n")[0]
     rows = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter or max(",;\t|", key=first_line.count))
@@ -66,7 +65,7 @@ def csv_pages(text: str, delimiter: str | None) -> Iterator[Page]:
         return iter(())
     head, width = cells[0], len(cells[0])
     blocks = [Block("\t".join(row), table_row(row, width)) for row in cells[1:]]
-    # The head is a line of the text on the first page, and opens the Markdown table on every page.
+    # The header appears in the text of the first page only, but in the Markdown of every page.
     pages = paginate(blocks, markdown_head=table_head(head))
     return _with_first_line("\t".join(head), pages, table_head(head))
 
@@ -86,16 +85,16 @@ def html_pages(text: str) -> Iterator[Page]:
     reader.feed(text.replace("<![", "<! ["))  # a marked section of an unknown kind makes the parser raise
     reader.close()
     reader.end_table()
-    return paginate(reader.blocks, joint="\n\n")
+    return paginate(reader.blocks, separator="\n\n")
 
 
 class _HtmlReader(HTMLParser):
-    """Collects blocks. Unbalanced tags are taken as they come; nothing in a page can make it fail."""
+    """Collects blocks, tolerating unbalanced tags and any other malformed input."""
 
     def __init__(self) -> None:
         super().__init__(convert_charrefs=True)
         self.blocks: list[Block] = []
-        self._words: list[str] = []
+        self._fragments: list[str] = []
         self._prefix = ""
         self._hidden = 0
         self._rows: list[list[str]] | None = None
@@ -109,7 +108,7 @@ class _HtmlReader(HTMLParser):
             self._in_cell = tag != "tr"
             if tag == "tr" or not self._rows:
                 self._rows.append([])
-        elif tag in ENDS_A_BLOCK:
+        elif tag in BLOCK_TAGS:
             self.end_block()
         if tag in HEADINGS:
             self._prefix = HEADINGS[tag]
@@ -125,19 +124,19 @@ class _HtmlReader(HTMLParser):
             self._end_cell()
         elif tag == "table":
             self.end_table()
-        elif tag in ENDS_A_BLOCK:
+        elif tag in BLOCK_TAGS:
             self.end_block()
 
     def handle_data(self, data: str) -> None:
         if not self._hidden:
-            self._words.append(data)
+            self._fragments.append(data)
 
     def end_block(self) -> None:
         if self._in_cell:  # a paragraph inside a cell does not end the cell
-            self._words.append(" ")
+            self._fragments.append(" ")
             return
         prefix, self._prefix = self._prefix, ""
-        if text := self._taken():
+        if text := self._flush_text():
             self.blocks.append(Block(text, prefix + text))
 
     def end_table(self) -> None:
@@ -149,10 +148,10 @@ class _HtmlReader(HTMLParser):
 
     def _end_cell(self) -> None:
         if self._in_cell and self._rows:
-            self._rows[-1].append(self._taken())
+            self._rows[-1].append(self._flush_text())
         self._in_cell = False
 
-    def _taken(self) -> str:
-        text = " ".join("".join(self._words).split())
-        self._words = []
+    def _flush_text(self) -> str:
+        text = " ".join("".join(self._fragments).split())
+        self._fragments = []
         return text

@@ -14,8 +14,8 @@ from typing import Final
 from xml.etree import ElementTree
 
 from llamaparse.simulator.api.parse_request import InputOptions
-from llamaparse.simulator.formats.packages import MAX_COLUMNS, part
-from llamaparse.simulator.formats.pages import PAGE_BREAK, Block, Content, Page, flow, sheet_page, table_blocks
+from llamaparse.simulator.formats.packages import MAX_COLUMNS, parse_part
+from llamaparse.simulator.formats.pages import PAGE_BREAK, Block, Content, Page, flow_pages, sheet_page, table_blocks
 
 WORD: Final = "{http://schemas.openxmlformats.org/wordprocessingml/2006/main}"
 DRAWING: Final = "{http://schemas.openxmlformats.org/drawingml/2006/main}"
@@ -32,9 +32,9 @@ def main_part(archive: zipfile.ZipFile) -> str | None:
     return next((name for name in names if name in archive.namelist()), None)
 
 
-def office(archive: zipfile.ZipFile, name: str, options: InputOptions) -> Content:
-    """The pages of the main part `name`."""
-    root = part(archive, name)
+def read_office(archive: zipfile.ZipFile, name: str, options: InputOptions) -> Content:
+    """Read the pages of the main part `name`."""
+    root = parse_part(archive, name)
     if root.tag == f"{SHEET}workbook":
         hidden_sheets = bool(options.spreadsheet.include_hidden_sheets)
         return Content("spreadsheet", list(_workbook(archive, name, root, hidden_sheets)))
@@ -42,14 +42,14 @@ def office(archive: zipfile.ZipFile, name: str, options: InputOptions) -> Conten
         hidden_slides = bool(options.presentation.include_hidden_slides)
         return Content("document", list(_presentation(archive, name, root, hidden_slides)))
     header, footer = (_margin_text(archive, name, kind) for kind in ("header", "footer"))
-    return Content("document", [replace(page, header=header, footer=footer) for page in flow(_blocks(root))])
+    return Content("document", [replace(page, header=header, footer=footer) for page in flow_pages(_blocks(root))])
 
 
 def _relations(archive: zipfile.ZipFile, source: str, kind: str = "") -> dict[str, str]:
-    """Relation ids of a part, and the names of the parts that they lead to; only those of `kind`, if given."""
+    """Map a part's relationship ids to their target parts, optionally only those of one `kind`."""
     folder, name = posixpath.split(source)
     try:
-        root = part(archive, posixpath.join(folder, "_rels", f"{name}.rels"))
+        root = parse_part(archive, posixpath.join(folder, "_rels", f"{name}.rels"))
     except KeyError:
         return {}
     return {
@@ -60,7 +60,7 @@ def _relations(archive: zipfile.ZipFile, source: str, kind: str = "") -> dict[st
 
 
 def _margin_text(archive: zipfile.ZipFile, document: str, kind: str) -> str | None:
-    texts = (_word_text(part(archive, name)) for name in _relations(archive, document, kind).values())
+    texts = (_word_text(parse_part(archive, name)) for name in _relations(archive, document, kind).values())
     return next(filter(None, texts), None)
 
 
@@ -111,17 +111,17 @@ def _heading_marks(paragraph: ElementTree.Element) -> str:
     return "#" * int(match[1]) + " " if match else ""
 
 
-def _workbook(archive: zipfile.ZipFile, name: str, root: ElementTree.Element, hidden_too: bool) -> Iterator[Page]:
+def _workbook(archive: zipfile.ZipFile, name: str, root: ElementTree.Element, include_hidden: bool) -> Iterator[Page]:
     relations = _relations(archive, name)
     strings: list[str] = []
     if "xl/sharedStrings.xml" in archive.namelist():
-        strings = [_joined(item, SHEET) for item in part(archive, "xl/sharedStrings.xml").iter(f"{SHEET}si")]
+        strings = [_joined_text(item, SHEET) for item in parse_part(archive, "xl/sharedStrings.xml").iter(f"{SHEET}si")]
     number = 0
     for sheet in root.iter(f"{SHEET}sheet"):
-        if sheet.get("state", "visible") != "visible" and not hidden_too:
+        if sheet.get("state", "visible") != "visible" and not include_hidden:
             continue
         number += 1
-        rows = list(_rows(part(archive, relations[sheet.get(RELATION, "")]), strings))
+        rows = list(_rows(parse_part(archive, relations[sheet.get(RELATION, "")]), strings))
         yield sheet_page(number, sheet.get("name", ""), rows)
 
 
@@ -146,34 +146,36 @@ def _column(reference: str) -> int:
 
 def _cell_text(cell: ElementTree.Element, strings: list[str]) -> str:
     if cell.get("t") == "inlineStr":
-        return _joined(cell, SHEET)
+        return _joined_text(cell, SHEET)
     value = cell.findtext(f"{SHEET}v", "")
     if cell.get("t") == "s":
         return strings[int(value)] if value.isdigit() and int(value) < len(strings) else ""
     return value
 
 
-def _presentation(archive: zipfile.ZipFile, name: str, root: ElementTree.Element, hidden_too: bool) -> Iterator[Page]:
+def _presentation(
+    archive: zipfile.ZipFile, name: str, root: ElementTree.Element, include_hidden: bool
+) -> Iterator[Page]:
     relations = _relations(archive, name)
     number = 0
     for entry in root.iter(f"{SLIDE}sldId"):
         slide_name = relations[entry.get(RELATION, "")]
-        slide = part(archive, slide_name)
-        if slide.get("show") == "0" and not hidden_too:
+        slide = parse_part(archive, slide_name)
+        if slide.get("show") == "0" and not include_hidden:
             continue
         number += 1
         lines = _slide_lines(slide)
         notes = [
             line
             for notes_name in _relations(archive, slide_name, "notesSlide").values()
-            for line in _slide_lines(part(archive, notes_name))
+            for line in _slide_lines(parse_part(archive, notes_name))
         ]
         yield Page(number, text="\n".join(lines), markdown="\n\n".join(lines), speaker_notes="\n".join(notes) or None)
 
 
 def _slide_lines(slide: ElementTree.Element) -> list[str]:
-    return [line for paragraph in slide.iter(f"{DRAWING}p") if (line := _joined(paragraph, DRAWING).strip())]
+    return [line for paragraph in slide.iter(f"{DRAWING}p") if (line := _joined_text(paragraph, DRAWING).strip())]
 
 
-def _joined(element: ElementTree.Element, namespace: str) -> str:
+def _joined_text(element: ElementTree.Element, namespace: str) -> str:
     return "".join(piece.text or "" for piece in element.iter(f"{namespace}t"))

@@ -7,14 +7,14 @@ from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from llamaparse.simulator.formats.packages import MAX_COLUMNS, part
+from llamaparse.simulator.formats.packages import MAX_COLUMNS, parse_part
 from llamaparse.simulator.formats.pages import (
     PAGE_BREAK,
     Block,
     Content,
     Page,
-    Unreadable,
-    flow,
+    UnreadableDocument,
+    flow_pages,
     sheet_page,
     table_blocks,
 )
@@ -30,8 +30,8 @@ MAX_CELLS: Final = 5_000_000
 """Repeat counts let a few bytes describe billions of cells."""
 
 
-def opendocument(archive: zipfile.ZipFile) -> Content:
-    root = part(archive, "content.xml")
+def read_opendocument(archive: zipfile.ZipFile) -> Content:
+    root = parse_part(archive, "content.xml")
     if (workbook := root.find(f".//{OFFICE}spreadsheet")) is not None:
         sheets = enumerate(workbook.iter(f"{TABLE}table"), 1)
         return Content(
@@ -45,7 +45,7 @@ def opendocument(archive: zipfile.ZipFile) -> Content:
         for side in ("before", "after")
         if any(properties.get(f"{FORMAT}break-{side}") == "page" for properties in style)
     }
-    return Content("document", flow(_blocks(root, breaks)))
+    return Content("document", flow_pages(_blocks(root, breaks)))
 
 
 def _blocks(parent: Element, breaks: set[tuple[str, str]]) -> Iterator[Block]:
@@ -69,8 +69,8 @@ def _slide(number: int, slide: Element) -> Page:
         shapes = (shape for shape in slide if (shape.tag == NOTES) == notes)
         return [text for shape in shapes for paragraph in shape.iter(f"{TEXT}p") if (text := _text(paragraph))]
 
-    shown = lines(notes=False)
-    return Page(number, "\n".join(shown), "\n\n".join(shown), speaker_notes="\n".join(lines(notes=True)) or None)
+    visible = lines(notes=False)
+    return Page(number, "\n".join(visible), "\n\n".join(visible), speaker_notes="\n".join(lines(notes=True)) or None)
 
 
 def _rows(table: Element) -> list[list[str]]:
@@ -87,7 +87,7 @@ def _rows(table: Element) -> list[list[str]]:
             repeats = max(1, int(row.get(f"{TABLE}number-rows-repeated", "1")))
             total += repeats * len(cells)
             if total > MAX_CELLS:
-                raise Unreadable("DOCUMENT_TOO_LARGE")
+                raise UnreadableDocument("DOCUMENT_TOO_LARGE")
             rows += [cells] * repeats
     return rows
 

@@ -1,4 +1,4 @@
-"""ZIP archives of XML parts, which Office Open XML, OpenDocument and EPUB files all are."""
+"""Read the XML parts of zip-based formats: Office Open XML, OpenDocument and EPUB."""
 
 from __future__ import annotations
 
@@ -9,31 +9,31 @@ import zlib
 from typing import Final
 from xml.etree import ElementTree
 
-from llamaparse.simulator.formats.pages import Unreadable
+from llamaparse.simulator.formats.pages import UnreadableDocument
 
 MAX_PART_BYTES: Final = 64 * 1024 * 1024
-"""A part that unpacks to more is refused: a small archive must not fill the memory."""
+"""Larger parts are rejected, so that a small archive cannot exhaust memory."""
 MAX_COLUMNS: Final = 16_384
-DAMAGED: Final = (
+ARCHIVE_ERRORS: Final = (
     *(zipfile.BadZipFile, zipfile.LargeZipFile, zlib.error, lzma.LZMAError, struct.error, EOFError, OSError),
     *(ElementTree.ParseError, KeyError, ValueError),
     *(NotImplementedError, RuntimeError),  # an unknown compression, an encrypted member
 )
-"""Everything that `zipfile` and the XML parser raise over a damaged or hostile archive."""
+"""Raised by `zipfile` and the XML parser for a damaged or hostile archive."""
 
 
-def part_bytes(archive: zipfile.ZipFile, name: str) -> bytes:
-    """Raises: Unreadable: the part is too large."""
+def read_part(archive: zipfile.ZipFile, name: str) -> bytes:
+    """Read a part. Raises `UnreadableDocument` if it is too large."""
     with archive.open(name) as member:
         raw = member.read(MAX_PART_BYTES + 1)
     if len(raw) > MAX_PART_BYTES:
-        raise Unreadable("DOCUMENT_TOO_LARGE")
+        raise UnreadableDocument("DOCUMENT_TOO_LARGE")
     return raw
 
 
-def part(archive: zipfile.ZipFile, name: str) -> ElementTree.Element:
-    """Raises: Unreadable: the part is too large, or has a document type declaration."""
-    raw = part_bytes(archive, name)
+def parse_part(archive: zipfile.ZipFile, name: str) -> ElementTree.Element:
+    """Parse an XML part. Raises `UnreadableDocument` if it is too large or has a DOCTYPE."""
+    raw = read_part(archive, name)
     if b"<!DOCTYPE" in raw:  # office programs never write one, and without one no entity can be declared or expanded
-        raise Unreadable("UNSUPPORTED_FILE_TYPE")
-    return ElementTree.fromstring(raw)  # noqa: S314 - what makes untrusted XML dangerous was refused above
+        raise UnreadableDocument("UNSUPPORTED_FILE_TYPE")
+    return ElementTree.fromstring(raw)  # noqa: S314 - entities were ruled out above

@@ -1,8 +1,8 @@
-"""Auto mode: rules that move single pages to another tier, and so change their price.
+"""Auto mode: rules that move single pages to another tier, which changes their price.
 
-Known triggers: those that a text layer can answer. A rule with any other trigger never holds, in both trigger modes:
-the simulator has no layout, no images and no OCR to ask, and does not guess. Regular expressions are left out too, as
-one from outside could hold the interpreter for ever.
+Only triggers that can be evaluated on a text layer are supported. A rule with any other trigger never matches, because
+the simulator has no layout, images or OCR. Regular expressions are unsupported too, since an untrusted one could block
+the interpreter indefinitely.
 """
 
 from __future__ import annotations
@@ -11,24 +11,24 @@ import fnmatch
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from llamaparse.simulator.api.parse_request import AutoModeRule, ParseOrder
+from llamaparse.simulator.api.parse_request import AutoModeRule, ParseParams
 from llamaparse.simulator.formats.pages import Page
 from llamaparse.simulator.provider.prices import Tier
 
 Trigger = Callable[[object, str, Page], bool]
 
 
-def _words(page: Page) -> int:
+def _word_count(page: Page) -> int:
     return len(page.text.split())
 
 
-def _matches(value: object, name: str, _page: Page) -> bool:
+def _filename_matches(value: object, name: str, _page: Page) -> bool:
     patterns = value if isinstance(value, list) else [value]
     return any(fnmatch.fnmatchcase(name, str(pattern)) for pattern in patterns)
 
 
-def _number(value: object) -> float:
-    """A count as the provider takes it: a number or its text. What is neither is never reached."""
+def _parse_number(value: object) -> float:
+    """Parse a number or numeric string. Anything else becomes NaN, which never matches."""
     try:
         return float(str(value))
     except ValueError:
@@ -36,28 +36,28 @@ def _number(value: object) -> float:
 
 
 TRIGGERS: Final[Mapping[str, Trigger]] = {
-    "filename_match_glob": _matches,
-    "filename_match_glob_list": _matches,
-    "page_contains_at_least_n_words": lambda value, _name, page: _words(page) >= _number(value),
-    "page_contains_at_most_n_words": lambda value, _name, page: _words(page) <= _number(value),
-    "page_longer_than_n_chars": lambda value, _name, page: len(page.text) > _number(value),
-    "page_shorter_than_n_chars": lambda value, _name, page: len(page.text) < _number(value),
+    "filename_match_glob": _filename_matches,
+    "filename_match_glob_list": _filename_matches,
+    "page_contains_at_least_n_words": lambda value, _name, page: _word_count(page) >= _parse_number(value),
+    "page_contains_at_most_n_words": lambda value, _name, page: _word_count(page) <= _parse_number(value),
+    "page_longer_than_n_chars": lambda value, _name, page: len(page.text) > _parse_number(value),
+    "page_shorter_than_n_chars": lambda value, _name, page: len(page.text) < _parse_number(value),
     "page_md_error": lambda value, _name, page: bool(value) and page.error is not None,
     "text_in_page": lambda value, _name, page: str(value) in page.text,
 }
 
 
-def tier_of_page(order: ParseOrder, name: str, page: Page) -> Tier:
-    """The tier that parses a page: that of the first rule which holds for it and names one, or the order's."""
-    for rule in order.processing_options.auto_mode_configuration or ():
-        if rule.parsing_conf.tier is not None and _holds(rule, name, page):
+def page_tier(params: ParseParams, name: str, page: Page) -> Tier:
+    """Return the tier of the first matching rule that names one, or else the request's tier."""
+    for rule in params.processing_options.auto_mode_configuration or ():
+        if rule.parsing_conf.tier is not None and _rule_matches(rule, name, page):
             return rule.parsing_conf.tier
-    return order.tier
+    return params.tier
 
 
-def _holds(rule: AutoModeRule, name: str, page: Page) -> bool:
-    asked = {key: value for key, value in (rule.model_extra or {}).items() if value is not None}
-    if not asked or not asked.keys() <= TRIGGERS.keys():
+def _rule_matches(rule: AutoModeRule, name: str, page: Page) -> bool:
+    triggers = {key: value for key, value in (rule.model_extra or {}).items() if value is not None}
+    if not triggers or not triggers.keys() <= TRIGGERS.keys():
         return False
-    answers = (TRIGGERS[key](value, name, page) for key, value in asked.items())
-    return any(answers) if rule.trigger_mode == "or" else all(answers)
+    results = (TRIGGERS[key](value, name, page) for key, value in triggers.items())
+    return any(results) if rule.trigger_mode == "or" else all(results)

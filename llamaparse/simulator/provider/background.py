@@ -1,4 +1,4 @@
-"""Work that outlives the call which started it."""
+"""Background tasks that outlive the request that started them."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from typing import Any
 logger = logging.getLogger(__name__)
 
 
-class Background:
-    """The tasks of a simulator. A task that fails says so in the log instead of dying unheard."""
+class BackgroundTasks:
+    """Tracks the simulator's tasks and logs their exceptions."""
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[Any]] = set()
 
-    def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        task = asyncio.create_task(work)
+    def start(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(coroutine)
         self._tasks.add(task)
-        task.add_done_callback(self._ended)
+        task.add_done_callback(self._on_done)
         return task
 
-    def _ended(self, task: asyncio.Task[Any]) -> None:
+    def _on_done(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (error := task.exception()) is not None:
             logger.error("a task of the simulator failed", exc_info=error)

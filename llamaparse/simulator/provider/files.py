@@ -1,4 +1,4 @@
-"""Files on disk, never in memory: uploads are spooled to temporary files while they arrive."""
+"""The file store. Uploads are spooled to temporary files as they arrive and never held in memory."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from urllib.parse import unquote, urlsplit
 import httpx
 
 from llamaparse.simulator.errors import ApiError
-from llamaparse.simulator.formats.pages import Unreadable
+from llamaparse.simulator.formats.pages import UnreadableDocument
 from llamaparse.simulator.settings import SimulatorSettings
 
 
 @dataclass(frozen=True)
 class StoredFile:
-    """A file of a project. `sequence` orders files by their arrival."""
+    """A project's file. `sequence` orders files by arrival."""
 
     id: str
     project_id: str
@@ -37,16 +37,16 @@ class StoredFile:
 
 
 @dataclass(frozen=True)
-class Spooled:
-    """Bytes on disk that are not a file of anybody's yet."""
+class SpooledFile:
+    """A temporary file that does not belong to a project yet."""
 
     path: Path
     size: int
     sha256: str
 
 
-class TooLarge(Exception):
-    """More bytes came than the limit allows."""
+class FileTooLarge(Exception):
+    """The upload exceeds the size limit."""
 
 
 class FileStore:
@@ -61,11 +61,11 @@ class FileStore:
     def __len__(self) -> int:
         return len(self._files)
 
-    async def spool(self, chunks: AsyncIterator[bytes]) -> Spooled:
-        """Write what comes to a new temporary file.
+    async def spool(self, chunks: AsyncIterator[bytes]) -> SpooledFile:
+        """Write the chunks to a new temporary file.
 
         Raises:
-            TooLarge: more than the largest file came; nothing is kept.
+            FileTooLarge: the size limit was exceeded. Nothing is kept.
         """
         if self._folder is None:
             self._folder = Path(tempfile.mkdtemp(prefix="parsegate-simulator-"))
@@ -76,18 +76,18 @@ class FileStore:
                 async for chunk in chunks:
                     size += len(chunk)
                     if size > self._limit:
-                        raise TooLarge
+                        raise FileTooLarge
                     digest.update(chunk)
                     file.write(chunk)
             complete = True
         finally:
             if not complete:
                 path.unlink(missing_ok=True)
-        return Spooled(path, size, digest.hexdigest())
+        return SpooledFile(path, size, digest.hexdigest())
 
     def add(
         self,
-        spooled: Spooled,
+        spooled: SpooledFile,
         project_id: str,
         name: str,
         *,
@@ -111,10 +111,10 @@ class FileStore:
         return file
 
     def get(self, file_id: str, project_id: str) -> StoredFile:
-        """The project's file.
+        """Return a project's file.
 
         Raises:
-            ApiError: 404, also for a file of another project.
+            ApiError: 404, also for another project's file.
         """
         file = self._files.get(file_id)
         if file is None or file.project_id != project_id:
@@ -122,11 +122,11 @@ class FileStore:
         return file
 
     def find(self, file_id: str) -> StoredFile | None:
-        """A file of any project."""
+        """Look up a file in any project."""
         return self._files.get(file_id)
 
-    def of_project(self, project_id: str) -> list[StoredFile]:
-        """Newest first."""
+    def list_for_project(self, project_id: str) -> list[StoredFile]:
+        """Return a project's files, newest first."""
         return sorted(
             (file for file in self._files.values() if file.project_id == project_id),
             key=lambda file: file.sequence,
@@ -134,7 +134,7 @@ class FileStore:
         )
 
     def delete(self, file: StoredFile) -> None:
-        """A job that waits for the file fails; one that has opened it goes on."""
+        """Delete a file. A job that has not opened it yet will fail."""
         del self._files[file.id]
         file.path.unlink(missing_ok=True)
 
@@ -145,24 +145,24 @@ class FileStore:
             self._folder = None
 
 
-async def fetch(client: httpx.AsyncClient, store: FileStore, url: str) -> tuple[Spooled, str]:
-    """What lies behind a `source_url`, and a name for it.
+async def download_source(client: httpx.AsyncClient, store: FileStore, url: str) -> tuple[SpooledFile, str]:
+    """Download a `source_url` and return the file with a name for it.
 
     Raises:
-        Unreadable: it can't be had (`SOURCE_URL_UNREACHABLE`) or is larger than a file may be (`DOCUMENT_TOO_LARGE`).
+        UnreadableDocument: `SOURCE_URL_UNREACHABLE` or `DOCUMENT_TOO_LARGE`.
     """
     try:
-        async with client.stream("GET", url) as answer:
-            if not answer.is_success:
-                raise Unreadable("SOURCE_URL_UNREACHABLE")
-            return await store.spool(answer.aiter_bytes()), _name_of(url, answer.headers)
+        async with client.stream("GET", url) as response:
+            if not response.is_success:
+                raise UnreadableDocument("SOURCE_URL_UNREACHABLE")
+            return await store.spool(response.aiter_bytes()), _filename(url, response.headers)
     except (httpx.HTTPError, httpx.InvalidURL, UnicodeError) as error:
-        raise Unreadable("SOURCE_URL_UNREACHABLE") from error
-    except TooLarge as error:
-        raise Unreadable("DOCUMENT_TOO_LARGE") from error
+        raise UnreadableDocument("SOURCE_URL_UNREACHABLE") from error
+    except FileTooLarge as error:
+        raise UnreadableDocument("DOCUMENT_TOO_LARGE") from error
 
 
-def _name_of(url: str, headers: Mapping[str, str]) -> str:
+def _filename(url: str, headers: Mapping[str, str]) -> str:
     name = PurePosixPath(unquote(urlsplit(url).path)).name or "document"
     if PurePosixPath(name).suffix:
         return name

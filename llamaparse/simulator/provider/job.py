@@ -1,4 +1,4 @@
-"""One parse job: its state, its price and what the list and the webhooks know of it."""
+"""A simulated parse job: its state, bill and faults."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Final
 
-from llamaparse.simulator.api.parse_request import Event, ParseOrder
-from llamaparse.simulator.formats.documents import Reading
+from llamaparse.simulator.api.parse_request import Event, ParseParams
+from llamaparse.simulator.formats.documents import ExtractedDocument
 from llamaparse.simulator.provider.billing import Bill
 from llamaparse.simulator.provider.files import StoredFile
 from llamaparse.simulator.provider.webhooks import Channel
@@ -25,7 +25,7 @@ class JobStatus(StrEnum):
 
 TERMINAL: Final = (JobStatus.COMPLETED, JobStatus.FAILED, JobStatus.CANCELLED)
 
-EVENT_OF: Final[dict[JobStatus, Event]] = {
+EVENT_BY_STATUS: Final[dict[JobStatus, Event]] = {
     JobStatus.PENDING: "parse.pending",
     JobStatus.RUNNING: "parse.running",
     JobStatus.COMPLETED: "parse.success",
@@ -36,21 +36,21 @@ EVENT_OF: Final[dict[JobStatus, Event]] = {
 
 @dataclass(frozen=True, eq=False)
 class Result:
-    """What a completed job gives. A cache hit shares it with the job that made it.
+    """A completed job's result. Cache hits share it with the job that produced it.
 
     Attributes:
-        order: the request that made it.
-        bill: the price of the pages, whether or not this job was the one that paid it.
+        params: the request that produced it.
+        bill: the price of the pages, even if this job was not billed for them.
     """
 
-    order: ParseOrder
-    reading: Reading
+    params: ParseParams
+    document: ExtractedDocument
     bill: Bill
 
 
 @dataclass(frozen=True)
 class JobFaults:
-    """What strikes this job, thrown once when it is made."""
+    """The faults that affect a job, decided once at its creation."""
 
     stuck: bool
     timeout: bool
@@ -69,23 +69,23 @@ class JobFaults:
 
 @dataclass(eq=False)
 class Job:
-    """Lives in the event loop; nothing else writes to it.
+    """A parse job. Only the event loop may modify it.
 
     Attributes:
-        sequence: orders jobs by their creation, for the list.
-        source: the file, or None while a `source_url` has not been fetched.
-        listed_at: on the simulator's clock, when the list begins to show it.
-        ended_at: on the simulator's clock, when it ended; late usage counts from here.
-        billed: credits truly billed: the truth of `/_sim/stats`, whatever `usage` says.
-        times_told: how often `usage.credits` was told.
-        deleted: it is gone for its owner, and kept for the statistics only.
-        forgotten: the same, but dropped by the provider and not by a DELETE.
+        sequence: orders jobs by creation, for the list.
+        source: the file, or None for a `source_url`.
+        listed_at: when the job first appears in the list, on the simulator's clock.
+        ended_at: when the job ended, on the simulator's clock. The usage delay counts from here.
+        billed: the credits actually billed, as `/_sim/stats` reports, regardless of `usage`.
+        usage_reads: how often `usage.credits` has been reported.
+        deleted: removed by a DELETE and kept only for the statistics.
+        forgotten: dropped by the provider and kept only for the statistics.
     """
 
     id: str
     project_id: str
     sequence: int
-    order: ParseOrder
+    params: ParseParams
     name: str
     source: StoredFile | None
     faults: JobFaults
@@ -100,10 +100,10 @@ class Job:
     ended_at: float | None = None
     deleted: bool = False
     forgotten: bool = False
-    times_told: int = 0
+    usage_reads: int = 0
     created_at: datetime = field(default_factory=lambda: datetime.now(UTC))
     updated_at: datetime = field(default_factory=lambda: datetime.now(UTC))
-    work: asyncio.Task[None] | None = None
+    task: asyncio.Task[None] | None = None
 
     @property
     def is_terminal(self) -> bool:
@@ -124,21 +124,21 @@ class Job:
 
     @property
     def metadata(self) -> dict[str, str]:
-        return self.order.user_metadata or {}
+        return self.params.user_metadata or {}
 
     @property
     def event(self) -> Event:
-        """What the webhooks say of its present state."""
-        if self.result is not None and self.result.reading.failed:
+        """The webhook event for the job's current state."""
+        if self.result is not None and self.result.document.failed_pages:
             return "parse.partial_success"
-        return EVENT_OF[self.status]
+        return EVENT_BY_STATUS[self.status]
 
-    def told_credits(self, now: float, delay_s: float) -> float | None:
-        """What `usage.credits` says at `now`: null until billing has recorded it."""
+    def reported_credits(self, now: float, delay_s: float) -> float | None:
+        """Return `usage.credits` at `now`, which is null until billing has recorded it."""
         if self.ended_at is None or now - self.ended_at < delay_s or self.faults.usage_never:
             return None
         if self.faults.failure_usage_null and self.status is not JobStatus.COMPLETED:
             return None
-        self.times_told += 1
-        is_zero = self.faults.usage_zero or (self.faults.usage_zero_once and self.times_told == 1)
+        self.usage_reads += 1
+        is_zero = self.faults.usage_zero or (self.faults.usage_zero_once and self.usage_reads == 1)
         return 0.0 if is_zero else float(self.billed)

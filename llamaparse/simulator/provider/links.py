@@ -1,4 +1,4 @@
-"""Presigned URLs: a link that works without a key, for a while."""
+"""Presigned URLs, which work without a key until they expire."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ class Links:
         self._clock = clock
         self._key = secrets.token_bytes(32)
 
-    def to(self, req: falcon.asgi.Request, path: str, lifetime_s: float) -> str:
-        """An absolute URL on the host that `req` came to."""
+    def sign(self, req: falcon.asgi.Request, path: str, lifetime_s: float) -> str:
+        """Return a presigned absolute URL on the host that received `req`."""
         expires = f"{self._clock() + lifetime_s:.3f}"
         return f"{req.prefix}{PREFIX}{path}?expires={expires}&signature={self._signature(path, expires)}"
 
-    def check(self, req: falcon.asgi.Request, path: str) -> None:
-        """Raises: ApiError: 403, the link was changed or has expired."""
-        expires, given = req.get_param("expires") or "", req.get_param("signature") or ""
-        signed = hmac.compare_digest(given.encode(), self._signature(path, expires).encode())
-        if not signed or float(expires) <= self._clock():
+    def verify(self, req: falcon.asgi.Request, path: str) -> None:
+        """Raise a 403 `ApiError` if the link was altered or has expired."""
+        expires, signature = req.get_param("expires") or "", req.get_param("signature") or ""
+        is_valid = hmac.compare_digest(signature.encode(), self._signature(path, expires).encode())
+        if not is_valid or float(expires) <= self._clock():
             raise ApiError(403, "Request has expired or its signature does not match")
 
     def expire_all(self) -> None:

@@ -1,8 +1,7 @@
-"""The provider's tiers: credits for each page, and the versions each accepts.
+"""The provider's tiers: credits per page and accepted versions.
 
-Prices: the provider's price page. Versions: `llama_cloud.types.ParsingListVersionsResponse` of SDK 2.19.0 (each tier's
-newest is what ``latest`` means). Written down here on purpose and not shared with the gateway:
-a wrong price must not agree with itself.
+Prices come from the provider's price page, and versions from `llama_cloud.types.ParsingListVersionsResponse` of SDK
+2.19.0. They are deliberately not shared with the gateway, so that tests can catch a wrong price there.
 """
 
 from __future__ import annotations
@@ -45,8 +44,8 @@ VERSIONS: Final[Mapping[Tier, tuple[str, ...]]] = {tier: tuple(dates.split()) fo
 """Newest first."""
 
 
-def resolved_version(tier: Tier, version: str) -> str | None:
-    """The dated version that `version` means for this tier, or None when the tier has no such version."""
+def resolve_version(tier: Tier, version: str) -> str | None:
+    """Return the dated version for `version`, or None if the tier does not have it."""
     if version == "latest":
         return VERSIONS[tier][0]
     return version if version in VERSIONS[tier] else None

@@ -1,4 +1,4 @@
-"""The provider's pace: an exact sliding window."""
+"""The provider's rate limit, as an exact sliding window."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from llamaparse.simulator.settings import Limit
 
 
 class SlidingWindow:
-    """At most `limit.count` calls in any window of `limit.seconds`, wherever the window is laid.
+    """Allows at most `limit.count` calls in any window of `limit.seconds`.
 
-    It keeps the times of the last `count` calls that it let through. A refused call leaves no trace, so whoever keeps
-    knocking is let in as soon as the oldest is a full window old.
+    It keeps the times of the last `count` accepted calls. Rejected calls are not recorded, so retrying does not delay
+    acceptance.
     """
 
     def __init__(self, limit: Limit, clock: Callable[[], float]) -> None:
@@ -20,8 +20,8 @@ class SlidingWindow:
         self._clock = clock
         self._granted: deque[float] = deque(maxlen=limit.count)
 
-    def take(self) -> bool:
-        """Let a call through, if the window has room for it."""
+    def try_acquire(self) -> bool:
+        """Record a call and return True if the window has room for it."""
         now = self._clock()
         full = len(self._granted) == self.limit.count
         if full and now - self._granted[0] < self.limit.seconds:
@@ -31,7 +31,7 @@ class SlidingWindow:
 
 
 class WindowPeak:
-    """The most calls that ever fell into one window: counted apart from the limit, so that it can convict it."""
+    """Tracks the most calls in any window. It is independent of the limiter, so that it can expose a violation."""
 
     def __init__(self, seconds: float, clock: Callable[[], float]) -> None:
         self._seconds = seconds
@@ -39,7 +39,7 @@ class WindowPeak:
         self._times: deque[float] = deque()
         self.peak = 0
 
-    def count(self) -> None:
+    def record(self) -> None:
         now = self._clock()
         self._times.append(now)
         while now - self._times[0] >= self._seconds:

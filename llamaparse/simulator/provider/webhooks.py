@@ -1,6 +1,6 @@
-"""Sends a job's events to its webhooks, as the provider does, and as it does on its bad days.
+"""Deliver a job's events to its webhooks as the provider does, with optional faults.
 
-Delivery: the facts of the provider's webhook page and SDK 2.19.0 (`parsing_create_params.WebhookConfiguration`).
+Follows the provider's webhook page and SDK 2.19.0 (`parsing_create_params.WebhookConfiguration`).
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ import httpx
 
 from llamaparse.simulator.api.parse_request import Event, WebhookConfiguration
 from llamaparse.simulator.faults import Faults
-from llamaparse.simulator.provider.background import Background
+from llamaparse.simulator.provider.background import BackgroundTasks
 from llamaparse.simulator.settings import SimulatorSettings
 
 USER_AGENT: Final = "llamaindex-webhook-service/1.0"
-AT_ONCE: Final = 32
-"""Requests under way. The others wait outside httpx, whose pool goes through all that wait whenever one ends."""
+MAX_CONCURRENT_REQUESTS: Final = 32
+"""Further requests wait outside httpx, whose pool scans all its waiters whenever a request ends."""
 COUNTS: Final = (
     "events",
     "sent",
@@ -40,13 +40,14 @@ COUNTS: Final = (
     "badly_signed",
     "unsigned",
 )
-"""What is counted: events that somebody asked for; deliveries begun (a doubled event is two), requests made,
-deliveries that got a 2xx, deliveries given up, requests without a 2xx; and the events that a fault struck."""
+"""The counters, in order: subscribed events, deliveries started (two for a doubled event), requests, successful
+deliveries, abandoned deliveries, failed requests, and the events affected by each fault.
+"""
 
 
 @dataclass(frozen=True)
 class Delivery:
-    """One event on its way to one webhook."""
+    """One event for one webhook."""
 
     event_id: str
     event: Event
@@ -55,50 +56,50 @@ class Delivery:
 
 @dataclass(eq=False)
 class Channel:
-    """One webhook of one job. Its events go out one after the other, in the order in which they happened.
+    """One webhook of one job. Its events are sent one at a time, in order.
 
     Attributes:
-        held: with the fault `webhook-reordered`, the events that wait for the job's end; otherwise None.
-        tasks: everything that was ever started for it.
+        buffered: with the `webhook-reordered` fault, the events waiting for the job to end; otherwise None.
+        tasks: every delivery task started for it.
     """
 
     configuration: WebhookConfiguration
-    held: list[Delivery] | None
-    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    buffered: list[Delivery] | None
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     tasks: list[asyncio.Task[None]] = field(default_factory=list)
 
 
-class Webhooks:
-    def __init__(self, settings: SimulatorSettings, faults: Faults, background: Background) -> None:
+class WebhookSender:
+    def __init__(self, settings: SimulatorSettings, faults: Faults, background: BackgroundTasks) -> None:
         self._settings = settings
         self._faults = faults
         self._background = background
         self._client: httpx.AsyncClient | None = None
-        self._senders = asyncio.Semaphore(AT_ONCE)
+        self._senders = asyncio.Semaphore(MAX_CONCURRENT_REQUESTS)
         self.counts: Counter[str] = Counter(dict.fromkeys(COUNTS, 0))
 
     def channel(self, configuration: WebhookConfiguration) -> Channel:
-        return Channel(configuration, [] if self._faults.strikes("webhook-reordered") else None)
+        return Channel(configuration, [] if self._faults.fires("webhook-reordered") else None)
 
     def emit(self, channel: Channel, job_id: str, event: Event, *, last: bool) -> None:
-        """Send an event if the webhook asked for it. `last`: no event of this job will follow."""
-        if channel.configuration.wants(event):
+        """Send an event if the webhook subscribes to it. `last` marks the job's final event."""
+        if channel.configuration.subscribes_to(event):
             self.counts["events"] += 1
-            delivery = _delivery(channel.configuration, job_id, event)
-            if self._faults.strikes("webhook-lost"):
+            delivery = _build_delivery(channel.configuration, job_id, event)
+            if self._faults.fires("webhook-lost"):
                 self.counts["lost"] += 1
-            elif channel.held is not None:
-                channel.held.append(delivery)
+            elif channel.buffered is not None:
+                channel.buffered.append(delivery)
             else:
                 self._send(channel, delivery)
-        if last and channel.held:
-            self.counts["reordered"] += len(channel.held)
-            for delivery in reversed(channel.held):
+        if last and channel.buffered:
+            self.counts["reordered"] += len(channel.buffered)
+            for delivery in reversed(channel.buffered):
                 self._send(channel, delivery)
-            channel.held.clear()
+            channel.buffered.clear()
 
-    async def settled(self, channels: tuple[Channel, ...]) -> None:
-        """Return when everything sent so far has been delivered or given up."""
+    async def drain(self, channels: tuple[Channel, ...]) -> None:
+        """Wait until every delivery started so far has succeeded or been abandoned."""
         tasks = [task for channel in channels for task in channel.tasks]
         if tasks:
             await asyncio.wait(tasks)
@@ -109,28 +110,28 @@ class Webhooks:
             self._client = None
 
     def _send(self, channel: Channel, delivery: Delivery) -> None:
-        if self._faults.strikes("webhook-late"):
+        if self._faults.fires("webhook-late"):
             self.counts["late"] += 1
-            self._start(channel, self._late(channel, delivery))
+            self._start(channel, self._deliver_late(channel, delivery))
         else:
-            self._start(channel, self._in_turn(channel, delivery))
-        if self._faults.strikes("webhook-doubled"):
+            self._start(channel, self._deliver_in_order(channel, delivery))
+        if self._faults.fires("webhook-doubled"):
             self.counts["doubled"] += 1
-            self._start(channel, self._in_turn(channel, delivery))
+            self._start(channel, self._deliver_in_order(channel, delivery))
 
-    def _start(self, channel: Channel, work: Coroutine[object, object, None]) -> None:
-        channel.tasks.append(self._background.start(work))
+    def _start(self, channel: Channel, coroutine: Coroutine[object, object, None]) -> None:
+        channel.tasks.append(self._background.start(coroutine))
 
-    async def _in_turn(self, channel: Channel, delivery: Delivery) -> None:
-        async with channel.turn:  # asyncio.Lock is fair: first come, first served
+    async def _deliver_in_order(self, channel: Channel, delivery: Delivery) -> None:
+        async with channel.lock:  # asyncio.Lock is fair: first come, first served
             await self._deliver(channel.configuration, delivery)
 
-    async def _late(self, channel: Channel, delivery: Delivery) -> None:
+    async def _deliver_late(self, channel: Channel, delivery: Delivery) -> None:
         await asyncio.sleep(self._settings.webhook_late_s)
         await self._deliver(channel.configuration, delivery)
 
     async def _deliver(self, configuration: WebhookConfiguration, delivery: Delivery) -> None:
-        """Try until a 2xx comes or the attempts are used up."""
+        """Retry until a 2xx response or until the attempts run out."""
         self.counts["sent"] += 1
         headers = self._headers(configuration, delivery)
         for wait_s in (0.0, *self._settings.webhook_retry_waits):
@@ -144,14 +145,14 @@ class Webhooks:
 
     async def _attempt(self, url: str, headers: dict[str, str], body: bytes) -> bool:
         if self._client is None:
-            # The deadline is below.
+            # The timeout is applied below.
             self._client = httpx.AsyncClient(verify=httpx.create_ssl_context(), trust_env=False, timeout=None)  # noqa: S113
         try:
             async with self._senders, asyncio.timeout(self._settings.webhook_timeout_s):
-                answer = await self._client.post(url, headers=headers, content=body)
+                response = await self._client.post(url, headers=headers, content=body)
         except (httpx.HTTPError, httpx.InvalidURL, UnicodeError, TimeoutError):
             return False
-        return answer.is_success
+        return response.is_success
 
     def _headers(self, configuration: WebhookConfiguration, delivery: Delivery) -> dict[str, str]:
         custom = {name.lower(): str(value) for name, value in (configuration.webhook_headers or {}).items()}
@@ -162,10 +163,10 @@ class Webhooks:
             "x-webhook-event-type": delivery.event,
         }
         secret = configuration.webhook_signing_secret
-        if self._faults.strikes("webhook-unsigned"):
+        if self._faults.fires("webhook-unsigned"):
             self.counts["unsigned"] += 1
             secret = None
-        elif self._faults.strikes("webhook-badly-signed"):
+        elif self._faults.fires("webhook-badly-signed"):
             self.counts["badly_signed"] += 1
             secret = f"not {secret}"
         if secret is not None:
@@ -178,8 +179,8 @@ def signature(secret: str, body: bytes) -> str:
     return "sha256=" + hmac.new(secret.encode(), body, hashlib.sha256).hexdigest()
 
 
-def _delivery(configuration: WebhookConfiguration, job_id: str, event: Event) -> Delivery:
-    """The event's body. In the format `string`, the default, it is a JSON string that holds JSON."""
+def _build_delivery(configuration: WebhookConfiguration, job_id: str, event: Event) -> Delivery:
+    """Build an event. In the default format, `string`, the body is a JSON string that contains JSON."""
     event_id = str(uuid.uuid4())
     payload = json.dumps(
         {

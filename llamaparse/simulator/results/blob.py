@@ -1,4 +1,4 @@
-"""The content behind a link."""
+"""The content of a download link."""
 
 from __future__ import annotations
 
@@ -18,5 +18,5 @@ class Blob:
     chunks: Callable[[], Iterable[bytes]]
 
     @classmethod
-    def of(cls, content_type: str, content: bytes) -> Blob:
+    def from_bytes(cls, content_type: str, content: bytes) -> Blob:
         return cls(content_type, len(content), lambda: (content,))

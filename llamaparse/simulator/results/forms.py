@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from llamaparse.simulator.formats.pages import Page
-from llamaparse.simulator.results.items import Json, stacked
+from llamaparse.simulator.results.items import Json, stack_boxes
 
 FIELD: Final = re.compile(
     r"^(?:\[(?P<mark>[ xX])\] (?P<option>.+)|(?P<label>\w[\w ]{0,39}):(?: (?P<value>.*))?)$", re.M
@@ -18,22 +18,22 @@ def is_form(page: Page) -> bool:
 
 
 def page_forms(page: Page) -> Json:
-    """The content of one page of the expansion `forms`."""
-    found = list(FIELD.finditer(page.text))
-    boxes = stacked(page, [1] * len(found))
-    fields = [_field(match) | {"bbox": [box.view()]} for match, box in zip(found, boxes, strict=True)]
+    """Build one page of the `forms` expansion."""
+    matches = list(FIELD.finditer(page.text))
+    boxes = stack_boxes(page, [1] * len(matches))
+    fields = [_field(match) | {"bbox": [box.view()]} for match, box in zip(matches, boxes, strict=True)]
     form = {
         "json": [{"type": "section", "items": fields}],
         "list": {
             "type": "list",
             "ordered": False,
-            "md": "\n".join(f"- {match[0]}" for match in found),
-            "items": [{"type": "text", "md": f"- {match[0]}", "value": match[0]} for match in found],
+            "md": "\n".join(f"- {match[0]}" for match in matches),
+            "items": [{"type": "text", "md": f"- {match[0]}", "value": match[0]} for match in matches],
         },
     }
     return {
-        "forms": [form] if found else [],
-        "detected_form_types": ["other"] if found else None,
+        "forms": [form] if matches else [],
+        "detected_form_types": ["other"] if matches else None,
         "page_width": page.width,
         "page_height": page.height,
     }

@@ -46,8 +46,8 @@ class Box:
         return Box(self.x + start * width, self.y, (end - start) * width, self.h)
 
 
-def stacked(page: Page, line_counts: Sequence[int]) -> Iterator[Box]:
-    """One box for each block of so many lines."""
+def stack_boxes(page: Page, line_counts: Sequence[int]) -> Iterator[Box]:
+    """Yield one box per block, given each block's number of lines."""
     height = min(LINE_HEIGHT, page.height * (1 - 2 * MARGIN) / max(1, sum(line_counts)))
     top = page.height * MARGIN
     for lines in line_counts:
@@ -55,13 +55,13 @@ def stacked(page: Page, line_counts: Sequence[int]) -> Iterator[Box]:
         top += lines * height
 
 
-def _placed(page: Page, elements: Sequence[Element]) -> Iterator[tuple[Element, Box]]:
+def _with_boxes(page: Page, elements: Sequence[Element]) -> Iterator[tuple[Element, Box]]:
     counts = [len(element.rows) or element.markdown.count("\n") + 1 for element in elements]
-    return zip(elements, stacked(page, counts), strict=True)
+    return zip(elements, stack_boxes(page, counts), strict=True)
 
 
 def page_items(page: Page, elements: Sequence[Element]) -> list[Json]:
-    body = [_item(element, box) for element, box in _placed(page, elements)]
+    body = [_item(element, box) for element, box in _with_boxes(page, elements)]
     return [*_margin_item(page, "header", page.header), *body, *_margin_item(page, "footer", page.footer)]
 
 
@@ -90,7 +90,7 @@ def _fields(element: Element) -> Json:
             marks, _, value = text.partition(" ")
             return {"level": len(marks), "value": value}
         case "table":
-            rows = [[_typed(cell) for cell in row] for row in element.rows]
+            rows = [[_typed_cell(cell) for cell in row] for row in element.rows]
             return {"rows": rows, "csv": csv_table(element.rows), "html": html_table(element.rows)}
         case "list":
             lines = text.split("\n")
@@ -106,7 +106,7 @@ def _fields(element: Element) -> Json:
             return {"value": text}
 
 
-def _typed(cell: str) -> str | float | None:
+def _typed_cell(cell: str) -> str | float | None:
     """A cell of `rows` is a string, a number or null."""
     if NUMBER.fullmatch(cell):
         return float(cell) if "." in cell else int(cell)
@@ -117,7 +117,7 @@ def grounded_items(page: Page, elements: Sequence[Element], levels: Collection[s
     """The items with boxes for their lines, words or cells."""
     return [
         _item(element, box) | {"grounding": _grounding(element, box, levels)}
-        for element, box in _placed(page, elements)
+        for element, box in _with_boxes(page, elements)
     ]
 
 
@@ -159,7 +159,7 @@ def _cell_grounding(element: Element, box: Box) -> Json:
 
 def raw_words(page: Page) -> Iterator[Json]:
     lines = page.text.split("\n")
-    for line, box in zip(lines, stacked(page, [1] * len(lines)), strict=True):
+    for line, box in zip(lines, stack_boxes(page, [1] * len(lines)), strict=True):
         for word, word_box in _words(line, box):
             yield {"page_number": page.number, "text": word[0], **word_box.view()}
 

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
-from llamaparse.simulator.api.parse_request import ParseOrder
-from llamaparse.simulator.formats.pages import table
+from llamaparse.simulator.api.parse_request import ParseParams
+from llamaparse.simulator.formats.pages import pipe_table
 
 Kind = Literal["heading", "table", "list", "code", "image", "link", "text"]
 Rows = Sequence[Sequence[str]]
@@ -45,45 +45,45 @@ class Element:
     rows: Rows = ()
 
 
-def restyled(markdown: str, order: ParseOrder) -> str:
-    """The Markdown with its tables in the requested style."""
-    return TABLE.sub(lambda match: styled_table(_rows(match[0]), order), markdown)
+def restyle_tables(markdown: str, params: ParseParams) -> str:
+    """Rewrite the tables in Markdown in the requested style."""
+    return TABLE.sub(lambda match: styled_table(_parse_rows(match[0]), params), markdown)
 
 
 def has_table(markdown: str) -> bool:
     return TABLE.search(markdown) is not None
 
 
-def elements_of(markdown: str, order: ParseOrder) -> list[Element]:
+def split_elements(markdown: str, params: ParseParams) -> list[Element]:
     pieces: list[str] = []
     position = 0
     for match in BLOCK.finditer(markdown):
         pieces += [*markdown[position : match.start()].split("\n\n"), match[0]]
         position = match.end()
     pieces += markdown[position:].split("\n\n")
-    return [_element(piece.strip("\n"), order) for piece in pieces if piece.strip()]
+    return [_element(piece.strip("\n"), params) for piece in pieces if piece.strip()]
 
 
-def _element(piece: str, order: ParseOrder) -> Element:
+def _element(piece: str, params: ParseParams) -> Element:
     kind: Kind = next((kind for kind, shape in SHAPES.items() if shape.fullmatch(piece)), "text")
     if kind != "table":
         return Element(kind, piece)
-    rows = _rows(piece)
-    return Element(kind, styled_table(rows, order), rows)
+    rows = _parse_rows(piece)
+    return Element(kind, styled_table(rows, params), rows)
 
 
-def _rows(pipes: str) -> list[list[str]]:
+def _parse_rows(pipes: str) -> list[list[str]]:
     head, _rule, *body = pipes.split("\n")
     return [[cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", line)[1:-1]] for line in (head, *body)]
 
 
-def styled_table(rows: Rows, order: ParseOrder) -> str:
+def styled_table(rows: Rows, params: ParseParams) -> str:
     """HTML, padded pipes or compact pipes. Unless the request chooses, the agentic tiers write HTML."""
-    options = order.output_options.markdown.tables
+    options = params.output_options.markdown.tables
     as_pipes = options.output_tables_as_markdown
-    if as_pipes is False or (as_pipes is None and order.is_agentic):
+    if as_pipes is False or (as_pipes is None and params.is_agentic):
         return html_table(rows)
-    return table(rows) if options.compact_markdown_tables else _padded_table(rows)
+    return pipe_table(rows) if options.compact_markdown_tables else _padded_table(rows)
 
 
 def _padded_table(rows: Rows) -> str:
@@ -110,12 +110,12 @@ def csv_table(rows: Rows) -> str:
     return out.getvalue()
 
 
-def stripped(elements: Sequence[Element]) -> str:
+def plain_text(elements: Sequence[Element]) -> str:
     """The text without images, link targets, emphasis and table markup."""
 
-    def plain(element: Element) -> str:
+    def element_text(element: Element) -> str:
         if element.kind == "table":
             return "\n".join(" ".join(row) for row in element.rows)
         return re.sub(r"^#{1,6} |\*\*|^```.*", "", re.sub(LINK, r"\1", element.markdown), flags=re.MULTILINE).strip()
 
-    return "\n\n".join(plain(element) for element in elements if element.kind != "image")
+    return "\n\n".join(element_text(element) for element in elements if element.kind != "image")

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
 
-from llamaparse.simulator.api.parse_request import ImageCategory, ParseOrder
+from llamaparse.simulator.api.parse_request import ImageCategory, ParseParams
 from llamaparse.simulator.formats.pages import Page
 from llamaparse.simulator.provider.job import Result
 from llamaparse.simulator.results import items, layout, writers
@@ -24,8 +24,8 @@ from llamaparse.simulator.results.items import Json
 UNKNOWN_FIELD: Final = "x_simulator"
 """A field that no SDK knows, on every page and at the top level, as a newer provider would send."""
 HEADER: Final = "Simulated header"
-FULL_TEXT_JOINT: Final = "\n\n"
-STRIPPED_JOINT: Final = "\n\n---\n\n"
+FULL_TEXT_SEPARATOR: Final = "\n\n"
+STRIPPED_SEPARATOR: Final = "\n\n---\n\n"
 IMAGE_NAMES: Final[Mapping[ImageCategory, str]] = {
     "screenshot": "page_{}.png",
     "embedded": "img_p{}_1.png",
@@ -62,26 +62,26 @@ class Image:
 
 
 class Outputs:
-    """The outputs of one result, each made when it is first needed."""
+    """The outputs of one result, rendered lazily."""
 
     def __init__(self, result: Result) -> None:
         self._result = result
-        self._order = result.order
-        self._options = result.order.output_options
+        self._params = result.params
+        self._options = result.params.output_options
         self._files: dict[str, Blob] = {}
 
     @cached_property
     def images(self) -> dict[str, Image]:
         """By file name."""
-        wanted = [category for category in IMAGE_NAMES if category in (self._options.images_to_save or ())]
-        pairs = ((category, page) for page in self._result.reading.pages for category in wanted)
+        categories = [category for category in IMAGE_NAMES if category in (self._options.images_to_save or ())]
+        pairs = ((category, page) for page in self._result.document.pages for category in categories)
         return {image.name: image for image in (Image(index, *pair) for index, pair in enumerate(pairs))}
 
     @cached_property
     def _pages(self) -> list[Page]:
-        return [self._decorated(page) for page in self._result.reading.pages]
+        return [self._decorate(page) for page in self._result.document.pages]
 
-    def _decorated(self, page: Page) -> Page:
+    def _decorate(self, page: Page) -> Page:
         """The page with a header, a footer and, if `layout` images are saved, a link to its figure."""
         markdown = page.markdown
         if figure := self.images.get(IMAGE_NAMES["layout"].format(page.number)):
@@ -89,20 +89,20 @@ class Outputs:
             if self._options.markdown.inline_images:
                 target = "data:image/png;base64," + base64.b64encode(b"".join(figure.blob().chunks())).decode()
             markdown = f"{markdown}\n\n![Figure {page.number}]({target})".lstrip("\n")
-        footer = page.footer or f"Page {page.number} of {self._result.reading.total_pages}"
+        footer = page.footer or f"Page {page.number} of {self._result.document.total_pages}"
         return replace(page, markdown=markdown, header=page.header or HEADER, footer=footer)
 
     @cached_property
-    def _parsed(self) -> list[Page]:
+    def _successful_pages(self) -> list[Page]:
         return [page for page in self._pages if page.error is None]
 
     @cached_property
     def _elements(self) -> dict[int, list[layout.Element]]:
-        return {page.number: layout.elements_of(page.markdown, self._order) for page in self._parsed}
+        return {page.number: layout.split_elements(page.markdown, self._params) for page in self._successful_pages}
 
     @cached_property
     def _markdown(self) -> dict[int, str]:
-        return {page.number: layout.restyled(page.markdown, self._order) for page in self._parsed}
+        return {page.number: layout.restyle_tables(page.markdown, self._params) for page in self._successful_pages}
 
     def _by_page(self, content: Callable[[Page], Json]) -> list[Json]:
         return [
@@ -116,7 +116,7 @@ class Outputs:
 
     @cached_property
     def text_full(self) -> str:
-        return FULL_TEXT_JOINT.join(page.text for page in self._parsed)
+        return FULL_TEXT_SEPARATOR.join(page.text for page in self._successful_pages)
 
     @cached_property
     def markdown(self) -> Json:
@@ -127,20 +127,24 @@ class Outputs:
 
     @cached_property
     def markdown_full(self) -> str:
-        return FULL_TEXT_JOINT.join(self._markdown.values())
+        return FULL_TEXT_SEPARATOR.join(self._markdown.values())
 
     @cached_property
     def items(self) -> Json:
-        return {"pages": self._by_page(lambda page: _sized(page, items.page_items(page, self._elements[page.number])))}
+        return {
+            "pages": self._by_page(
+                lambda page: _with_page_size(page, items.page_items(page, self._elements[page.number]))
+            )
+        }
 
     @cached_property
     def forms(self) -> Json | None:
-        return None if self._order.omits("forms") else {"pages": self._by_page(page_forms)}
+        return None if self._params.omits("forms") else {"pages": self._by_page(page_forms)}
 
     @cached_property
     def metadata(self) -> Json:
-        high_effort = self._order.processing_options.confidence_score_effort == "high"
-        scores = {page.number: _confidence(page) for page in self._parsed if high_effort}
+        high_effort = self._params.processing_options.confidence_score_effort == "high"
+        scores = {page.number: _confidence(page) for page in self._successful_pages if high_effort}
         document = None
         if scores:
             coverage = {"scored_pages": len(scores), "total_pages": len(self._pages)}
@@ -164,9 +168,9 @@ class Outputs:
 
     def file(self, kind: str) -> Blob | None:
         """The file for a key of `result_content_metadata`, or None if the job has none."""
-        if kind not in FILES or self._order.omits(kind) or _tier_lacks(self._order, kind):
+        if kind not in FILES or self._params.omits(kind) or _tier_lacks(self._params, kind):
             return None
-        if kind == "outputPDF" and self._result.reading.kind != "document":
+        if kind == "outputPDF" and self._result.document.kind != "document":
             return None
         if kind not in self._files:
             self._files[kind] = FILES[kind](self)
@@ -179,31 +183,35 @@ class Outputs:
         return writers.pdf(self._pages)
 
     def raw_words(self) -> Blob:
-        return _json_lines(word for page in self._parsed for word in items.raw_words(page))
+        return _json_lines_blob(word for page in self._successful_pages for word in items.raw_words(page))
 
     def grounded_items(self) -> Blob:
         def content(page: Page) -> Json:
-            return _sized(page, items.grounded_items(page, self._elements[page.number], self._options.granular_bboxes))
+            return _with_page_size(
+                page, items.grounded_items(page, self._elements[page.number], self._options.granular_bboxes)
+            )
 
-        return _json_lines(self._by_page(content))
+        return _json_lines_blob(self._by_page(content))
 
     def stripped_markdown(self) -> Blob:
-        return _json({"pages": self._by_page(lambda page: {"text": layout.stripped(self._elements[page.number])})})
+        return _json_blob(
+            {"pages": self._by_page(lambda page: {"text": layout.plain_text(self._elements[page.number])})}
+        )
 
     def concatenated_stripped_markdown(self) -> Blob:
-        return _plain("text/plain", STRIPPED_JOINT.join(map(layout.stripped, self._elements.values())))
+        return _text_blob("text/plain", STRIPPED_SEPARATOR.join(map(layout.plain_text, self._elements.values())))
 
 
-def _tier_lacks(order: ParseOrder, kind: str) -> bool:
-    return (kind.endswith("items") and order.tier == "fast") or ("markdown" in kind and not order.has_markdown)
+def _tier_lacks(params: ParseParams, kind: str) -> bool:
+    return (kind.endswith("items") and params.tier == "fast") or ("markdown" in kind and not params.has_markdown)
 
 
 def _entry(page: Page, content: Json) -> Json:
     return {"page_number": page.number, **content, UNKNOWN_FIELD: {"characters": len(page.text)}}
 
 
-def _sized(page: Page, found: list[Json]) -> Json:
-    return {"page_width": page.width, "page_height": page.height, "items": found}
+def _with_page_size(page: Page, page_items: list[Json]) -> Json:
+    return {"page_width": page.width, "page_height": page.height, "items": page_items}
 
 
 def _confidence(page: Page) -> float:
@@ -211,26 +219,26 @@ def _confidence(page: Page) -> float:
     return (800 + zlib.crc32(page.text.encode(errors="replace")) % 200) / 1000
 
 
-def _json(value: object) -> Blob:
-    return Blob.of("application/json", json.dumps(value).encode())
+def _json_blob(value: object) -> Blob:
+    return Blob.from_bytes("application/json", json.dumps(value).encode())
 
 
-def _json_lines(rows: Iterable[Json]) -> Blob:
-    return Blob.of("application/x-ndjson", "".join(f"{json.dumps(row)}\n" for row in rows).encode())
+def _json_lines_blob(rows: Iterable[Json]) -> Blob:
+    return Blob.from_bytes("application/x-ndjson", "".join(f"{json.dumps(row)}\n" for row in rows).encode())
 
 
-def _plain(content_type: str, text: str) -> Blob:
-    return Blob.of(f"{content_type}; charset=utf-8", text.encode(errors="replace"))
+def _text_blob(content_type: str, text: str) -> Blob:
+    return Blob.from_bytes(f"{content_type}; charset=utf-8", text.encode(errors="replace"))
 
 
 FILES: Final[Mapping[str, Callable[[Outputs], Blob]]] = {
-    "text": lambda outputs: _json(outputs.text),
-    "markdown": lambda outputs: _json(outputs.markdown),
-    "items": lambda outputs: _json(outputs.items),
-    "metadata": lambda outputs: _json(outputs.metadata),
-    "forms": lambda outputs: _json(outputs.forms),
-    "text_full": lambda outputs: _plain("text/plain", outputs.text_full),
-    "markdown_full": lambda outputs: _plain("text/markdown", outputs.markdown_full),
+    "text": lambda outputs: _json_blob(outputs.text),
+    "markdown": lambda outputs: _json_blob(outputs.markdown),
+    "items": lambda outputs: _json_blob(outputs.items),
+    "metadata": lambda outputs: _json_blob(outputs.metadata),
+    "forms": lambda outputs: _json_blob(outputs.forms),
+    "text_full": lambda outputs: _text_blob("text/plain", outputs.text_full),
+    "markdown_full": lambda outputs: _text_blob("text/markdown", outputs.markdown_full),
     "xlsx": Outputs.xlsx,
     "outputPDF": Outputs.output_pdf,
     "raw_words": Outputs.raw_words,

@@ -26,7 +26,7 @@ NOT_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\ufff
 
 
 def png(seed: bytes, min_bytes: int = 0) -> Blob:
-    """A square of grey noise, filled up to `min_bytes` (or at most 11 more) with bytes that do not compress."""
+    """Build a square of grey noise, padded with incompressible bytes to `min_bytes` (or up to 11 more)."""
     noise = hashlib.shake_128(seed)
     pixels = noise.digest(PNG_SIDE * PNG_SIDE)
     rows = b"".join(b"\0" + pixels[start : start + PNG_SIDE] for start in range(0, len(pixels), PNG_SIDE))
@@ -73,7 +73,7 @@ def xlsx(tables: Sequence[Rows]) -> Blob:
     with zipfile.ZipFile(out, "w") as archive:
         for name, content in parts.items():
             archive.writestr(zipfile.ZipInfo(name), content)
-    return Blob.of(XLSX_TYPE, out.getvalue())
+    return Blob.from_bytes(XLSX_TYPE, out.getvalue())
 
 
 def _relationships(kind: str, targets: Sequence[str]) -> str:
@@ -115,4 +115,4 @@ def pdf(pages: Sequence[Page]) -> Blob:
         index.append(f"{out.tell():010} 00000 n \n")
         out.write(f"{number} 0 obj\n{content}\nendobj\n")
     out.write(f"{''.join(index)}trailer\n<</Size {len(objects) + 1}/Root 1 0 R>>\nstartxref\n{out.tell()}\n%%EOF\n")
-    return Blob.of("application/pdf", out.getvalue().encode("ascii"))
+    return Blob.from_bytes("application/pdf", out.getvalue().encode("ascii"))

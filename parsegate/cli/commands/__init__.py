@@ -1,1 +1,1 @@
-"""The commands, loaded when they run."""
+"""The subcommands, each imported on use."""

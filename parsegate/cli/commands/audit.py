@@ -1,4 +1,4 @@
-"""The command that shows who changed what."""
+"""``parsegate audit``: show the audit log."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import click
 
 from domain.settings import read_settings
 from models.admin.audit_log import ChangeKind
-from parsegate.cli.formatting import dollars
+from parsegate.cli.formatting import format_dollars
 from parsegate.cli.http_client import connect
 
 
@@ -33,47 +33,47 @@ def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> No
 
     Example: parsegate audit --what budget.limit
     """
-    asked = {"what": what, "limit": str(limit), "before": None if before is None else str(before)}
+    params = {"what": what, "limit": str(limit), "before": None if before is None else str(before)}
     with connect(read_settings()) as api:
-        page = api.changes({name: value for name, value in asked.items() if value is not None})
+        page = api.audit_log({name: value for name, value in params.items() if value is not None})
     if as_json:
         click.echo(json.dumps(page, indent=2))
         return
     if not page["items"]:
         click.echo("No changes found.")
         return
-    from parsegate.cli.tables import print_rows, time_words
+    from parsegate.cli.tables import format_time, print_rows
 
     rows = [
         {
-            "time": time_words(one["at"]),
-            "by": one["who"],
-            "kind": one["what"],
-            "subject": one["subject"],
-            "from": _said(one["before"]),
-            "to": _said(one["after"]),
+            "time": format_time(item["at"]),
+            "by": item["who"],
+            "kind": item["what"],
+            "subject": item["subject"],
+            "from": _format_value(item["before"]),
+            "to": _format_value(item["after"]),
         }
-        for one in page["items"]
+        for item in page["items"]
     ]
-    print_rows(rows, folds={"by", "subject", "from", "to"})
+    print_rows(rows, wrap={"by", "subject", "from", "to"})
     if page["next_before"] is not None:
         click.echo(f"For the next page, add --before {page['next_before']}", err=True)
 
 
-def _field(name: str, value: Any) -> str:
+def _format_field(name: str, value: Any) -> str:
     if name == "usd":
-        return dollars(value)
-    return f"{_said(value)} credits" if name == "credits" else f"{name} {_said(value)}"
+        return format_dollars(value)
+    return f"{_format_value(value)} credits" if name == "credits" else f"{name} {_format_value(value)}"
 
 
-def _said(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, dict):
-        fields = {name: one for name, one in value.items() if one is not None}
+        fields = {name: item for name, item in value.items() if item is not None}
         if "credits" in value and not fields:
             return "unlimited"
         if "usd" in fields:  # present only if the amount was given in dollars
             fields.pop("credits", None)
-        return ", ".join(_field(name, one) for name, one in fields.items())
+        return ", ".join(_format_field(name, item) for name, item in fields.items())
     if isinstance(value, float):
         return f"{value:,.10g}"
     return "-" if value is None else str(value)

@@ -1,4 +1,4 @@
-"""Commands that speak to a running Parsegate over HTTP."""
+"""``parsegate submit`` and ``parsegate mode``."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from domain.settings import read_settings
 from parsegate.cli.commands.money import show_quote
 from parsegate.cli.commands.parameters import DOCUMENT
 from parsegate.cli.formatting import sentence
-from parsegate.cli.http_client import Api, connect
+from parsegate.cli.http_client import ApiClient, connect
 
 MODES = ("real", "mock", "hybrid")
 
@@ -52,35 +52,35 @@ def submit(
     """
     fields = {name: value for name, value in (("tier", tier), ("mode", mode)) if value is not None}
     ranges = {"max_pages": max_pages, "target_pages": target_pages}
-    if given := {name: value for name, value in ranges.items() if value is not None}:
-        fields["options"] = json.dumps({"page_ranges": given})
+    if page_ranges := {name: value for name, value in ranges.items() if value is not None}:
+        fields["options"] = json.dumps({"page_ranges": page_ranges})
     if dry_run:
         show_quote(files, fields, as_json)
         return
     with connect(read_settings()) as api:
-        jobs, trouble = _order(api, files, fields)
-        if wait and trouble is None:
-            from parsegate.cli.watch import follow
+        jobs, failure = _submit_all(api, files, fields)
+        if wait and failure is None:
+            from parsegate.cli.watch import watch_jobs
 
-            jobs = follow(api, jobs, [path.name for path in files], bar=not as_json)
+            jobs = watch_jobs(api, jobs, [path.name for path in files], bar=not as_json)
     if as_json:
         click.echo(json.dumps(jobs, indent=2))
         print_warnings(jobs)
     else:
-        if wait and trouble is None:
+        if wait and failure is None:
             _print_table(jobs)
         for path, job in zip(files, jobs, strict=False):
             click.echo(f"{job['job_id']}  {job['state']}  {path}")
-    if trouble is not None:
-        raise trouble
+    if failure is not None:
+        raise failure
     if wait and any(job["state"] != JobState.COMPLETED for job in jobs):
         sys.exit(1)
 
 
-def _order(
-    api: Api, files: Sequence[Path], fields: Mapping[str, str]
+def _submit_all(
+    api: ApiClient, files: Sequence[Path], fields: Mapping[str, str]
 ) -> tuple[list[dict[str, Any]], BaseException | None]:
-    """Order one after the other, up to the first that is refused: the jobs so far, and what stopped it."""
+    """Submit files in order until one fails. Return the jobs created and the error, if any."""
     jobs: list[dict[str, Any]] = []
     for path in files:
         try:
@@ -90,7 +90,7 @@ def _order(
     return jobs, None
 
 
-def _submit(api: Api, path: Path, fields: Mapping[str, str]) -> dict[str, Any]:
+def _submit(api: ApiClient, path: Path, fields: Mapping[str, str]) -> dict[str, Any]:
     try:
         content = path.open("rb")
     except OSError as error:
@@ -139,27 +139,29 @@ def set_mode(name: str, as_json: bool) -> None:
         _print_mode(api.set_mode(name), as_json)
 
 
-def _print_mode(said: Mapping[str, Any], as_json: bool) -> None:
+def _print_mode(response: Mapping[str, Any], as_json: bool) -> None:
     if as_json:
-        click.echo(json.dumps(said))
+        click.echo(json.dumps(response))
         return
-    click.echo(f"{said['mode']} ({said['source']})")
-    for endpoint in said["endpoints"]:
+    click.echo(f"{response['mode']} ({response['source']})")
+    for endpoint in response["endpoints"]:
         if endpoint["state"] != "closed":
-            since, again = _clock_time(endpoint["since"]), _clock_time(endpoint["next_try_at"])
-            why = sentence(endpoint["why"])
-            click.echo(f"{endpoint['endpoint']}: circuit breaker open since {since}: {why} Next attempt at {again}.")
-    if said["out_of_credits_until"] is not None:
-        until = _clock_time(said["out_of_credits_until"])
+            since, retry_at = _format_time(endpoint["since"]), _format_time(endpoint["next_try_at"])
+            reason = sentence(endpoint["why"])
+            click.echo(
+                f"{endpoint['endpoint']}: circuit breaker open since {since}: {reason} Next attempt at {retry_at}."
+            )
+    if response["out_of_credits_until"] is not None:
+        until = _format_time(response["out_of_credits_until"])
         click.echo(f"The provider account is out of credits. Jobs are paused until {until}.")
 
 
-def _clock_time(text: str) -> str:
+def _format_time(text: str) -> str:
     return f"{text[:19].replace('T', ' ')} UTC"
 
 
 def print_warnings(jobs: Sequence[Mapping[str, Any]]) -> None:
-    """Say on standard error which results are incomplete."""
+    """Print warnings about incomplete results on standard error."""
     if any(job.get("warnings") for job in jobs):
         from parsegate.cli.tables import job_warnings
 
@@ -167,9 +169,9 @@ def print_warnings(jobs: Sequence[Mapping[str, Any]]) -> None:
             click.echo(line, err=True)
 
 
-def _print_table(found: Sequence[Mapping[str, Any]]) -> None:
+def _print_table(jobs: Sequence[Mapping[str, Any]]) -> None:
     from parsegate.cli.tables import job_notes, print_jobs
 
-    print_jobs(found)
-    for line in job_notes(found):
+    print_jobs(jobs)
+    for line in job_notes(jobs):
         click.echo(line, err=True)

@@ -1,4 +1,4 @@
-"""Commands about messages that were refused, or failed."""
+"""``parsegate dead-letters``: inspect, replay and drop dead letters."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from domain.settings import read_settings
-from parsegate.cli.formatting import dollars
+from parsegate.cli.formatting import format_dollars
 from parsegate.cli.http_client import connect
 
 
@@ -33,14 +33,14 @@ def list_letters(limit: int, as_json: bool) -> None:
     Example: parsegate dead-letters list
     """
     with connect(read_settings()) as api:
-        said = api.dead_letters(limit=limit)
+        response = api.dead_letters(limit=limit)
     if as_json:
-        click.echo(json.dumps(said, indent=2))
-    elif not said["items"]:
-        why = "" if said["counts"] else " Without RabbitMQ, failures appear only as failed jobs."
-        click.echo(f"No dead letters.{why}")
+        click.echo(json.dumps(response, indent=2))
+    elif not response["items"]:
+        hint = "" if response["counts"] else " Without RabbitMQ, failures appear only as failed jobs."
+        click.echo(f"No dead letters.{hint}")
     else:
-        _print(said)
+        _print_dead_letters(response)
 
 
 @dead_letters.command("show")
@@ -53,27 +53,27 @@ def show_letter(letter_id: str, as_json: bool) -> None:
 
     Example: parsegate dead-letters show submit-5d41402abc4b2a76b9719d91
     """
-    from parsegate.cli.tables import plain, time_words
+    from parsegate.cli.tables import format_time, printable
 
     with connect(read_settings()) as api:
-        said = api.dead_letter(letter_id)
+        letter = api.dead_letter(letter_id)
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(letter, indent=2))
         return
-    shown = {
-        "queue": said["queue"],
-        "actor": said["actor"] or "-",
-        "reason": said["reason"],
-        "time": "-" if said["at"] is None else time_words(said["at"]),
-        "document": said["document_id"] or "-",
-        "job": said["job_id"] or "-",
-        "replay": _cost(said),
-        "body": f"{said['body_bytes']:,} bytes",
+    fields = {
+        "queue": letter["queue"],
+        "actor": letter["actor"] or "-",
+        "reason": letter["reason"],
+        "time": "-" if letter["at"] is None else format_time(letter["at"]),
+        "document": letter["document_id"] or "-",
+        "job": letter["job_id"] or "-",
+        "replay": _format_cost(letter),
+        "body": f"{letter['body_bytes']:,} bytes",
     }
-    for name, value in shown.items():
-        click.echo(f"{name:<8}  {plain(value)}")
-    for line in said["body"].splitlines():
-        click.echo(plain(line))
+    for name, value in fields.items():
+        click.echo(f"{name:<8}  {printable(value)}")
+    for line in letter["body"].splitlines():
+        click.echo(printable(line))
 
 
 @dead_letters.command("replay")
@@ -87,7 +87,7 @@ def replay_letters(letter_ids: Sequence[str], as_json: bool) -> None:
     Example: parsegate dead-letters replay submit-5d41402abc4b2a76b9719d91
     """
     with connect(read_settings()) as api:
-        _change(letter_ids, api.replay_dead_letter, "replayed", as_json)
+        _apply_to_each(letter_ids, api.replay_dead_letter, "replayed", as_json)
 
 
 @dead_letters.command("drop")
@@ -101,50 +101,52 @@ def drop_letters(letter_ids: Sequence[str], as_json: bool) -> None:
     Example: parsegate dead-letters drop submit-5d41402abc4b2a76b9719d91
     """
     with connect(read_settings()) as api:
-        _change(letter_ids, api.drop_dead_letter, "dropped", as_json)
+        _apply_to_each(letter_ids, api.drop_dead_letter, "dropped", as_json)
 
 
-def _change(letter_ids: Sequence[str], change: Callable[[str], dict[str, Any]], done: str, as_json: bool) -> None:
-    """Change one after the other, up to the first that is refused; those before it are told."""
-    from parsegate.cli.tables import plain
+def _apply_to_each(
+    letter_ids: Sequence[str], action: Callable[[str], dict[str, Any]], verb: str, as_json: bool
+) -> None:
+    """Apply `action` to each dead letter until one fails. Earlier results are still printed."""
+    from parsegate.cli.tables import printable
 
     changed: list[dict[str, Any]] = []
     try:
         for letter_id in letter_ids:
-            changed.append(change(letter_id))
+            changed.append(action(letter_id))
             if not as_json:
-                cost = "" if done == "dropped" else f", {_cost(changed[-1])}"
-                click.echo(plain(f"{changed[-1]['id']}  {done}{cost}"))
+                cost = "" if verb == "dropped" else f", {_format_cost(changed[-1])}"
+                click.echo(printable(f"{changed[-1]['id']}  {verb}{cost}"))
     finally:
         if as_json:
             click.echo(json.dumps(changed, indent=2))
 
 
-def _print(said: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import plain, print_rows, time_words
+def _print_dead_letters(response: Mapping[str, Any]) -> None:
+    from parsegate.cli.tables import format_time, print_rows, printable
 
     rows = [
         {
-            "dead letter": one["id"],
-            "actor": one["actor"] or "-",
-            "time": "-" if one["at"] is None else time_words(one["at"]),
-            "job or document": one["job_id"] or one["document_id"] or "-",
-            "credits": "unpriced" if one["cost"]["credits"] is None else f"{one['cost']['credits']:g}",
+            "dead letter": letter["id"],
+            "actor": letter["actor"] or "-",
+            "time": "-" if letter["at"] is None else format_time(letter["at"]),
+            "job or document": letter["job_id"] or letter["document_id"] or "-",
+            "credits": "unpriced" if letter["cost"]["credits"] is None else f"{letter['cost']['credits']:g}",
         }
-        for one in said["items"]
+        for letter in response["items"]
     ]
-    print_rows(rows, drops=["time", "actor", "job or document"])
-    for one in said["items"]:
-        click.echo(plain(f"{one['id']}: {one['reason']}"))
-    total = sum(said["counts"].values())
+    print_rows(rows, optional=["time", "actor", "job or document"])
+    for letter in response["items"]:
+        click.echo(printable(f"{letter['id']}: {letter['reason']}"))
+    total = sum(response["counts"].values())
     if total > len(rows):
         click.echo(f"Showing {len(rows):,} of {total:,}. Raise --limit to see more.", err=True)
 
 
-def _cost(said: Mapping[str, Any]) -> str:
-    cost = said["cost"]
+def _format_cost(letter: Mapping[str, Any]) -> str:
+    cost = letter["cost"]
     if cost["credits"] is None:
         return f"cost not known yet: {cost['words']}"
     if not cost["credits"]:
         return f"no cost: {cost['words']}"
-    return f"costs at most {cost['credits']:g} credits ({dollars(cost['usd'])}): {cost['words']}"
+    return f"costs at most {cost['credits']:g} credits ({format_dollars(cost['usd'])}): {cost['words']}"

@@ -1,4 +1,4 @@
-"""The demo: the whole path on the bundled samples, against the bundled stand-in for the provider."""
+"""``parsegate demo``: parse the bundled samples end to end against the simulator."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from domain.money.amounts import format_usd, to_usd
 from domain.settings import read_settings
 from domain.telemetry.logs import configure_logs
 from models.money.spending import spending_since
-from parsegate.cli.http_client import Api, connect
+from parsegate.cli.http_client import ApiClient, connect
 from parsegate.cli.tables import job_notes, print_jobs
-from parsegate.cli.watch import has_ended, progress_bar
+from parsegate.cli.watch import is_finished, progress_bar
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
 from parsegate.runtime.simulator import SIMULATOR_BUDGET_USD, running_simulator
 from parsegate.runtime.stack import running_up
 
-LIMIT_S: Final = 60.0
+TIMEOUT_S: Final = 60.0
 POLL_S: Final = 0.05
 
 
@@ -40,15 +40,17 @@ def demo(verbose: bool) -> None:
     Example: parsegate demo
     """
     configure_logs(logging.INFO if verbose else logging.ERROR)
-    began = time.monotonic()
+    started = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="parsegate-demo-") as folder:
-        # The user's own settings play no part: a demo must never reach the real provider.
+        # Ignore the user's settings, so that the demo can never reach the real provider.
         settings = read_settings({"PARSEGATE_DATA_DIR": folder}, dotenv=None)
         with running_up(settings, "127.0.0.1", 0, running_simulator) as gateway, connect(settings) as api:
             click.echo(f"Parsegate and a LlamaParse simulator are running on {gateway.url}")
-            jobs = _parse(api)
+            jobs = _parse_samples(api)
             spent = spending_since(datetime.now(UTC).replace(hour=0, minute=0, second=0, microsecond=0))
-            wrong = [text for sample, job in zip(SAMPLES, jobs, strict=True) for text in _faults(api, sample, job)]
+            problems = [
+                text for sample, job in zip(SAMPLES, jobs, strict=True) for text in _find_problems(api, sample, job)
+            ]
     print_jobs(jobs)
     for line in job_notes(jobs):
         click.echo(line)
@@ -56,41 +58,41 @@ def demo(verbose: bool) -> None:
     click.echo(
         f"\nSpent {billed} of a simulated daily budget of {format_usd(SIMULATOR_BUDGET_USD)}. Reserved: {reserved}."
     )
-    for text in wrong:
+    for text in problems:
         click.echo(text, err=True)
-    if wrong:
+    if problems:
         sys.exit(1)
     failing = sum(sample.expected_state == "failed" for sample in SAMPLES)
     click.echo(
-        f"Finished in {time.monotonic() - began:.1f} s: {len(SAMPLES) - failing} documents parsed, "
+        f"Finished in {time.monotonic() - started:.1f} s: {len(SAMPLES) - failing} documents parsed, "
         f"and {failing} failed on purpose."
     )
 
 
-def _parse(api: Api) -> list[dict[str, Any]]:
-    """Order every sample, and follow them all to their end."""
+def _parse_samples(api: ApiClient) -> list[dict[str, Any]]:
+    """Submit every sample and wait for all jobs to finish."""
     names = [sample.filename for sample in SAMPLES]
     with progress_bar(Console(), names, transient=False) as show:
-        ids = [_order(api, sample) for sample in SAMPLES]
-        until = time.monotonic() + LIMIT_S
+        ids = [_submit(api, sample) for sample in SAMPLES]
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             jobs = [api.job(job_id) for job_id in ids]
             show(jobs)
-            ended = sum(map(has_ended, jobs))
-            if ended == len(jobs):
+            finished = sum(map(is_finished, jobs))
+            if finished == len(jobs):
                 return jobs
-            if time.monotonic() > until:
-                raise StoreUnavailable(f"Only {ended} of {len(jobs)} documents finished within {LIMIT_S:.0f} s.")
+            if time.monotonic() > deadline:
+                raise StoreUnavailable(f"Only {finished} of {len(jobs)} documents finished within {TIMEOUT_S:.0f} s.")
             time.sleep(POLL_S)
 
 
-def _order(api: Api, sample: Sample) -> str:
+def _submit(api: ApiClient, sample: Sample) -> str:
     with sample_path(sample).open("rb") as content:
         return str(api.submit(content, sample.filename, {"tier": sample.tier})["job_id"])
 
 
-def _faults(api: Api, sample: Sample, job: Mapping[str, Any]) -> list[str]:
-    """What did not end as it should, a sentence each."""
+def _find_problems(api: ApiClient, sample: Sample, job: Mapping[str, Any]) -> list[str]:
+    """Describe how a job's outcome differs from the one expected for its sample."""
     if job["state"] != sample.expected_state or job["reason"] != sample.expected_reason:
         return [
             f"{sample.filename}: {job['state']} ({job['reason']}: {job['message']}), "

@@ -1,4 +1,4 @@
-"""The command that looks at an installation and says what is wrong with it."""
+"""``parsegate doctor``: check an installation and report its problems."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from domain.telemetry.logs import configure_logs
 from models.db.startup import database_url, store_url
 from parsegate.cli.formatting import sentence
 
-HIDDEN = "********"
+MASK = "********"
 
 
 @click.command()
@@ -25,50 +25,50 @@ def doctor(as_json: bool, management: str | None) -> None:
 
     Example: parsegate doctor
     """
-    from parsegate.doctor.checks import examine
+    from parsegate.doctor.checks import run_checks
 
     configure_logs(logging.CRITICAL)
-    settings, faults = validate_settings()
+    settings, errors = validate_settings()
     if not as_json:
-        for name, shown in shown_settings(settings):
-            click.echo(f"{name}={shown}")
+        for name, value in display_settings(settings):
+            click.echo(f"{name}={value}")
         click.echo()
     findings = []
-    for finding in examine(settings, faults, management):
+    for finding in run_checks(settings, errors, management):
         findings.append(finding)
         if not as_json:
-            fix = f" Fix: {finding.mend}" if finding.mend else ""
-            outcome = f"ok, {finding.words}" if finding.well else f"FAILED. {sentence(finding.words)}{fix}"
+            fix = f" Fix: {finding.fix}" if finding.fix else ""
+            outcome = f"ok, {finding.message}" if finding.ok else f"FAILED. {sentence(finding.message)}{fix}"
             click.echo(f"{finding.name}: {outcome}")
-    well = all(finding.well for finding in findings)
+    ok = all(finding.ok for finding in findings)
     if as_json:
         checks = [
-            {"name": found.name, "ok": found.well, "message": found.words, "mend": found.mend or None}
-            for found in findings
+            {"name": result.name, "ok": result.ok, "message": result.message, "mend": result.fix or None}
+            for result in findings
         ]
-        click.echo(json.dumps({"ok": well, "checks": checks, "settings": dict(shown_settings(settings))}, indent=2))
-    if not well:
+        click.echo(json.dumps({"ok": ok, "checks": checks, "settings": dict(display_settings(settings))}, indent=2))
+    if not ok:
         raise click.exceptions.Exit(1)
 
 
-def shown_settings(settings: Settings) -> list[tuple[str, str]]:
-    """Every setting in force by its environment name, secrets masked; defaults that depend on others filled in."""
-    filled = {
+def display_settings(settings: Settings) -> list[tuple[str, str]]:
+    """Return each effective setting by its environment name, with secrets masked and derived defaults filled in."""
+    derived = {
         "database_url": redact_url(database_url(settings)),
         "results_url": redact_url(store_url(settings)),
         "data_dir": str(settings.data_dir.absolute()),
     }
     return [
-        (setting_names(field)[0], filled.get(field) or _shown(field, getattr(settings, field)))
+        (setting_names(field)[0], derived.get(field) or _display_value(field, getattr(settings, field)))
         for field in Settings.model_fields
     ]
 
 
-def _shown(field: str, value: object) -> str:
+def _display_value(field: str, value: object) -> str:
     if value is None or value == ():
         return ""
     if field == "amqp_url" and isinstance(value, SecretStr):
         return redact_url(value.get_secret_value())
     if is_secret(field):
-        return HIDDEN
+        return MASK
     return ",".join(str(part) for part in value) if isinstance(value, tuple) else redact_url(str(value))

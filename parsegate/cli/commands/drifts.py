@@ -1,4 +1,4 @@
-"""Commands about bills that are not what was priced."""
+"""``parsegate drifts``: list and explain billing discrepancies."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ def list_drifts(every: bool, limit: int, as_json: bool) -> None:
     Example: parsegate drifts list --all
     """
     with connect(read_settings()) as api:
-        found = api.drifts(every=every, limit=limit)["items"]
+        items = api.drifts(include_explained=every, limit=limit)["items"]
     if as_json:
-        click.echo(json.dumps(found, indent=2))
-    elif not found:
+        click.echo(json.dumps(items, indent=2))
+    elif not items:
         click.echo("No billing discrepancies." if every else "No unexplained billing discrepancies.")
     else:
-        _print(found)
+        _print_drifts(items)
 
 
 @drifts.command("explain")
@@ -53,16 +53,16 @@ def explain_drift(drift_id: int, words: str, billed: str | None, as_json: bool) 
 
     Example: parsegate drifts explain 7 "free of charge, see the provider's mail of 25 November" --billed 0
     """
-    credits_billed = None if billed is None else _credits(billed)
+    credits_billed = None if billed is None else _parse_credits(billed)
     with connect(read_settings()) as api:
-        said = api.explain_drift(drift_id, words, credits_billed)
+        drift = api.explain_drift(drift_id, words, credits_billed)
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(drift, indent=2))
     else:
-        _print([said])
+        _print_drifts([drift])
 
 
-def _credits(text: str) -> float:
+def _parse_credits(text: str) -> float:
     try:
         amount = Decimal(text)
     except InvalidOperation:
@@ -72,36 +72,39 @@ def _credits(text: str) -> float:
     return float(amount)
 
 
-def _print(found: list[Mapping[str, Any]]) -> None:
-    from parsegate.cli.tables import plain, print_table, text_cells, text_table
+def _print_drifts(items: list[Mapping[str, Any]]) -> None:
+    from parsegate.cli.tables import print_table, printable, text_cells, text_table
 
     table = text_table("id", "kind", "expected", "billed", "settled", "since")
-    for drift in found:
+    for drift in items:
         table.add_row(
             *text_cells(
                 drift["drift_id"],
                 drift["kind"].replace("_", " "),
                 f"{drift['priced_credits']:g}",
                 "-" if drift["billed_credits"] is None else f"{drift['billed_credits']:g}",
-                _settled(drift),
+                _format_settled(drift),
                 drift["at"][:10],
             )
         )
     print_table(table)
-    for drift in found:
-        click.echo(plain(f"{drift['drift_id']}: job {drift['job_id']}{_words(drift)}"))
+    for drift in items:
+        click.echo(printable(f"{drift['drift_id']}: job {drift['job_id']}{_format_notes(drift)}"))
 
 
-def _words(drift: Mapping[str, Any]) -> str:
+def _format_notes(drift: Mapping[str, Any]) -> str:
     if drift["explained_at"] is not None:
         return f": {drift['explanation']} ({drift['explained_by'] or 'automatic'})"
-    again = drift["asked_again_at"]
-    notes = [drift["explanation"], again and f"Next check with the provider: {again[:16].replace('T', ' ')} UTC"]
+    next_check = drift["asked_again_at"]
+    notes = [
+        drift["explanation"],
+        next_check and f"Next check with the provider: {next_check[:16].replace('T', ' ')} UTC",
+    ]
     text = ". ".join(note.rstrip(".") for note in notes if note)
     return f": {text}" if text else ""
 
 
-def _settled(drift: Mapping[str, Any]) -> str:
+def _format_settled(drift: Mapping[str, Any]) -> str:
     if drift["settled_credits"] is None:
         return "-"
     return f"{drift['settled_credits']:g}{' (assumed)' if drift['assumed'] else ''}"

@@ -1,4 +1,4 @@
-"""Commands about jobs: list, look at, stop, order again."""
+"""``parsegate jobs``: list, inspect, cancel, retry, delete and re-parse jobs."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ import click
 from domain.job.states import JobState
 from domain.settings import read_settings
 from parsegate.cli.commands.client import print_warnings
-from parsegate.cli.commands.parameters import is_agreed
-from parsegate.cli.formatting import dollars
+from parsegate.cli.commands.parameters import confirm
+from parsegate.cli.formatting import format_dollars
 from parsegate.cli.http_client import connect
 
 
@@ -62,16 +62,16 @@ def list_jobs(
 
     Example: parsegate jobs list --state failed --state rejected
     """
-    said = {"state": ",".join(states) or None, "q": text, "tenant": tenant, "limit": str(limit), "cursor": cursor}
+    params = {"state": ",".join(states) or None, "q": text, "tenant": tenant, "limit": str(limit), "cursor": cursor}
     with connect(read_settings()) as api:
-        page = api.jobs({name: value for name, value in said.items() if value is not None})
+        page = api.jobs({name: value for name, value in params.items() if value is not None})
     if as_json:
         click.echo(json.dumps(page, indent=2))
         return
     if not page["items"]:
         click.echo("No jobs found.")
         return
-    from parsegate.cli.tables import print_rows, time_words
+    from parsegate.cli.tables import format_time, print_rows
 
     rows = [
         {
@@ -79,12 +79,12 @@ def list_jobs(
             "state": job["state"],
             "provenance": job["provenance"] or "-",
             "credits": f"{job['credits']:g}",
-            "submitted": time_words(job["created_at"]),
+            "submitted": format_time(job["created_at"]),
             "file": job["filename"],
         }
         for job in page["items"]
     ]
-    print_rows(rows, folds={"file"}, drops=["submitted", "provenance"])
+    print_rows(rows, wrap={"file"}, optional=["submitted", "provenance"])
     print_warnings(page["items"])
     if page["next_cursor"] is not None:
         click.echo(f"For the next page, add --cursor {page['next_cursor']}", err=True)
@@ -101,7 +101,7 @@ def cancel_jobs(job_ids: Sequence[object], as_json: bool) -> None:
     Example: parsegate jobs cancel 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
     with connect(read_settings()) as api:
-        _change(job_ids, api.cancel, "", as_json)
+        _apply_to_each(job_ids, api.cancel, "", as_json)
 
 
 @jobs.command("retry")
@@ -115,7 +115,7 @@ def retry_jobs(job_ids: Sequence[object], as_json: bool) -> None:
     Example: parsegate jobs retry 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
     with connect(read_settings()) as api:
-        _change(job_ids, api.retry, "  retry of {}", as_json)
+        _apply_to_each(job_ids, api.retry, "  retry of {}", as_json)
 
 
 @jobs.command("delete")
@@ -130,7 +130,7 @@ def delete_jobs(job_ids: Sequence[object], yes: bool, as_json: bool) -> None:
 
     Example: parsegate jobs delete --yes 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
-    if not yes and not is_agreed(f"Delete {_counted(len(job_ids), 'document')} permanently?"):
+    if not yes and not confirm(f"Delete {_pluralize(len(job_ids), 'document')} permanently?"):
         raise click.Abort
     with connect(read_settings()) as api:
         _show_erasures(job_ids, api.delete, as_json)
@@ -148,43 +148,47 @@ def show_erasures(job_ids: Sequence[object], as_json: bool) -> None:
         _show_erasures(job_ids, api.erasure, as_json)
 
 
-def _show_erasures(job_ids: Sequence[object], ask: Callable[[str], dict[str, Any]], as_json: bool) -> None:
-    told: list[dict[str, Any]] = []
+def _show_erasures(job_ids: Sequence[object], request: Callable[[str], dict[str, Any]], as_json: bool) -> None:
+    erasures: list[dict[str, Any]] = []
     try:
         for job_id in job_ids:
-            told.append(ask(str(job_id)))
+            erasures.append(request(str(job_id)))
             if not as_json:
-                _print_erasure(told[-1])
+                _print_erasure(erasures[-1])
     finally:
         if as_json:
-            click.echo(json.dumps(told, indent=2))
+            click.echo(json.dumps(erasures, indent=2))
 
 
-def _print_erasure(said: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import plain, time_words
+def _print_erasure(erasure: Mapping[str, Any]) -> None:
+    from parsegate.cli.tables import format_time, printable
 
-    click.echo(f"{said['job_id']}  deleted by {plain(said['asked_by'])} at {time_words(said['asked_at'])}")
-    for thing in said["removed"]:
-        where = plain(thing["where"])
-        click.echo(f"  {time_words(thing['at'])}  {thing['outcome']:<8}  {thing['what'].replace('_', ' ')}  {where}")
-    if said["finished_at"] is None:
-        click.echo(f"  in progress: {plain(said['waits_for'] or 'deletion at the provider is pending')}")
+    click.echo(
+        f"{erasure['job_id']}  deleted by {printable(erasure['asked_by'])} at {format_time(erasure['asked_at'])}"
+    )
+    for item in erasure["removed"]:
+        location = printable(item["where"])
+        click.echo(f"  {format_time(item['at'])}  {item['outcome']:<8}  {item['what'].replace('_', ' ')}  {location}")
+    if erasure["finished_at"] is None:
+        click.echo(f"  in progress: {printable(erasure['waits_for'] or 'deletion at the provider is pending')}")
     else:
-        click.echo(f"  finished at {time_words(said['finished_at'])}")
+        click.echo(f"  finished at {format_time(erasure['finished_at'])}")
 
 
-def _change(job_ids: Sequence[object], change: Callable[[str], dict[str, Any]], more: str, as_json: bool) -> None:
-    """Change one job after the other, up to the first that is refused; those before it are told.
+def _apply_to_each(
+    job_ids: Sequence[object], action: Callable[[str], dict[str, Any]], suffix: str, as_json: bool
+) -> None:
+    """Apply `action` to each job until one fails. Earlier results are still printed.
 
     Args:
-        more: what a line says besides, of the job that was named.
+        suffix: a format string appended to each line, filled with the id that was passed in.
     """
     changed: list[dict[str, Any]] = []
     try:
         for job_id in job_ids:
-            changed.append(change(str(job_id)))
+            changed.append(action(str(job_id)))
             if not as_json:
-                click.echo(f"{changed[-1]['job_id']}  {changed[-1]['state']}{more.format(job_id)}")
+                click.echo(f"{changed[-1]['job_id']}  {changed[-1]['state']}{suffix.format(job_id)}")
     finally:
         if as_json:
             click.echo(json.dumps(changed, indent=2))
@@ -205,45 +209,47 @@ def redo_jobs(provenance: str, dry_run: bool, yes: bool, as_json: bool) -> None:
     Example: parsegate jobs redo --provenance mock
     """
     with connect(read_settings()) as api:
-        said = api.redo(dry_run=True)
+        response = api.redo(dry_run=True)
         if not as_json:
-            _print_redo(said)
-        if not dry_run and said["documents"] and (yes or is_agreed("Submit these documents?")):
-            said = api.redo(dry_run=False)
+            _print_redo(response)
+        if not dry_run and response["documents"] and (yes or confirm("Submit these documents?")):
+            response = api.redo(dry_run=False)
             if not as_json:
-                click.echo(f"Submitted {_counted(len(said['jobs']), 'job')}.")
+                click.echo(f"Submitted {_pluralize(len(response['jobs']), 'job')}.")
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(response, indent=2))
 
 
-def _counted(number: float, name: str) -> str:
+def _pluralize(number: float, name: str) -> str:
     return f"{number:,} {name}" if number == 1 else f"{number:,} {name}s"
 
 
-def _print_redo(said: Mapping[str, Any]) -> None:
-    if not said["documents"]:
+def _print_redo(response: Mapping[str, Any]) -> None:
+    if not response["documents"]:
         click.echo("No fallback results to re-parse.")
         return
-    fits = "This fits today's budget." if said["fits"] else "This exceeds today's remaining budget, so some will wait."
-    more = " More results remain: run the command again afterwards." if said["more"] else ""
+    fits = (
+        "This fits today's budget." if response["fits"] else "This exceeds today's remaining budget, so some will wait."
+    )
+    more = " More results remain: run the command again afterwards." if response["more"] else ""
     click.echo(
-        f"{_counted(said['documents'], 'document')}, {'at most ' if said['pages_guessed'] else ''}"
-        f"{_counted(said['pages'], 'page')}: at most "
-        f"{_counted(said['credits'], 'credit')} "
-        f"({dollars(said['usd'])}). {fits}{more}"
+        f"{_pluralize(response['documents'], 'document')}, {'at most ' if response['pages_guessed'] else ''}"
+        f"{_pluralize(response['pages'], 'page')}: at most "
+        f"{_pluralize(response['credits'], 'credit')} "
+        f"({format_dollars(response['usd'])}). {fits}{more}"
     )
 
 
 def _print_job(job: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import plain
+    from parsegate.cli.tables import printable
 
     width = max(len(name) for name in job)
     for name, value in job.items():
         if name not in ("history", "warnings"):
-            click.echo(f"{name:<{width}}  {'' if value is None else plain(value)}".rstrip())
+            click.echo(f"{name:<{width}}  {'' if value is None else printable(value)}".rstrip())
     click.echo("history")
     for step in job["history"]:
-        what = "job    " if step["attempt_id"] is None else "attempt"
+        subject = "job    " if step["attempt_id"] is None else "attempt"
         before = f"{step['before']} to " if step["before"] is not None and step["before"] != step["after"] else ""
-        said = plain(f"{before}{step['after']}, by {step['who']}: {step['why']}")
-        click.echo(f"  {step['at'][:19].replace('T', ' ')}  {what}  {said}")
+        line = printable(f"{before}{step['after']}, by {step['who']}: {step['why']}")
+        click.echo(f"  {step['at'][:19].replace('T', ' ')}  {subject}  {line}")

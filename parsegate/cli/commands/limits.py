@@ -1,4 +1,4 @@
-"""Commands about the provider's pace."""
+"""``parsegate limits``: show and set the rate limits for provider calls."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import click
 from domain.settings import read_settings
 from parsegate.cli.http_client import connect
 
-NAMES: Final = ("parse", "upload", "read", "hourly", "in_flight")
+LIMIT_NAMES: Final = ("parse", "upload", "read", "hourly", "in_flight")
 
 
 @click.group()
@@ -31,14 +31,14 @@ def show_limits(waiting: int, as_json: bool) -> None:
     Example: parsegate limits show
     """
     with connect(read_settings()) as api:
-        said = api.limits(waiting=waiting)
-    _print(said, as_json)
-    if not as_json and said["waiting"]:
-        _print_waiting(said["waiting"])
+        response = api.limits(waiting=waiting)
+    _print_limits(response, as_json)
+    if not as_json and response["waiting"]:
+        _print_waiting(response["waiting"])
 
 
 @limits.command("set")
-@click.argument("name", type=click.Choice(NAMES))
+@click.argument("name", type=click.Choice(LIMIT_NAMES))
 @click.argument("value")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def set_limit(name: str, value: str, as_json: bool) -> None:
@@ -51,27 +51,27 @@ def set_limit(name: str, value: str, as_json: bool) -> None:
     Example: parsegate limits set parse 10/2
     """
     with connect(read_settings()) as api:
-        _print(api.set_limit(name, value), as_json)
+        _print_limits(api.set_limit(name, value), as_json)
 
 
 def _print_waiting(jobs: Sequence[Mapping[str, Any]]) -> None:
-    from parsegate.cli.tables import print_rows, time_words
+    from parsegate.cli.tables import format_time, print_rows
 
     rows = [
         {
             "waiting job": job["job_id"],
             "limit": job["limit"],
-            "next attempt": "-" if job["at"] is None else time_words(job["at"]),
+            "next attempt": "-" if job["at"] is None else format_time(job["at"]),
             "reason": job["why"],
         }
         for job in jobs
     ]
-    print_rows(rows, folds=["reason"])
+    print_rows(rows, wrap=["reason"])
 
 
-def _print(said: Mapping[str, Any], as_json: bool) -> None:
+def _print_limits(response: Mapping[str, Any], as_json: bool) -> None:
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(response, indent=2))
         return
     from rich import box
     from rich.table import Table
@@ -81,12 +81,12 @@ def _print(said: Mapping[str, Any], as_json: bool) -> None:
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
     for heading in ("limit", "effective", "source", "used", "in progress", "waiting"):
         table.add_column(heading, justify="right" if heading in {"used", "in progress", "waiting"} else "left")
-    for limit in said["limits"]:
+    for limit in response["limits"]:
         origin = f"set by {limit['set_by']} (setting: {limit['configured']})" if limit["set_by"] else "setting"
         used = ", ".join(f"{window['calls']} of {window['window']}" for window in limit["used"])
         table.add_row(
             limit["name"], limit["in_force"], origin, used or "-", str(limit["under_way"]), str(limit["waiting"])
         )
     print_table(table)
-    for limit in said["limits"]:
+    for limit in response["limits"]:
         click.echo(f"{limit['name']}: {limit['explanation']}")

@@ -1,4 +1,4 @@
-"""The command that tries the real provider before documents depend on it."""
+"""``parsegate live-check``: test the real provider before going live."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import json
 import logging
 import platform
 from contextlib import ExitStack
-from dataclasses import asdict
 from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Final
@@ -19,7 +18,7 @@ from domain.money.amounts import format_credits_with_unit, format_usd, to_credit
 from domain.money.pricing import pricing_terms
 from domain.settings import DEFAULT_BASE_URL, read_settings
 from domain.telemetry.logs import configure_logs
-from parsegate.cli.commands.state import opened_state
+from parsegate.cli.commands.state import existing_database
 from parsegate.runtime.data_folder import read_secret_keys
 
 if TYPE_CHECKING:
@@ -57,32 +56,36 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
     if not yes:
         question = f"This check costs at most {cost} at {redact_url(settings.base_url)}. Continue?"
         click.confirm(question, abort=True, err=True)
-    about = {
+    environment = {
         "parsegate": version("parsegate"),
         "python": platform.python_version(),
         "provider": REGIONS.get(settings.base_url.rstrip("/"), "a custom address"),
         "date": now.date().isoformat(),
     }
-    title = "Parsegate {parsegate} (Python {python}): live check of {provider} on {date}".format_map(about)
+    title = "Parsegate {parsegate} (Python {python}): live check of {provider} on {date}".format_map(environment)
     click.echo(f"{title}\nIt costs at most {cost} at the configured prices.\n", err=as_json)
     findings = []
     with ExitStack() as stack:
         keys: tuple[bytes, ...] = ()
         if settings.public_url is not None:
-            kept = () if settings.secret_key else read_secret_keys(settings.data_dir / SECRET_KEY_FILE)
-            keys = (*settings.secret_key_bytes, *map(bytes.fromhex, kept))
-            stack.enter_context(opened_state(settings))
+            stored_keys = () if settings.secret_key else read_secret_keys(settings.data_dir / SECRET_KEY_FILE)
+            keys = (*settings.secret_key_bytes, *map(bytes.fromhex, stored_keys))
+            stack.enter_context(existing_database(settings))
         client = stack.enter_context(LlamaParseClient(settings.base_url, settings.api_key.get_secret_value()))
         session = Session(settings, client, terms, wait_s)
         for finding in LiveCheck(session, keys).run():
             findings.append(finding)
             if not as_json:
-                click.echo(_line(finding))
-    differing = sum(not finding.well for finding in findings)
+                click.echo(_format_finding(finding))
+    differing = sum(not finding.ok for finding in findings)
     billed = sum(filter(None, session.billed.values()))
     if as_json:
         costs = {"max_credits": float(to_credits(max_cost(terms))), "reported_credits": float(to_credits(billed))}
-        click.echo(json.dumps({"ok": not differing, **about, **costs, "checks": list(map(asdict, findings))}, indent=2))
+        checks = [
+            {"name": item.name, "well": item.ok, "words": item.message, "mend": item.fix, "observed": item.observed}
+            for item in findings
+        ]
+        click.echo(json.dumps({"ok": not differing, **environment, **costs, "checks": checks}, indent=2))
     else:
         click.echo(
             f"\nChecks that differ: {differing} of {len(findings)}. Usage reported: {format_credits_with_unit(billed)}."
@@ -92,7 +95,7 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
         raise click.exceptions.Exit(1)
 
 
-def _line(finding: LiveFinding) -> str:
-    if not finding.well:
-        return f"{finding.name}: DIFFERS, {finding.words.rstrip('.')}; {finding.mend}"
-    return f"{finding.name}: {'skipped' if finding.observed == 'skipped' else 'ok'}, {finding.words}"
+def _format_finding(finding: LiveFinding) -> str:
+    if not finding.ok:
+        return f"{finding.name}: DIFFERS, {finding.message.rstrip('.')}; {finding.fix}"
+    return f"{finding.name}: {'skipped' if finding.observed == 'skipped' else 'ok'}, {finding.message}"

@@ -1,4 +1,4 @@
-"""Commands about money: quote, budget, usage."""
+"""``parsegate quote``, ``parsegate budget`` and ``parsegate usage``."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from domain.money.budgets import parse_budget_key, parse_limit
 from domain.money.pricing import TIERS
 from domain.settings import read_settings
 from parsegate.cli.commands.parameters import DOCUMENT
-from parsegate.cli.formatting import dollars
-from parsegate.cli.http_client import Api, connect
+from parsegate.cli.formatting import format_dollars
+from parsegate.cli.http_client import ApiClient, connect
 
-FILES_AT_ONCE: Final = 50
-BY: Final = ("day", "tenant", "user", "token", "tag", "tier", "provenance")
+MAX_FILES_PER_REQUEST: Final = 50
+GROUPINGS: Final = ("day", "tenant", "user", "token", "tag", "tier", "provenance")
 
 
 @click.command()
@@ -42,39 +42,39 @@ def quote(files: Sequence[Path], tier: str | None, as_json: bool) -> None:
 
 
 def show_quote(files: Sequence[Path], fields: Mapping[str, str], as_json: bool) -> None:
-    """Print what documents would cost that are ordered with these fields."""
+    """Print what the documents would cost if submitted with these fields."""
     with connect(read_settings()) as api:
-        # Parts of equal size: a part with a single file that can't be priced would be answered with an error.
-        count = math.ceil(len(files) / FILES_AT_ONCE)
+        # Split evenly, because the API returns an error for a request whose only file cannot be priced.
+        count = math.ceil(len(files) / MAX_FILES_PER_REQUEST)
         bounds = [len(files) * number // count for number in range(count + 1)]
         parts = [_quote(api, files[first:end], fields) for first, end in pairwise(bounds)]
-        said = parts[0] if len(parts) == 1 else _quote_together(api, parts, fields)
+        response = parts[0] if len(parts) == 1 else _combine_quotes(api, parts, fields)
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(response, indent=2))
     else:
         from parsegate.cli.money_tables import quote_notes, quote_table
         from parsegate.cli.tables import print_table
 
-        print_table(quote_table(said))
-        for line in quote_notes(said):
+        print_table(quote_table(response))
+        for line in quote_notes(response):
             click.echo(line)
-    if any("error" in file for file in said["files"]):
+    if any("error" in file for file in response["files"]):
         raise click.exceptions.Exit(1)
 
 
-def _quote_together(api: Api, parts: Sequence[Mapping[str, Any]], fields: Mapping[str, str]) -> dict[str, Any]:
-    """One quote for files that were counted in several requests, so that they share the budget."""
+def _combine_quotes(api: ApiClient, parts: Sequence[Mapping[str, Any]], fields: Mapping[str, str]) -> dict[str, Any]:
+    """Merge the quotes from several requests into one, so that their files share the budget."""
     files = [file for part in parts for file in part["files"]]
     names = ("filename", "pages", "pages_guessed", "kind", "estimated_pages", "sheets")
     counted = [{name: file[name] for name in names if name in file} for file in files if "error" not in file]
-    said = api.quote_counted(counted, fields) if counted else parts[0]
-    priced = iter(said["files"])
-    return {**said, "files": [file if "error" in file else next(priced) for file in files]}
+    response = api.quote_counted(counted, fields) if counted else parts[0]
+    priced = iter(response["files"])
+    return {**response, "files": [file if "error" in file else next(priced) for file in files]}
 
 
-def _quote(api: Api, files: Sequence[Path], fields: Mapping[str, str]) -> dict[str, Any]:
-    with ExitStack() as opened:
-        return api.quote([(path.name, opened.enter_context(_open(path))) for path in files], fields)
+def _quote(api: ApiClient, files: Sequence[Path], fields: Mapping[str, str]) -> dict[str, Any]:
+    with ExitStack() as stack:
+        return api.quote([(path.name, stack.enter_context(_open(path))) for path in files], fields)
 
 
 def _open(path: Path) -> BinaryIO:
@@ -103,7 +103,7 @@ def show_budget(as_json: bool) -> None:
         _print_budgets(api.budget(), as_json)
 
 
-# So that -1 is taken for an amount, and refused as one.
+# Parse -1 as an (invalid) amount rather than as an option.
 @budget.command("set", context_settings={"ignore_unknown_options": True})
 @click.argument("amount", required=False)
 @click.option(
@@ -127,7 +127,7 @@ def set_budget(amount: str | None, name: str, extra: str | None, until: str | No
 
     Example: parsegate budget set 100 --budget tenant:acme/month
     """
-    change = _change(amount, name, extra, until)
+    change = _build_change(amount, name, extra, until)
     with connect(read_settings()) as api:
         budgets = api.change_budget(change)
     if not as_json:
@@ -141,28 +141,31 @@ def _confirmation(change: Mapping[str, Any]) -> str:
     value, name = change[field], change["budget"]
     if value == "unlimited":
         return f"Set {name} to unlimited."
-    amount = dollars(value) if field.endswith("_usd") else format_credits_with_unit(round(value * MILLI))
+    amount = format_dollars(value) if field.endswith("_usd") else format_credits_with_unit(round(value * MILLI))
     if field.startswith("limit_"):
         return f"Set {name} to {amount}."
     return f"Increased {name} temporarily by {amount}." if value else f"Ended the temporary increase of {name}."
 
 
-def _change(amount: str | None, name: str, extra: str | None, until: str | None) -> dict[str, Any]:
+def _build_change(amount: str | None, name: str, extra: str | None, until: str | None) -> dict[str, Any]:
     if (amount is None) == (extra is None):
         raise click.UsageError("Give either a limit (12.50, 8000credits or unlimited) or --extra AMOUNT --until TIME.")
     if (until is not None) != (extra is not None and parse_extra(extra) != 0):
         raise click.UsageError("Use --extra AMOUNT together with --until TIME. --extra 0 takes no --until.")
-    change: dict[str, Any] = {"budget": _key(name), **_amount(amount or extra or "", "limit" if amount else "extra")}
+    change: dict[str, Any] = {
+        "budget": _parse_key(name),
+        **_amount_field(amount or extra or "", "limit" if amount else "extra"),
+    }
     if until is not None:
-        change["until"] = _time(until)
+        change["until"] = _parse_time(until)
     return change
 
 
 def parse_extra(text: str) -> int | None:
-    """Millicredits granted on top.
+    """Parse a temporary increase into millicredits.
 
     Raises:
-        UsageError: it is no number, or no limit at all.
+        UsageError: the text is not a number, or is "unlimited".
     """
     try:
         extra = parse_limit(text)
@@ -173,27 +176,27 @@ def parse_extra(text: str) -> int | None:
     return extra
 
 
-def _amount(text: str, what: str) -> dict[str, Any]:
-    """The member of a change that says an amount: dollars or credits, as it was written."""
+def _amount_field(text: str, prefix: str) -> dict[str, Any]:
+    """Return the request field for an amount, in the unit it was given in."""
     try:
         if parse_limit(text) is None:
-            return {f"{what}_usd": "unlimited"}
+            return {f"{prefix}_usd": "unlimited"}
     except OrderRefused as error:
         raise click.UsageError(str(error)) from None
-    said = text.strip().lower()
-    if said.endswith("credits"):
-        return {f"{what}_credits": float(said.removesuffix("credits"))}
-    return {f"{what}_usd": float(said.removesuffix("usd").strip().removeprefix("$"))}
+    normalized = text.strip().lower()
+    if normalized.endswith("credits"):
+        return {f"{prefix}_credits": float(normalized.removesuffix("credits"))}
+    return {f"{prefix}_usd": float(normalized.removesuffix("usd").strip().removeprefix("$"))}
 
 
-def _key(name: str) -> str:
+def _parse_key(name: str) -> str:
     try:
         return str(parse_budget_key(name))
     except OrderRefused as error:
         raise click.UsageError(str(error)) from None
 
 
-def _time(text: str) -> str:
+def _parse_time(text: str) -> str:
     try:
         return format_utc(parse_utc(text))
     except (ValueError, OverflowError):
@@ -203,7 +206,7 @@ def _time(text: str) -> str:
 
 
 @click.command()
-@click.option("--by", default="day", show_default=True, type=click.Choice(BY), help="How to group the rows.")
+@click.option("--by", default="day", show_default=True, type=click.Choice(GROUPINGS), help="How to group the rows.")
 @click.option("--since", default=None, help="Start: a date, or a time with a UTC offset.")
 @click.option("--until", default=None, help="End: a date (inclusive), or a time with a UTC offset.")
 @click.option("--tenant", default=None, help="Filter by tenant.")
@@ -216,31 +219,31 @@ def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_
     """
     if as_csv and as_json:
         raise click.UsageError("Use either --csv or --json.")
-    asked = {"by": by, "since": since, "until": until, "tenant": tenant}
-    params = {name: value for name, value in asked.items() if value is not None}
+    filters = {"by": by, "since": since, "until": until, "tenant": tenant}
+    params = {name: value for name, value in filters.items() if value is not None}
     with connect(read_settings()) as api:
         if as_csv:
             click.echo(api.usage_csv(params), nl=False)
             return
-        said = api.usage(params)
+        response = api.usage(params)
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(response, indent=2))
         return
     from parsegate.cli.money_tables import usage_table
     from parsegate.cli.tables import print_table
 
-    print_table(usage_table(said))
-    if said["rows_left_off"]:
-        click.echo(f"{said['rows_left_off']} more rows are not shown. Narrow the range with --since and --until.")
+    print_table(usage_table(response))
+    if response["rows_left_off"]:
+        click.echo(f"{response['rows_left_off']} more rows are not shown. Narrow the range with --since and --until.")
 
 
-def _print_budgets(said: Mapping[str, Any], as_json: bool) -> None:
+def _print_budgets(response: Mapping[str, Any], as_json: bool) -> None:
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(response, indent=2))
         return
     from parsegate.cli.money_tables import budget_notes, budget_tables
     from parsegate.cli.tables import print_widest
 
-    print_widest(budget_tables(said["budgets"]))
-    for line in budget_notes(said):
+    print_widest(budget_tables(response["budgets"]))
+    for line in budget_notes(response):
         click.echo(line)

@@ -1,4 +1,4 @@
-"""Commands for whoever operates an installation; they use the database directly."""
+"""``parsegate token`` and ``parsegate db``, which use the database directly."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ from models.db.startup import database_url
 from models.migrations import migrate
 from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
-from parsegate.cli.commands.parameters import NAME, USD, is_agreed
-from parsegate.cli.commands.state import opened_state
-from parsegate.cli.formatting import dollars
+from parsegate.cli.commands.parameters import NAME, USD, confirm
+from parsegate.cli.commands.state import existing_database
+from parsegate.cli.formatting import format_dollars
 from parsegate.runtime.data_folder import lock_data_dir
 
-_BUDGETS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
+_BUDGET_FIELDS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
 _UNITS: Final = {"d": timedelta(days=1), "h": timedelta(hours=1), "m": timedelta(minutes=1)}
 
 
@@ -61,34 +61,34 @@ def create(
     Example: parsegate token create --name uploads --scope submit --expires 90d --budget-usd 5
     """
     settings = read_settings()
-    with opened_state(settings):
+    with existing_database(settings):
         now = server_now()
-        expires_at = None if expires is None else _end(expires, now)
+        expires_at = None if expires is None else _parse_expiry(expires, now)
         with transaction():
-            # First: who sets a new budget must not hold any lock before.
+            # This must come first: creating a budget requires that no other lock is held yet.
             if budget_usd is not None:
-                _set_daily(name, budget_usd, settings, now)
-            made = create_token(name, Scope(scope), now=now, tenant=tenant, expires_at=expires_at, user_id=user_id)
-        click.echo(made)
+                _set_daily_budget(name, budget_usd, settings, now)
+            secret = create_token(name, Scope(scope), now=now, tenant=tenant, expires_at=expires_at, user_id=user_id)
+        click.echo(secret)
 
 
-def _set_daily(name: str, usd: Decimal, settings: Settings, now: datetime) -> None:
+def _set_daily_budget(name: str, usd: Decimal, settings: Settings, now: datetime) -> None:
     key, amount = BudgetKey(Whose.TOKEN, Period.DAY, name), from_usd(usd, settings.prices_at(now).usd_per_credit)
     set_budget(key, amount, who=OPERATOR, now=now, zone=settings.budget_timezone, usd=usd)
 
 
-def _end(said: str, now: datetime) -> datetime:
-    """A span from now, or a moment.
+def _parse_expiry(text: str, now: datetime) -> datetime:
+    """Parse a lifetime or a timestamp into an expiry time.
 
     Raises:
-        click.UsageError: it is neither.
+        click.UsageError: the text is neither.
     """
-    span = re.fullmatch(r"([1-9]\d{0,5})([dhm])", said)
+    match = re.fullmatch(r"([1-9]\d{0,5})([dhm])", text)
     try:
-        return now + int(span[1]) * _UNITS[span[2]] if span is not None else parse_utc(said)
+        return now + int(match[1]) * _UNITS[match[2]] if match is not None else parse_utc(text)
     except (ValueError, OverflowError):
         raise click.BadParameter(
-            f"{said[:40]!r}. Use a lifetime, such as 90d, 12h or 30m, or a time, such as 2027-01-31T00:00:00Z.",
+            f"{text[:40]!r}. Use a lifetime, such as 90d, 12h or 30m, or a time, such as 2027-01-31T00:00:00Z.",
             param_hint="--expires",
         ) from None
 
@@ -101,18 +101,18 @@ def list_all(as_json: bool) -> None:
     Example: parsegate token list
     """
     settings = read_settings()
-    with opened_state(settings):
+    with existing_database(settings):
         now, tokens = server_now(), list_tokens()
-        budgets = _budgets_of([row.name for row in tokens], settings, now)
+        budgets = _token_budgets([row.name for row in tokens], settings, now)
         rows = [
             {
                 "name": row.name,
                 "scope": row.scope,
                 "tenant": row.tenant,
                 "created_at": row.created_at.isoformat(),
-                "revoked_at": _moment(row.revoked_at),
-                "expires_at": _moment(row.expires_at),
-                "last_used_at": _moment(row.last_used_at),
+                "revoked_at": _isoformat(row.revoked_at),
+                "expires_at": _isoformat(row.expires_at),
+                "last_used_at": _isoformat(row.last_used_at),
                 "user_id": None if row.user_id is None else str(row.user_id),
                 **budgets[row.name],
             }
@@ -126,18 +126,20 @@ def list_all(as_json: bool) -> None:
         click.echo("No tokens. Create one with 'parsegate token create'.")
 
 
-def _budgets_of(names: Sequence[str], settings: Settings, now: datetime) -> Mapping[str, dict[str, Any]]:
-    """What may be spent with each token by its own budgets, in dollars; None where there is none."""
-    found: dict[str, dict[str, Any]] = {name: dict.fromkeys(_BUDGETS.values()) for name in names}
+def _token_budgets(names: Sequence[str], settings: Settings, now: datetime) -> Mapping[str, dict[str, Any]]:
+    """Return each token's own budgets in dollars, with None for a period that has no budget."""
+    budgets: dict[str, dict[str, Any]] = {name: dict.fromkeys(_BUDGET_FIELDS.values()) for name in names}
     keys = [BudgetKey(Whose.TOKEN, period, name) for name in names for period in Period]
     price = settings.prices_at(now).usd_per_credit
-    for one in find_balances(keys, now, settings.budget_timezone):
-        limit = "unlimited" if one.amount is None else usd_number(one.amount, price)
-        found[one.key.subject][_BUDGETS[one.key.period]] = limit if one.usd is None else json_number(one.usd)
-    return found
+    for balance in find_balances(keys, now, settings.budget_timezone):
+        limit = "unlimited" if balance.amount is None else usd_number(balance.amount, price)
+        budgets[balance.key.subject][_BUDGET_FIELDS[balance.key.period]] = (
+            limit if balance.usd is None else json_number(balance.usd)
+        )
+    return budgets
 
 
-def _moment(moment: datetime | None) -> str | None:
+def _isoformat(moment: datetime | None) -> str | None:
     return None if moment is None else moment.isoformat()
 
 
@@ -146,21 +148,27 @@ def _print_tokens(rows: Sequence[Mapping[str, Any]], now: str) -> None:
 
     table = text_table("name", "scope", "tenant", "budget", "created", "used", "state")
     for row in rows:
-        ends, used = row["expires_at"], row["last_used_at"]
-        state = "active" if ends is None else f"until {ends[:10]}" if ends > now else f"expired {ends[:10]}"
+        expires_at, last_used_at = row["expires_at"], row["last_used_at"]
+        state = (
+            "active"
+            if expires_at is None
+            else f"until {expires_at[:10]}"
+            if expires_at > now
+            else f"expired {expires_at[:10]}"
+        )
         if row["revoked_at"]:
             state = f"revoked {row['revoked_at'][:10]}"
-        made, last = row["created_at"][:10], used[:10] if used else "never"
-        cells = row["name"], row["scope"], row["tenant"], _budget_words(row), made, last, state
+        created, last_used = row["created_at"][:10], last_used_at[:10] if last_used_at else "never"
+        cells = row["name"], row["scope"], row["tenant"], _format_budgets(row), created, last_used, state
         table.add_row(*text_cells(*cells))
     print_table(table)
 
 
-def _budget_words(row: Mapping[str, Any]) -> str:
-    """Such as ``$5.00/day $100.00/month``."""
-    limits = [(row[name], period.value) for period, name in _BUDGETS.items() if row[name] is not None]
-    words = [f"{limit if limit == 'unlimited' else dollars(limit)}/{period}" for limit, period in limits]
-    return " ".join(words) or "-"
+def _format_budgets(row: Mapping[str, Any]) -> str:
+    """Format a token's budgets, such as ``$5.00/day $100.00/month``."""
+    limits = [(row[name], period.value) for period, name in _BUDGET_FIELDS.items() if row[name] is not None]
+    parts = [f"{limit if limit == 'unlimited' else format_dollars(limit)}/{period}" for limit, period in limits]
+    return " ".join(parts) or "-"
 
 
 @token.command("revoke")
@@ -170,7 +178,7 @@ def revoke(name: str) -> None:
 
     Example: parsegate token revoke --name uploads
     """
-    with opened_state(read_settings()):
+    with existing_database(read_settings()):
         revoke_token(name, server_now())
     click.echo(f"Revoked token {name!r}.")
 
@@ -191,9 +199,9 @@ def migrate_schema() -> None:
     """
     settings = read_settings()
     open_database(database_url(settings))
-    taken = migrate()
+    applied = migrate()
     close_connection()
-    click.echo("\n".join(f"Applied {name}" for name in taken) if taken else "The schema is up to date.")
+    click.echo("\n".join(f"Applied {name}" for name in applied) if applied else "The schema is up to date.")
 
 
 @db.command("restored")
@@ -210,31 +218,31 @@ def restored(yes: bool, undo: bool) -> None:
     """
     settings = read_settings()
     if undo:
-        _not_restored(settings, yes)
+        _undo_restored(settings, yes)
         return
-    if not yes and not is_agreed("Was this database restored from a backup, and is Parsegate stopped?"):
+    if not yes and not confirm("Was this database restored from a backup, and is Parsegate stopped?"):
         raise click.Abort
     with ExitStack() as stack:
         if settings.amqp_url is None:
             stack.enter_context(lock_data_dir(settings.data_dir))
-        stack.enter_context(opened_state(settings))
-        copy = mark_restored(server_now())
-    if copy.copied_at == copy.at:
-        # `db migrate` in another folder makes a new one, and the copy would go on unmarked.
+        stack.enter_context(existing_database(settings))
+        restore = mark_restored(server_now())
+    if restore.copied_at == restore.at:
+        # `db migrate` in the wrong folder creates an empty database, which would leave the restored one unmarked.
         click.echo(
             "Warning: this database has no jobs. If the backup had any, this is the wrong database. Check the working "
             "directory, PARSEGATE_DATA_DIR and PARSEGATE_DATABASE_URL.",
             err=True,
         )
     click.echo(
-        f"Marked as restored. The backup dates from {copy.copied_at:%Y-%m-%d %H:%M:%S} UTC or later. Billable calls "
+        f"Marked as restored. The backup dates from {restore.copied_at:%Y-%m-%d %H:%M:%S} UTC or later. Billable calls "
         f"are paused for at least {settings.doubt_seconds} s, until the provider's job list has been checked."
     )
 
 
-def _not_restored(settings: Settings, yes: bool) -> None:
-    if not yes and not is_agreed("Does this database contain every job that was paid for?"):
+def _undo_restored(settings: Settings, yes: bool) -> None:
+    if not yes and not confirm("Does this database contain every job that was paid for?"):
         raise click.Abort
-    with opened_state(settings):
+    with existing_database(settings):
         undone = unmark_restored(server_now())
     click.echo("Mark removed. Billable calls resume." if undone else "Nothing to undo: no restore is pending.")

@@ -1,4 +1,4 @@
-"""What commands take: documents, ports, names."""
+"""Click parameter types and the confirmation prompt."""
 
 from __future__ import annotations
 
@@ -14,29 +14,27 @@ from domain.money.budgets import MAX_USD
 
 
 class DocumentFile(click.Path):
-    """A file that can be ordered: there, regular, and with something in it. Looked at before anything is ordered."""
+    """A non-empty regular file. All files are validated before any is submitted."""
 
     def __init__(self) -> None:
         super().__init__(exists=True, dir_okay=False, path_type=Path)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Path:
-        """The path, checked."""
         path = Path(str(super().convert(value, param, ctx)))
-        found = path.stat()
-        if not stat.S_ISREG(found.st_mode):
+        file_stat = path.stat()
+        if not stat.S_ISREG(file_stat.st_mode):
             self.fail(f"{str(path)!r} is not a regular file.", param, ctx)
-        if not found.st_size:
+        if not file_stat.st_size:
             self.fail(f"{str(path)!r} is empty.", param, ctx)
         return path
 
 
 class Port(click.ParamType[int]):
-    """A TCP port; 0 takes a free one."""
+    """A TCP port, or 0 for any free port."""
 
     name = "port"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """The number."""
         text = str(value)
         if not (text.isascii() and text.isdigit() and int(text) <= 65535):
             self.fail(f"{text!r} is not a port. Use 1 to 65535, or 0 for any free port.", param, ctx)
@@ -44,12 +42,11 @@ class Port(click.ParamType[int]):
 
 
 class Name(click.ParamType[str]):
-    """What somebody calls a thing: something that can be seen, and not too long."""
+    """A name of 1 to 200 printable characters, stripped of surrounding spaces."""
 
     name = "text"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """The name without spaces around it."""
         text = str(value).strip()
         if not text or not text.isprintable() or len(text) > 200:
             self.fail("Use a name of 1 to 200 printable characters.", param, ctx)
@@ -57,12 +54,11 @@ class Name(click.ParamType[str]):
 
 
 class Usd(click.ParamType[Decimal]):
-    """Dollars that may be spent."""
+    """An exact, non-negative dollar amount."""
 
     name = "dollars"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Decimal:
-        """The amount, exactly as it was written."""
         try:
             usd = Decimal(str(value).strip().removeprefix("$"))
         except ArithmeticError:
@@ -78,11 +74,11 @@ NAME: Final = Name()
 USD: Final = Usd()
 
 
-def is_agreed(question: str) -> bool:
-    """Ask whoever is at the terminal.
+def confirm(question: str) -> bool:
+    """Ask for confirmation on the terminal.
 
     Raises:
-        click.UsageError: nobody is.
+        click.UsageError: standard input is not a terminal.
     """
     if not sys.stdin.isatty():
         raise click.UsageError("Cannot ask for confirmation without a terminal. Add --yes.")

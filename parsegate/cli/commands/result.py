@@ -16,7 +16,7 @@ import click
 from domain.errors import CallRefused, OddAnswer
 from domain.job.artifacts import safe_name
 from domain.settings import read_settings
-from parsegate.cli.http_client import Api, connect
+from parsegate.cli.http_client import ApiClient, connect
 
 FORMATS = ("markdown", "text", "json", "items", "metadata", "forms")
 
@@ -58,11 +58,11 @@ def result(job_id: UUID, form: str, list_artifacts: bool, folder: Path | None, n
             click.echo(content)
             _warn(warnings)
             return
-        listed = api.artifacts(str(job_id))
-        _warn(listed["warnings"])
-        artifacts = _selected(listed["artifacts"], names)
+        listing = api.artifacts(str(job_id))
+        _warn(listing["warnings"])
+        artifacts = _select_artifacts(listing["artifacts"], names)
         if list_artifacts and form == "json":
-            click.echo(json.dumps(listed, indent=2))
+            click.echo(json.dumps(listing, indent=2))
         elif not artifacts:
             click.echo("The result has no artifacts.", err=True)
         elif list_artifacts:
@@ -79,12 +79,12 @@ def _warn(warnings: Iterable[str]) -> None:
 
 
 def _report(line: str) -> None:
-    from parsegate.cli.tables import plain
+    from parsegate.cli.tables import printable
 
-    click.echo(plain(line), err=True)
+    click.echo(printable(line), err=True)
 
 
-def _selected(artifacts: Sequence[Mapping[str, Any]], names: Sequence[str]) -> list[Mapping[str, Any]]:
+def _select_artifacts(artifacts: Sequence[Mapping[str, Any]], names: Sequence[str]) -> list[Mapping[str, Any]]:
     by_name = {artifact["name"]: artifact for artifact in artifacts}
     for name in names:
         if name not in by_name:
@@ -104,10 +104,10 @@ def _print_list(artifacts: Sequence[Mapping[str, Any]]) -> None:
         }
         for artifact in artifacts
     ]
-    print_rows(rows, folds={"name"}, drops=["type"])
+    print_rows(rows, wrap={"name"}, optional=["type"])
 
 
-def _save_all(api: Api, job_id: str, artifacts: Sequence[Mapping[str, Any]], folder: Path) -> bool:
+def _save_all(api: ApiClient, job_id: str, artifacts: Sequence[Mapping[str, Any]], folder: Path) -> bool:
     """Save every file that can be saved, and print its path. False if any could not."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -127,7 +127,7 @@ def _save_all(api: Api, job_id: str, artifacts: Sequence[Mapping[str, Any]], fol
 
 
 def _save(chunks: Iterable[bytes], path: Path, expected_sha256: str | None) -> None:
-    """Write a file as a whole or not at all. The name was chosen by the provider, so nothing is replaced."""
+    """Write a file atomically. The provider chose the name, so an existing file is never replaced."""
     if path.is_file():
         with path.open("rb") as existing:
             if file_digest(existing, "sha256").hexdigest() == expected_sha256:

@@ -16,9 +16,9 @@ from domain.telemetry.logs import configure_logs
 from parsegate.cli.commands.parameters import PORT
 
 DEFAULT_PORT: Final = 8080
-BOOT_S: Final = 30
-"""How long a worker process may take to start, beside its wait for the servers."""
-MOST_START_MS: Final = 1_800_000
+WORKER_BOOT_S: Final = 30
+"""The time a worker process may take to start, excluding its wait for the database and broker."""
+MAX_FORK_TIMEOUT_MS: Final = 1_800_000
 """Dramatiq's own limit."""
 METRICS_PORT: Final = click.option(
     "--metrics-port", default=None, type=PORT, help="Serve /metrics for Prometheus here."
@@ -45,18 +45,18 @@ def up(host: str, port: int, proxy_headers: str | None, simulator: bool) -> None
     from parsegate.runtime.supervisor import wait_for_signal
 
     configure_telemetry("up")
-    settings, provider = _settings(proxy_headers), None
+    settings, provider = _read_settings(proxy_headers), None
     if simulator:
         from parsegate.runtime.simulator import running_simulator
 
         provider = running_simulator
     with running_up(settings, host, port, provider) as gateway:
-        say_mode(settings, simulator=simulator)
-        ready(gateway.url)
+        print_mode(settings, simulator=simulator)
+        print_ready(gateway.url)
         wait_for_signal(gateway.components)
 
 
-def _settings(proxies: str | None) -> Settings:
+def _read_settings(proxies: str | None) -> Settings:
     return read_settings() if proxies is None else read_settings({**os.environ, "PARSEGATE_TRUSTED_PROXIES": proxies})
 
 
@@ -75,13 +75,13 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
     from parsegate.runtime.supervisor import wait_for_signal
 
     configure_telemetry("gateway")
-    listening = bind(host, port)
-    settings = _settings(proxy_headers)
-    open_shared_database(checked(settings))
-    with running_gateway(settings, listening) as served:
-        say_mode(settings)
-        ready(served.url)
-        wait_for_signal(served.components)
+    listener = bind(host, port)
+    settings = _read_settings(proxy_headers)
+    open_shared_database(require_secret_key(settings))
+    with running_gateway(settings, listener) as server:
+        print_mode(settings)
+        print_ready(server.url)
+        wait_for_signal(server.components)
 
 
 @click.command()
@@ -102,27 +102,28 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
 
     configure_logs()
     settings = read_settings()
-    open_shared_database(checked(settings))
+    open_shared_database(require_secret_key(settings))
     configure_mode(settings.effective_mode, now=server_now())
-    say_mode(settings)
+    print_mode(settings)
     close_connection()
-    # Nothing is imported from the working folder, and the metrics wait for workers that wait for RabbitMQ.
-    start_ms = min((settings.start_wait_seconds + BOOT_S) * 1000, MOST_START_MS)
+    # The empty --path prevents imports from the working directory. The fork timeout lets the metrics exporter wait for
+    # workers that are waiting for RabbitMQ.
+    start_ms = min((settings.start_wait_seconds + WORKER_BOOT_S) * 1000, MAX_FORK_TIMEOUT_MS)
     arguments = ["actors", "--path", "--processes", str(processes), "--threads", str(threads)]
     arguments += ["--worker-fork-timeout", str(start_ms)]
     if queues is not None:
-        named = [name.strip() for name in queues.split(",")]
-        unknown = sorted(set(named) - set(QUEUES))
+        queue_names = [name.strip() for name in queues.split(",")]
+        unknown = sorted(set(queue_names) - set(QUEUES))
         if unknown:
             raise click.UsageError(f"Unknown queue {unknown[0]!r}. Choose from: {', '.join(QUEUES)}.")
-        arguments += ["--queues", *named]
+        arguments += ["--queues", *queue_names]
     if metrics_port is not None:
-        # What Dramatiq's exporter is told by: its port, and where the processes put their counts together.
-        together = tempfile.mkdtemp(prefix="parsegate-metrics-")
-        where = {"dramatiq_prom_host": metrics_host, "dramatiq_prom_port": str(metrics_port)}
-        os.environ.update({**where, "dramatiq_prom_db": together})
-    os.environ["PYTHONSAFEPATH"] = "1"  # as `-P`, also where it starts itself again after SIGHUP
-    # Dramatiq's own command line takes over this process, with its forks and signals.
+        # Dramatiq's exporter reads its address, and the folder where processes share metrics, from the environment.
+        metrics_dir = tempfile.mkdtemp(prefix="parsegate-metrics-")
+        address = {"dramatiq_prom_host": metrics_host, "dramatiq_prom_port": str(metrics_port)}
+        os.environ.update({**address, "dramatiq_prom_db": metrics_dir})
+    os.environ["PYTHONSAFEPATH"] = "1"  # like `-P`, but also applies when Dramatiq restarts after SIGHUP
+    # Dramatiq's command line replaces this process and handles forks and signals.
     os.execv(sys.executable, [sys.executable, "-m", "dramatiq", *arguments])  # noqa: S606 - no shell is wanted
 
 
@@ -139,14 +140,14 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
     from parsegate.runtime.supervisor import wait_for_signal
 
     configure_logs()
-    settings = checked(read_settings())
+    settings = require_secret_key(read_settings())
     if metrics_port is not None:
         from prometheus_client import start_http_server
 
         start_http_server(metrics_port, metrics_host)
-    services = actors.boot.start(actors.broker, settings)
-    with running_scheduler(services) as parts:
-        say_mode(settings)
+    context = actors.boot.start(actors.broker, settings)
+    with running_scheduler(context) as parts:
+        print_mode(settings)
         click.echo("ready")
         wait_for_signal(parts)
 
@@ -197,15 +198,15 @@ def simulator(
             max_running_jobs=max_running_jobs,
             link_lifetime_s=link_lifetime,
             image_bytes=image_bytes,
-            faults=dict(_fault(text) for text in faults),
+            faults=dict(_parse_fault(text) for text in faults),
         )
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     bind(host, port).close()
-    run(settings, host, port, ready)
+    run(settings, host, port, print_ready)
 
 
-def _fault(text: str) -> tuple[str, float]:
+def _parse_fault(text: str) -> tuple[str, float]:
     name, _, rate = text.partition("=")
     try:
         return name, float(rate)
@@ -213,41 +214,45 @@ def _fault(text: str) -> tuple[str, float]:
         raise click.UsageError(f"Invalid --fault {text!r}. Use NAME=RATE, such as webhook-lost=0.2.") from None
 
 
-def configure_telemetry(part: str) -> None:
-    """Logs, and traces if they are wanted; `part` is this process's name there.
+def configure_telemetry(process_name: str) -> None:
+    """Configure logging and, if enabled, tracing.
 
     Raises:
-        BadSetting: traces are wanted, and what they need is not installed.
+        BadSetting: tracing is enabled but its packages are not installed.
     """
     from domain.telemetry.traces import configure_traces
 
     configure_logs()
-    configure_traces(part)
+    configure_traces(process_name)
 
 
-def say_mode(settings: Settings, *, simulator: bool = False) -> None:
-    """Say who parses, and who said so, in one line on standard error. The database is open."""
+def print_mode(settings: Settings, *, simulator: bool = False) -> None:
+    """Print the effective mode and its source on standard error. The database must be open."""
     from models.admin.runtime_settings import effective_mode
 
-    provider = settings.api_key is not None or simulator
-    now = effective_mode(settings.mode or (Mode.REAL if provider else Mode.MOCK), settings.mode_source)
-    where = "the simulator" if simulator else redact_url(settings.base_url)
-    words = {
-        Mode.REAL: f"documents are parsed by {where}",
+    has_provider = settings.api_key is not None or simulator
+    effective = effective_mode(settings.mode or (Mode.REAL if has_provider else Mode.MOCK), settings.mode_source)
+    provider_name = "the simulator" if simulator else redact_url(settings.base_url)
+    description = {
+        Mode.REAL: f"documents are parsed by {provider_name}",
         Mode.MOCK: "documents are parsed locally, at no cost",
-        Mode.HYBRID: f"documents are parsed by {where}, or locally during an outage",
-    }[now.mode]
-    source = "default, without LLAMA_CLOUD_API_KEY" if now.source == "default" and not provider else now.source
-    click.echo(f"mode {now.mode.value} ({source}): {words}", err=True)
+        Mode.HYBRID: f"documents are parsed by {provider_name}, or locally during an outage",
+    }[effective.mode]
+    source = (
+        "default, without LLAMA_CLOUD_API_KEY"
+        if effective.source == "default" and not has_provider
+        else effective.source
+    )
+    click.echo(f"mode {effective.mode.value} ({source}): {description}", err=True)
 
 
-def ready(url: str) -> None:
-    """Say that work is accepted; the one line that others wait for."""
+def print_ready(url: str) -> None:
+    """Print the line that scripts wait for before they send requests."""
     click.echo(f"ready on {url}")
 
 
-def checked(settings: Settings) -> Settings:
-    """Settings with a secret key, as every process of its own needs them."""
+def require_secret_key(settings: Settings) -> Settings:
+    """Return the settings, or raise `BadSetting` if they lack the secret key that separate processes share."""
     if not settings.secret_key:
         raise BadSetting(
             "PARSEGATE_SECRET_KEY is not set. Generate a key with 'openssl rand -hex 32' and use it for every process."

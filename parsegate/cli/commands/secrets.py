@@ -1,4 +1,4 @@
-"""Commands about secrets: what others check and sign with, and the key behind all of it."""
+"""``parsegate secrets``: show signing secrets and rotate the secret key."""
 
 from __future__ import annotations
 
@@ -24,22 +24,24 @@ from models.outbox.deliveries import GIVE_UP_AFTER
 from models.outbox.job_webhooks import reseal
 from models.recovery.sent_attempts import count_sent
 from parsegate.cli.commands.parameters import NAME
-from parsegate.cli.commands.state import opened_state
+from parsegate.cli.commands.state import existing_database
 from parsegate.runtime.data_folder import database_exists, read_secret_keys, write_private
 
-MOST_KEYS: Final = 3
-"""Each key costs a signature with every event that comes or goes."""
-STEPS_FOR_ONE: Final = ("Restart 'parsegate up'. It then signs with the new key and still accepts the old ones.",)
-STEPS_FOR_MANY: Final = (
+MAX_KEYS: Final = 3
+"""Each key adds a signature computation to every incoming and outgoing event."""
+SINGLE_PROCESS_STEPS: Final = (
+    "Restart 'parsegate up'. It then signs with the new key and still accepts the old ones.",
+)
+MULTI_PROCESS_STEPS: Final = (
     "Set PARSEGATE_SECRET_KEY to the value above for every process. The newest key comes first.",
     "Restart every gateway, so that it knows the new key before anything is signed with it.",
     "Restart the workers and the scheduler. They then sign with the new key.",
 )
-STEPS_FOR_ALL: Final = (
+COMMON_STEPS: Final = (
     "Give callback receivers the new keys from 'parsegate secrets callback'. Their old keys work until you finish.",
     "After 3 days, when no event or job depends on the old key, run 'parsegate secrets rotate --finish'.",
 )
-STEPS_TO_FINISH: Final = (
+FINISH_STEPS: Final = (
     "Restart every process, in any order. Webhooks signed with the old keys are then rejected, and Parsegate polls "
     "for those jobs instead.",
 )
@@ -61,10 +63,10 @@ def webhook_secret(job_id: UUID) -> None:
     Example: parsegate secrets webhook 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
     settings = read_settings()
-    key = _keys(settings)[0]
-    trouble = _why_unknown(settings, job_id)
-    if trouble is not None:
-        click.echo(f"parsegate: {trouble}", err=True)
+    key = _active_keys(settings)[0]
+    warning = _unknown_job_warning(settings, job_id)
+    if warning is not None:
+        click.echo(f"parsegate: {warning}", err=True)
     click.echo(job_secret(bytes.fromhex(key), str(job_id)))
 
 
@@ -79,13 +81,13 @@ def callback(tenant: str, as_json: bool) -> None:
 
     Example: parsegate secrets callback --tenant acme
     """
-    key = bytes.fromhex(_keys(read_settings())[0])
-    said = {"tenant": tenant, "secret": callback_secret(key, tenant), "public_key": event_public_key(key)}
+    key = bytes.fromhex(_active_keys(read_settings())[0])
+    keys = {"tenant": tenant, "secret": callback_secret(key, tenant), "public_key": event_public_key(key)}
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(keys, indent=2))
         return
-    click.echo(f"secret      {said['secret']}")
-    click.echo(f"public key  {said['public_key']}")
+    click.echo(f"secret      {keys['secret']}")
+    click.echo(f"public key  {keys['public_key']}")
 
 
 @secrets.command("rotate")
@@ -100,54 +102,55 @@ def rotate(finish: bool, yes: bool) -> None:
     Example: parsegate secrets rotate
     """
     settings = read_settings()
-    known = _keys(settings)
-    if finish and len(known) == 1:
+    keys = _active_keys(settings)
+    if finish and len(keys) == 1:
         raise OrderRefused("There is no rotation to finish: only one secret key is active.")
-    if not finish and len(known) >= MOST_KEYS:
+    if not finish and len(keys) >= MAX_KEYS:
         raise OrderRefused(
-            f"{len(known)} secret keys are active, and the maximum is {MOST_KEYS}. "
+            f"{len(keys)} secret keys are active, and the maximum is {MAX_KEYS}. "
             "Run 'parsegate secrets rotate --finish' first."
         )
-    notes = _note_rotation(settings, known, finish=finish, soon=yes)
-    value = known[0] if finish else ",".join([token_hex(32), *known])
+    notes = _record_rotation(settings, keys, finish=finish, force=yes)
+    value = keys[0] if finish else ",".join([token_hex(32), *keys])
     if settings.secret_key:
         click.echo(value)
-        steps: Sequence[str] = STEPS_TO_FINISH if finish else STEPS_FOR_MANY + STEPS_FOR_ALL
+        steps: Sequence[str] = FINISH_STEPS if finish else MULTI_PROCESS_STEPS + COMMON_STEPS
         if finish:
             steps = ("Set PARSEGATE_SECRET_KEY to the value above for every process.", *steps)
     else:
         path = _key_file(settings)
         write_private(path, value)
         click.echo(f"Removed the old keys from {path}." if finish else f"Added a new key to {path}.", err=True)
-        steps = STEPS_TO_FINISH if finish else STEPS_FOR_ONE + STEPS_FOR_ALL
+        steps = FINISH_STEPS if finish else SINGLE_PROCESS_STEPS + COMMON_STEPS
     for number, step in enumerate(steps, 1):
         click.echo(f"{number}. {step}", err=True)
     for note in notes:
         click.echo(note, err=True)
 
 
-def _note_rotation(settings: Settings, known: Sequence[str], *, finish: bool, soon: bool) -> Sequence[str]:
-    """Put it on record; at the end also seal anew, with the key that stays, what callers have given.
+def _record_rotation(settings: Settings, keys: Sequence[str], *, finish: bool, force: bool) -> Sequence[str]:
+    """Record the rotation in the audit log. When finishing, also re-encrypt stored secrets with the newest key.
 
     Args:
-        soon: it may be finished before what the older keys signed and sealed has had its three days.
+        force: finish even if the newest key is less than three days old.
 
     Returns:
-        What a person must know of that, a sentence each.
+        Notes for the operator.
 
     Raises:
-        OrderRefused: at the end, too soon, or when the database can't be had: what the older keys seal would be lost.
+        OrderRefused: it is too soon to finish, or the database is unavailable, so that secrets encrypted with the old
+            keys would be lost.
     """
     if not database_exists(database_url(settings)):
         return ["No database was found, so the rotation is not in the audit log and no stored secrets are affected."]
     try:
-        with opened_state(settings):
-            if finish and not soon:
-                _check_age()
-            renewed = reseal([bytes.fromhex(key) for key in known]) if finish else 0
-            left = count_sent() if finish else 0
-            said = {"finished": finish, "keys": 1 if finish else len(known) + 1}
-            record_change(ChangeKind.KEY_ROTATED, "secret key", who=OPERATOR, now=server_now(), after=said)
+        with existing_database(settings):
+            if finish and not force:
+                _check_key_age()
+            reencrypted = reseal([bytes.fromhex(key) for key in keys]) if finish else 0
+            in_flight = count_sent() if finish else 0
+            details = {"finished": finish, "keys": 1 if finish else len(keys) + 1}
+            record_change(ChangeKind.KEY_ROTATED, "secret key", who=OPERATOR, now=server_now(), after=details)
     except TooSoon:
         raise
     except ParsegateError as error:
@@ -156,17 +159,20 @@ def _note_rotation(settings: Settings, known: Sequence[str], *, finish: bool, so
                 f"The keys were not changed, because stored secrets could not be re-encrypted: {error}"
             ) from error
         return [f"The rotation could not be added to the audit log: {error}"]
-    notes = [f"Webhook secrets re-encrypted with the new key: {renewed:,}."] if renewed else []
-    if left:
-        notes.append(f"Jobs still at the provider: {left:,}. If their webhooks are rejected, Parsegate polls for them.")
+    notes = [f"Webhook secrets re-encrypted with the new key: {reencrypted:,}."] if reencrypted else []
+    if in_flight:
+        notes.append(
+            f"Jobs still at the provider: {in_flight:,}. If their webhooks are rejected, Parsegate polls for them."
+        )
     return notes
 
 
-def _check_age() -> None:
-    begun = next((change.at for change in list_changes(1, what=ChangeKind.KEY_ROTATED)), None)
-    if begun is not None and server_now() - begun < GIVE_UP_AFTER:
+def _check_key_age() -> None:
+    rotated_at = next((change.at for change in list_changes(1, what=ChangeKind.KEY_ROTATED)), None)
+    if rotated_at is not None and server_now() - rotated_at < GIVE_UP_AFTER:
         raise TooSoon(
-            f"The newest key was added at {begun:%Y-%m-%d %H:%M} UTC, less than three days ago. Pending events and "
+            f"The newest key was added at {rotated_at:%Y-%m-%d %H:%M} UTC, less than three days ago. "
+            "Pending events and "
             "processes that were not restarted may still use the old key. Wait, or add --yes to finish now."
         )
 
@@ -177,21 +183,21 @@ class TooSoon(OrderRefused):
     reason = "too_soon"
 
 
-def _why_unknown(settings: Settings, job_id: UUID) -> str | None:
-    """Why a job may be none, as a sentence; None for one that is known."""
+def _unknown_job_warning(settings: Settings, job_id: UUID) -> str | None:
+    """Return a warning if the job cannot be found, otherwise None."""
     try:
-        with opened_state(settings):
-            known = find_job(job_id) is not None
+        with existing_database(settings):
+            exists = find_job(job_id) is not None
     except ParsegateError as error:
         return f"Could not check whether job {job_id} exists: {error}"
-    return None if known else f"Job {job_id} was not found in this database."
+    return None if exists else f"Job {job_id} was not found in this database."
 
 
-def _keys(settings: Settings) -> Sequence[str]:
-    """The keys in force, newest first.
+def _active_keys(settings: Settings) -> Sequence[str]:
+    """Return the active secret keys, newest first.
 
     Raises:
-        BadSetting: there is none, or it can't be read.
+        BadSetting: no key exists, or it cannot be read.
     """
     if settings.secret_key:
         return [key.get_secret_value() for key in settings.secret_key]

@@ -1,4 +1,4 @@
-"""The database, for commands that use it directly."""
+"""Database access for commands that do not go through the API."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from parsegate.runtime.data_folder import check_database_file
 
 
 @contextmanager
-def opened_state(settings: Settings) -> Iterator[None]:
-    """The database, open; made by nobody who only looks.
+def existing_database(settings: Settings) -> Iterator[None]:
+    """Open the database without creating it.
 
     Raises:
-        BadSetting: there is none.
-        StoreUnavailable, WrongSchema: it can't be used.
+        BadSetting: the database does not exist.
+        StoreUnavailable, WrongSchema: it cannot be used.
     """
     check_database_file(database_url(settings))
     open_checked_database(settings)

@@ -1,4 +1,4 @@
-"""Commands about the webhooks that come in and go out."""
+"""``parsegate webhooks``: inspect outgoing callbacks and rejected incoming webhooks."""
 
 from __future__ import annotations
 
@@ -31,27 +31,27 @@ def show_rejected(limit: int, as_json: bool) -> None:
     Example: parsegate webhooks rejected --limit 5 --json
     """
     with connect(read_settings()) as api:
-        said = api.rejected_webhooks(limit=limit)
+        response = api.rejected_webhooks(limit=limit)
     if as_json:
-        click.echo(json.dumps(said, indent=2))
+        click.echo(json.dumps(response, indent=2))
         return
-    if not said["counts"]:
+    if not response["counts"]:
         click.echo("No rejected webhooks.")
         return
-    _print(said)
+    _print_rejected(response)
 
 
-def _print(said: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import plain, print_table, text_cells, text_table, time_words
+def _print_rejected(response: Mapping[str, Any]) -> None:
+    from parsegate.cli.tables import format_time, print_table, printable, text_cells, text_table
 
-    for reason, count in said["counts"].items():
-        click.echo(plain(f"{count:,} {reason.replace('_', ' ')}"))
+    for reason, count in response["counts"].items():
+        click.echo(printable(f"{count:,} {reason.replace('_', ' ')}"))
     table = text_table("time", "reason", "job", "body")
-    table.columns[2].no_wrap = True  # an id is copied as a whole
-    for one in said["items"]:
-        body = "-" if one["body_sha256"] is None else f"{one['body_bytes']:,} bytes, {one['body_sha256'][:12]}"
-        at = time_words(one["at"])
-        table.add_row(*text_cells(at, one["reason"].replace("_", " "), one["job_id"] or "-", body))
+    table.columns[2].no_wrap = True  # keep the id on one line so that it can be copied
+    for item in response["items"]:
+        body = "-" if item["body_sha256"] is None else f"{item['body_bytes']:,} bytes, {item['body_sha256'][:12]}"
+        at = format_time(item["at"])
+        table.add_row(*text_cells(at, item["reason"].replace("_", " "), item["job_id"] or "-", body))
     print_table(table)
 
 
@@ -65,29 +65,29 @@ def show_deliveries(state: str | None, job_id: object, limit: int, as_json: bool
 
     Example: parsegate webhooks deliveries --state given_up
     """
-    asked = {"state": state, "job_id": None if job_id is None else str(job_id), "limit": str(limit)}
+    params = {"state": state, "job_id": None if job_id is None else str(job_id), "limit": str(limit)}
     with connect(read_settings()) as api:
-        found = api.deliveries({name: value for name, value in asked.items() if value is not None})["items"]
+        items = api.deliveries({name: value for name, value in params.items() if value is not None})["items"]
     if as_json:
-        click.echo(json.dumps(found, indent=2))
+        click.echo(json.dumps(items, indent=2))
         return
-    if not found:
+    if not items:
         click.echo("No deliveries found.")
         return
     from parsegate.cli.tables import print_rows
 
     rows = [
         {
-            "delivery": one["delivery_id"],
-            "event": one["event"],
-            "state": one["state"],
-            "attempts": one["tries"],
-            "to": one["url"],
-            "last error": one["last_error"] or "",
+            "delivery": item["delivery_id"],
+            "event": item["event"],
+            "state": item["state"],
+            "attempts": item["tries"],
+            "to": item["url"],
+            "last error": item["last_error"] or "",
         }
-        for one in found
+        for item in items
     ]
-    print_rows(rows, folds={"to", "last error"}, drops=["last error", "attempts", "event"])
+    print_rows(rows, wrap={"to", "last error"}, optional=["last error", "attempts", "event"])
 
 
 @webhooks.command("redeliver")
@@ -99,8 +99,8 @@ def redeliver(delivery_ids: Sequence[object]) -> None:
     """
     with connect(read_settings()) as api:
         for delivery_id in delivery_ids:
-            said = api.redeliver(str(delivery_id))
-            click.echo(f"{said['delivery_id']}  {said['state']}")
+            response = api.redeliver(str(delivery_id))
+            click.echo(f"{response['delivery_id']}  {response['state']}")
 
 
 @webhooks.command("endpoints")
@@ -113,27 +113,27 @@ def show_endpoints(as_json: bool) -> None:
     Example: parsegate webhooks endpoints
     """
     with connect(read_settings()) as api:
-        found = api.endpoints()["items"]
+        items = api.endpoints()["items"]
     if as_json:
-        click.echo(json.dumps(found, indent=2))
+        click.echo(json.dumps(items, indent=2))
         return
-    if not found:
+    if not items:
         click.echo("No failing or disabled endpoints.")
         return
-    from parsegate.cli.tables import print_rows, time_words
+    from parsegate.cli.tables import format_time, print_rows
 
     rows = [
         {
-            "endpoint": one["endpoint_id"],
-            "state": "failing" if one["disabled_at"] is None else "disabled",
-            "failing since": time_words(one["failing_since"]),
-            "failures": one["failures"],
-            "url": one["url"],
-            "last error": one["last_error"],
+            "endpoint": item["endpoint_id"],
+            "state": "failing" if item["disabled_at"] is None else "disabled",
+            "failing since": format_time(item["failing_since"]),
+            "failures": item["failures"],
+            "url": item["url"],
+            "last error": item["last_error"],
         }
-        for one in found
+        for item in items
     ]
-    print_rows(rows, folds={"url", "last error"}, drops=["last error", "failures", "failing since"])
+    print_rows(rows, wrap={"url", "last error"}, optional=["last error", "failures", "failing since"])
 
 
 @webhooks.command("enable")
@@ -145,9 +145,9 @@ def enable_endpoint(endpoint_id: object) -> None:
 
     Example: parsegate webhooks enable 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
-    from parsegate.cli.tables import plain
+    from parsegate.cli.tables import printable
 
     with connect(read_settings()) as api:
-        said = api.enable_endpoint(str(endpoint_id))
-    words = "was already enabled." if said["disabled_at"] is None else "is enabled again."
-    click.echo(plain(f"{said['url']} {words}"))
+        response = api.enable_endpoint(str(endpoint_id))
+    status = "was already enabled." if response["disabled_at"] is None else "is enabled again."
+    click.echo(printable(f"{response['url']} {status}"))

@@ -11,7 +11,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from llamaparse.local.pool import COUNT_S, MEMORY_BYTES, TRIES
+from llamaparse.local.pool import COUNT_TIMEOUT_S, MAX_TRIES, MEMORY_BYTES
 from tests.support.hostile.target import Target, check_afterwards, check_log, normal_request, running_target
 from tests.support.load import MB, family, p99_ms
 from tests.support.samples.bombs import bombs
@@ -19,7 +19,7 @@ from tests.support.samples.bombs import bombs
 BOMBS = bombs()
 PARSE_S = 5
 """Until a parser is ended, in place of 45: a bomb that runs into it costs a core as long."""
-END_S = TRIES * (COUNT_S + PARSE_S) + 10
+END_S = MAX_TRIES * (COUNT_TIMEOUT_S + PARSE_S) + 10
 """A child that dies may not have died of the document: another one tries it, to count it and to parse it."""
 QUOTE_S = 10
 P99_MS = 200

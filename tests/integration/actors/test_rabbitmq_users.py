@@ -21,7 +21,7 @@ from domain.errors import BadSetting, StoreRefused
 from domain.wire.messages import EVENTS_EXCHANGE, QUEUES, SUBMIT_EXCHANGE, queue_arguments
 from gateway.publishing.publisher import AmqpPublisher, Publisher
 from models.admin.dead_letters import open_dead_letters
-from parsegate.doctor.broker_checks import look_at_broker, look_at_policies
+from parsegate.doctor.broker_checks import check_broker, check_policies
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway
 from tests.support.system.servers import ROOT, RabbitMQ
@@ -168,25 +168,25 @@ def test_every_queue_has_its_policy(rabbit: NodeWithUsers) -> None:
 
 def test_the_doctor_sees_rights_and_policies(rabbit: NodeWithUsers) -> None:
     for user in ("gateway", "worker", "clock"):
-        assert look_at_broker(rabbit.url(user))
+        assert check_broker(rabbit.url(user))
     with pytest.raises(BadSetting, match=r"access to queue .* refused for user .uploads"):
-        look_at_broker(rabbit.url("uploads"))
+        check_broker(rabbit.url("uploads"))
     pages, policies = rabbit.node.management_url, f"{rabbit.node.management_url}/api/policies/{rabbit.node.vhost}"
     name = "dead-letters-are-never-deleted"
     queues = f"{pages}/api/queues/{rabbit.node.vhost}"
     until(lambda: all(queue.get("policy") for queue in httpx.get(queues).json()), what="the pages show them")
     with pytest.raises(BadSetting) as malformed:
-        look_at_policies("admin:hush@rabbit:15672", rabbit.url("gateway"))
+        check_policies("admin:hush@rabbit:15672", rabbit.url("gateway"))
     assert "hush" not in str(malformed.value)
-    assert name in look_at_policies(pages, rabbit.node.url)
+    assert name in check_policies(pages, rabbit.node.url)
     with pytest.raises(BadSetting, match="401"):
-        look_at_policies(f"http://127.0.0.1:{rabbit.node.management_port}", rabbit.url("gateway"))
+        check_policies(f"http://127.0.0.1:{rabbit.node.management_port}", rabbit.url("gateway"))
     policy = httpx.get(f"{policies}/{name}").json()
     httpx.delete(f"{policies}/{name}").raise_for_status()
     try:
         until(lambda: httpx.get(f"{policies}/{name}").status_code == 404, what="it is gone")
         with pytest.raises(BadSetting, match=r"submit\.XQ"):
-            until(lambda: look_at_policies(pages, rabbit.node.url) == "", what="the doctor sees it")
+            until(lambda: check_policies(pages, rabbit.node.url) == "", what="the doctor sees it")
     finally:
         httpx.put(f"{policies}/{name}", json=policy).raise_for_status()
 

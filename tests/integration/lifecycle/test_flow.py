@@ -204,7 +204,7 @@ def test_one_listing_that_misses_a_job_proves_nothing(
 ) -> None:
     """Where pages are counted from the list's beginning, another job that is deleted between two of them hides it."""
     there, looks = world.simulator.simulator.jobs, list[int]()
-    listed = there.listed
+    listed = there.list_for_project
 
     def miss_them_once(project_id: str) -> Any:
         looks.append(1)
@@ -212,10 +212,10 @@ def test_one_listing_that_misses_a_job_proves_nothing(
 
     world.faults(create_answer_lost=1.0)
     ordered = [world.order_file(put(world, sample)) for sample in SAMPLES[:count]]
-    monkeypatch.setattr(there, "listed", lambda project_id: [])
+    monkeypatch.setattr(there, "list_for_project", lambda project_id: [])
     doubtful = [world.run_until(job, JobState.IN_DOUBT) for job in ordered]
     world.faults(create_answer_lost=0.0)
-    monkeypatch.setattr(there, "listed", miss_them_once)
+    monkeypatch.setattr(there, "list_for_project", miss_them_once)
     world.ahead += timedelta(minutes=10)
     sweep(world.services)
     world.drain()

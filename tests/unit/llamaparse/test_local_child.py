@@ -19,7 +19,7 @@ from domain.errors import DocumentRefused, OrderRefused, Waiting
 from domain.job.documents import ParsedDocument
 from llamaparse.estimates.page_count import count_pages
 from llamaparse.local.parser import parse_locally
-from llamaparse.local.pool import KEPT_BYTES, MEMORY_BYTES, MOST_CHILDREN, ParserPool
+from llamaparse.local.pool import MAX_CHILDREN, MAX_RESIDENT_BYTES, MEMORY_BYTES, ParserPool
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.samples.expensive_pdfs import nested_forms, packed_catalog
 from tests.support.samples.parsers import shared_parsers
@@ -163,9 +163,9 @@ def cpu_of(pid: int) -> int:
 
 
 def test_who_finds_every_child_busy_is_told_to_wait() -> None:
-    pool = ParserPool(most=1, wait_s=0, memory_bytes=SMALL_MEMORY)
+    pool = ParserPool(max_children=1, wait_s=0, memory_bytes=SMALL_MEMORY)
     parsed(pool, NOTE, "a.txt")
-    with pool._child(), pytest.raises(Waiting, match="busy"):
+    with pool._borrow_child(), pytest.raises(Waiting, match="busy"):
         parsed(pool, NOTE, "a.txt")
     assert parsed(pool, NOTE, "a.txt") == "A note."
     pool.close()
@@ -193,16 +193,16 @@ def test_a_child_knows_no_secret(pool: ParserPool, monkeypatch: pytest.MonkeyPat
 
 def test_children_of_a_large_parent_are_kept_too(pool: ParserPool) -> None:
     """The kernel counts the parent's peak of memory as the child's own."""
-    grown = bytearray(b"x") * (KEPT_BYTES + 1)
+    grown = bytearray(b"x") * (MAX_RESIDENT_BYTES + 1)
     parsed(pool, NOTE, "a.txt")
-    assert len(grown) > KEPT_BYTES
+    assert len(grown) > MAX_RESIDENT_BYTES
     first = children()
     parsed(pool, NOTE, "a.txt")
     assert children() == first != set()
 
 
 def test_a_child_that_has_grown_is_not_used_again() -> None:
-    pool = ParserPool(kept_bytes=1024 * 1024)
+    pool = ParserPool(max_resident_bytes=1024 * 1024)
     parsed(pool, NOTE, "a.txt")
     assert children() == set()
     pool.close()
@@ -230,10 +230,10 @@ def test_no_child_outlives_its_parent(tmp_path: Path) -> None:
 def test_who_expects_documents_does_not_wait_for_the_readers(pool: ParserPool) -> None:
     """They load beside, in every child, and once."""
     begun = time.monotonic()
-    pool.get_ready()
-    pool.get_ready()
+    pool.warm_up()
+    pool.warm_up()
     assert time.monotonic() - begun < 0.1
-    while len(pool._idle) < MOST_CHILDREN:
+    while len(pool._idle) < MAX_CHILDREN:
         assert time.monotonic() < begun + 30
         time.sleep(0.02)
     begun = time.monotonic()

@@ -286,7 +286,7 @@ def test_is_refused_with_the_provider_s_word(content: bytes, name: str, reason: 
 @pytest.mark.parametrize("name", OFFICE)
 def test_office_files_made_to_exhaust_or_to_reach_out(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     make, main, _ = OFFICE[name]
-    bomb = bytes(archives.RATIO_FREE_BYTES + 1)
+    bomb = bytes(archives.RATIO_EXEMPT_BYTES + 1)
     assert refused(changed(make(), {"media/zeros.bin": bomb}), name) == "DOCUMENT_TOO_LARGE"
     for declared in (ENTITIES, ENTITIES.decode().encode("utf-16")):
         assert refused(changed(make(), {main: declared}), name) == "UNSUPPORTED_FILE_TYPE"

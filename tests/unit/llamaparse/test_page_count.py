@@ -24,10 +24,10 @@ from PIL import Image
 from domain.errors import DocumentRefused, OrderRefused
 from domain.job.documents import PageCount
 from llamaparse.estimates.page_count import count_pages
-from llamaparse.estimates.upper_bounds import UNKNOWN_MAX_PAGES, not_counted
-from llamaparse.simulator.api.parse_request import ParseOrder
-from llamaparse.simulator.formats.documents import Reader
-from llamaparse.simulator.formats.pages import Unreadable
+from llamaparse.estimates.upper_bounds import UNKNOWN_MAX_PAGES, estimate_unreadable
+from llamaparse.simulator.api.parse_request import ParseParams
+from llamaparse.simulator.formats.documents import DocumentReader
+from llamaparse.simulator.formats.pages import UnreadableDocument
 from tests.support.samples.documents import TestDocument, make_documents, new_pdf
 from tests.support.samples.local_parsing import parse, saved
 
@@ -54,7 +54,7 @@ SUFFIXES: Final = (
     ".doc",
     "",
 )
-READER: Final = Reader(max_pages=100_000, max_page_text_bytes=64 * 1024)
+READER: Final = DocumentReader(max_pages=100_000, max_page_text_bytes=64 * 1024)
 
 
 def counted(content: bytes, name: str) -> PageCount:
@@ -67,8 +67,8 @@ def limit_of(count: PageCount) -> int:
 
 def simulated(path: Path, name: str) -> int:
     """The pages that the provider's simulator finds; 0 if it can't read the document."""
-    with suppress(Unreadable):
-        return READER.read(path, name, ParseOrder.model_validate({"tier": "fast", "version": "latest"})).total_pages
+    with suppress(UnreadableDocument):
+        return READER.read(path, name, ParseParams.model_validate({"tier": "fast", "version": "latest"})).total_pages
     return 0
 
 
@@ -280,7 +280,7 @@ def test_a_document_cut_or_overwritten_anywhere_has_a_count(
 )
 def test_what_is_billed_by_the_minute_has_no_pages(name: str, content: bytes) -> None:
     """Else a page range would hold one page's price for hours of sound."""
-    for count in (count_pages, not_counted):
+    for count in (count_pages, estimate_unreadable):
         with pytest.raises(OrderRefused) as refused:
             count(io.BytesIO(content), name)
         assert refused.value.reason == "not_priced"

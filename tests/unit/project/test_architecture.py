@@ -13,7 +13,7 @@ ROOT = Path(__file__).parents[3]
 PACKAGES = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate")
 SOURCES = sorted(path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
 LATE = {
-    ("llamaparse/local/child.py", "_done"),
+    ("llamaparse/local/child.py", "_run_task"),
     ("actors/middleware/metrics.py", "exporters"),
     ("domain/telemetry/traces.py", "configure_traces"),
 }

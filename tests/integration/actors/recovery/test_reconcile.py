@@ -313,7 +313,7 @@ def test_a_restored_copy_pays_nothing_before_it_has_looked(world: World, state: 
 def test_one_listing_is_not_enough_after_a_restore(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """A job that is deleted between two pages hides another one."""
     there, looks = world.simulator.simulator.jobs, list[int]()
-    listed = there.listed
+    listed = there.list_for_project
 
     def miss_them_once(project_id: str) -> Any:
         looks.append(1)
@@ -324,7 +324,7 @@ def test_one_listing_is_not_enough_after_a_restore(world: World, monkeypatch: py
     world.queue.clear()
     restore(world)
     made = made_there(world, records.get_job(job.job_id), parsegate_attempt=str(uuid4()))
-    monkeypatch.setattr(there, "listed", miss_them_once)
+    monkeypatch.setattr(there, "list_for_project", miss_them_once)
     search(world)
     assert attempts.active_attempt(job.job_id).provider_job_id == made.id  # type: ignore[union-attr]
 

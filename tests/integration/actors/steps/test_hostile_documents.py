@@ -66,10 +66,10 @@ def test_a_document_that_eats_memory_fails_and_the_next_is_parsed(world: World) 
 
 def test_who_finds_every_parser_busy_waits_without_a_try(world: World) -> None:
     """To be counted, and to be parsed."""
-    pool = with_pool(world, ParserPool(most=1, wait_s=0))
+    pool = with_pool(world, ParserPool(max_children=1, wait_s=0))
     note = world.folder / "note.txt"
     note.write_text("A note.")
-    with pool._child():
+    with pool._borrow_child():
         job = world.order_file(note)
         world.drain()
         waiting = records.get_job(job.job_id)

@@ -23,7 +23,7 @@ from models.admin.runtime_settings import mark_exhausted
 from models.admin.tokens import Scope
 from models.money.budgets import get_balance
 from models.tables import Document, Job
-from parsegate.cli.commands.money import FILES_AT_ONCE, quote
+from parsegate.cli.commands.money import MAX_FILES_PER_REQUEST, quote
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
 from tests.support.money import ZONE, hold, limit, pdf, tomorrow
@@ -252,7 +252,7 @@ def test_a_quote_shows_the_headroom_that_the_budget_allows(gateway: Gateway) -> 
 
 
 def test_the_quote_command_continues_after_a_file_without_a_price(gateway: Gateway, tmp_path: Path) -> None:
-    names = [*(f"{number}.csv" for number in range(FILES_AT_ONCE)), "film.mov"]
+    names = [*(f"{number}.csv" for number in range(MAX_FILES_PER_REQUEST)), "film.mov"]
     for name in names:
         (tmp_path / name).write_text("a,b\n1,2\n")
     environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(Scope.READ)}

@@ -12,9 +12,9 @@ from fpdf import FPDF
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from llamaparse.simulator.api.parse_request import ParseOrder
-from llamaparse.simulator.formats.documents import Reader, Reading
-from llamaparse.simulator.formats.pages import CHARS_PER_PAGE, NO_TEXT_LAYER, Unreadable
+from llamaparse.simulator.api.parse_request import ParseParams
+from llamaparse.simulator.formats.documents import DocumentReader, ExtractedDocument
+from llamaparse.simulator.formats.pages import CHARS_PER_PAGE, NO_TEXT_LAYER, UnreadableDocument
 
 HTML_PIECES = [
     "@",
@@ -31,17 +31,19 @@ HTML_PIECES = [
     "<!--x-->",
     "<![odd",
 ]
-READER = Reader(max_pages=50, max_page_text_bytes=64 * 1024)
+READER = DocumentReader(max_pages=50, max_page_text_bytes=64 * 1024)
 
 
-def read(path: Path, content: bytes | str | None = None, reader: Reader = READER, **order: Any) -> Reading:
+def read(
+    path: Path, content: bytes | str | None = None, reader: DocumentReader = READER, **order: Any
+) -> ExtractedDocument:
     if content is not None:
         path.write_bytes(content.encode() if isinstance(content, str) else content)
-    return reader.read(path, path.name, ParseOrder.model_validate({"tier": "fast", "version": "latest", **order}))
+    return reader.read(path, path.name, ParseParams.model_validate({"tier": "fast", "version": "latest", **order}))
 
 
 def reason(path: Path, content: bytes | str) -> str:
-    with pytest.raises(Unreadable) as unreadable:
+    with pytest.raises(UnreadableDocument) as unreadable:
         read(path, content)
     return unreadable.value.reason
 
@@ -97,7 +99,7 @@ def test_a_line_longer_than_a_page_is_cut(tmp_path: Path) -> None:
 
 
 def test_the_text_of_a_page_is_cut_at_64_kilobytes(tmp_path: Path) -> None:
-    small = Reader(max_pages=50, max_page_text_bytes=101)
+    small = DocumentReader(max_pages=50, max_page_text_bytes=101)
     (page,) = read(tmp_path / "a.txt", "ü" * 200, reader=small).pages
     assert page.text == "ü" * 50
 
@@ -139,7 +141,7 @@ def test_an_xml_bomb_is_refused(tmp_path: Path) -> None:
     bomb = '<!DOCTYPE x [<!ENTITY a "aaaaaaaaaa"><!ENTITY b "&a;&a;&a;&a;">]><w>&b;</w>'
     with zipfile.ZipFile(tmp_path / "a.docx", "w") as archive:
         archive.writestr("word/document.xml", bomb)
-    with pytest.raises(Unreadable, match="UNSUPPORTED_FILE_TYPE"):
+    with pytest.raises(UnreadableDocument, match="UNSUPPORTED_FILE_TYPE"):
         read(tmp_path / "a.docx")
 
 
@@ -147,7 +149,7 @@ def test_a_part_that_unpacks_to_far_more_is_refused(tmp_path: Path) -> None:
     with zipfile.ZipFile(tmp_path / "a.docx", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("word/document.xml", b" " * (65 * 1024 * 1024))
     assert (tmp_path / "a.docx").stat().st_size < 100_000
-    with pytest.raises(Unreadable, match="DOCUMENT_TOO_LARGE"):
+    with pytest.raises(UnreadableDocument, match="DOCUMENT_TOO_LARGE"):
         read(tmp_path / "a.docx")
 
 
@@ -159,5 +161,5 @@ def test_a_file_that_is_gone_is_no_document(tmp_path: Path) -> None:
 @given(content=st.binary(max_size=300), name=st.sampled_from(["a.pdf", "a.txt", "a.csv", "a.html", "a.docx", "a.xlsx"]))
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 def test_any_bytes_are_either_read_or_refused_with_a_reason(tmp_path: Path, content: bytes, name: str) -> None:
-    with suppress(Unreadable):
+    with suppress(UnreadableDocument):
         assert read(tmp_path / name, content).pages

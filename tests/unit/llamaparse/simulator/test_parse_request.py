@@ -10,16 +10,16 @@ from hypothesis import strategies as st
 from llama_cloud.types import ParsingListVersionsResponse
 from llama_cloud.types.parsing_create_params import ParsingCreateParams, ProcessingOptions
 
-from llamaparse.simulator.api.parse_request import PageSelection, ParseOrder
+from llamaparse.simulator.api.parse_request import PageSelection, ParseParams
 from llamaparse.simulator.api.parse_request import ProcessingOptions as OurProcessingOptions
 from llamaparse.simulator.faults import FAULTS, Faults
 from llamaparse.simulator.formats.pages import Page
-from llamaparse.simulator.provider.auto_mode import tier_of_page
+from llamaparse.simulator.provider.auto_mode import page_tier
 from llamaparse.simulator.provider.prices import VERSIONS
 
 
-def order(**fields: Any) -> ParseOrder:
-    return ParseOrder.model_validate({"tier": "agentic", "version": "latest", **fields})
+def order(**fields: Any) -> ParseParams:
+    return ParseParams.model_validate({"tier": "agentic", "version": "latest", **fields})
 
 
 @given(pages=st.sets(st.integers(1, 30), min_size=1), total=st.integers(1, 30), data=st.data())
@@ -27,7 +27,7 @@ def test_a_selection_gives_the_pages_that_it_names_in_order(pages: set[int], tot
     spelled = data.draw(st.permutations(sorted(pages)))
     selection = PageSelection.parse(",".join(map(str, spelled)))
     expected = [page for page in sorted(pages) if page <= total]
-    assert list(selection.of(total)) == expected
+    assert list(selection.page_numbers(total)) == expected
     assert selection.count(total) == len(expected)
 
 
@@ -39,12 +39,12 @@ def test_a_page_named_twice_is_an_error(text: str) -> None:
 
 def test_a_huge_range_costs_no_memory() -> None:
     selection = PageSelection.parse("1-999999999")
-    assert list(selection.of(3)) == [1, 2, 3]
+    assert list(selection.page_numbers(3)) == [1, 2, 3]
 
 
 def test_the_order_has_the_fields_of_the_sdk() -> None:
     in_the_query = {"organization_id", "project_id"}
-    assert set(ParseOrder.model_fields) == set(ParsingCreateParams.__annotations__) - in_the_query
+    assert set(ParseParams.model_fields) == set(ParsingCreateParams.__annotations__) - in_the_query
     assert set(OurProcessingOptions.model_fields) == set(ProcessingOptions.__annotations__)
 
 
@@ -105,13 +105,13 @@ def test_what_changes_the_result_changes_the_fingerprint(fields: dict[str, Any])
 def test_auto_mode_rules(triggers: dict[str, Any], holds: bool) -> None:
     rule = {**triggers, "parsing_conf": {"tier": "agentic_plus", "version": "latest"}}
     found = order(processing_options={"auto_mode_configuration": [rule]})
-    assert tier_of_page(found, "a.pdf", Page(1, text="an apple")) == ("agentic_plus" if holds else "agentic")
+    assert page_tier(found, "a.pdf", Page(1, text="an apple")) == ("agentic_plus" if holds else "agentic")
 
 
 def test_faults_repeat_with_their_seed_and_do_not_disturb_each_other() -> None:
     def strikes(seed: int, **rates: float) -> list[bool]:
         faults = Faults(seed, rates)
-        return [faults.strikes("slow") for _ in range(200) if faults.strikes("reset") in (True, False)]
+        return [faults.fires("slow") for _ in range(200) if faults.fires("reset") in (True, False)]
 
     alone = strikes(1, slow=0.3)
     assert alone == strikes(1, slow=0.3, reset=0.5)
@@ -121,7 +121,7 @@ def test_faults_repeat_with_their_seed_and_do_not_disturb_each_other() -> None:
 
 def test_a_fault_that_is_off_never_strikes_and_one_at_rate_1_always_does() -> None:
     faults = Faults(0, {"reset": 1.0})
-    assert [faults.strikes(name) for name in FAULTS] == [name == "reset" for name in FAULTS]
+    assert [faults.fires(name) for name in FAULTS] == [name == "reset" for name in FAULTS]
     faults.update({"reset": 0})
-    assert not faults.strikes("reset")
-    assert faults.struck == {"reset": 1}
+    assert not faults.fires("reset")
+    assert faults.fired == {"reset": 1}

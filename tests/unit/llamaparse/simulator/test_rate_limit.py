@@ -24,11 +24,11 @@ class Clock:
 def test_fifty_in_ten_seconds_and_not_one_more() -> None:
     clock = Clock()
     window = SlidingWindow(Limit.parse("50/10"), clock)
-    assert [window.take() for _ in range(60)] == [True] * 50 + [False] * 10
+    assert [window.try_acquire() for _ in range(60)] == [True] * 50 + [False] * 10
     clock.now = 9.999
-    assert not window.take()
+    assert not window.try_acquire()
     clock.now = 10.0
-    assert [window.take() for _ in range(60)] == [True] * 50 + [False] * 10
+    assert [window.try_acquire() for _ in range(60)] == [True] * 50 + [False] * 10
 
 
 @given(
@@ -46,10 +46,10 @@ def test_no_window_holds_more_than_the_limit_and_no_call_is_refused_needlessly(
     for gap in gaps:
         clock.now += gap
         in_window = len(granted) - bisect_right(granted, clock.now - seconds)
-        assert window.take() == (in_window < count)
+        assert window.try_acquire() == (in_window < count)
         if in_window < count:
             granted.append(clock.now)
-            peak.count()
+            peak.record()
     worst = max((sum(start <= at < start + seconds for at in granted) for start in granted), default=0)
     assert worst <= count
     assert peak.peak == worst

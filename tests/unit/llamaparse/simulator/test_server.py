@@ -18,7 +18,7 @@ import httpx
 import pytest
 
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, create_simulator, serve
-from llamaparse.simulator.provider.files import FileStore, TooLarge
+from llamaparse.simulator.provider.files import FileStore, FileTooLarge
 
 FAST = {"configuration": '{"tier": "fast", "version": "latest"}'}
 PROGRAM = """
@@ -147,7 +147,7 @@ def test_a_file_that_grows_too_large_is_not_kept(tmp_path: Path, monkeypatch: py
         while True:
             yield b"x" * 65536
 
-    with pytest.raises(TooLarge):
+    with pytest.raises(FileTooLarge):
         asyncio.run(store.spool(endless()))
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == []
     store.close()
