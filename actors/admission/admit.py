@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import timedelta
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final
 from uuid import UUID
 
 from actors.admission import reservations
@@ -20,7 +20,7 @@ from actors.admission.reservations import follow_duplicate, reserve_with_headroo
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
 from actors.steps.finish import announce
-from actors.steps.reuse import completed_work_keys, find_result
+from actors.steps.reuse import completed_work_keys, find_duplicates
 from actors.transitions import apply
 from domain.errors import OrderRefused, ParsegateError
 from domain.job import events
@@ -32,7 +32,7 @@ from domain.settings import Mode, OnExhausted
 from domain.wire.events import EventType
 from llamaparse.router import Engine
 from models.db.database import reading
-from models.jobs import attempts, duplicates, queue, records
+from models.jobs import attempts, queue, records
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import NoBudget, Outcome
 from models.money.budgets import find_balances
@@ -367,18 +367,3 @@ def defer(context: Context, job: Job, shortage: Shortage) -> None:
     )
     if moved:
         announce(context, records.get_job(job.job_id), EventType.DEFERRED)
-
-
-class Duplicates(NamedTuple):
-    """The jobs that have done, or are doing, the same work."""
-
-    result_id: UUID | None
-    leader_id: UUID | None
-
-
-def find_duplicates(context: Context, job: Job, *, lock_leader: bool = True) -> Duplicates:
-    """Find a job's duplicates."""
-    since = context.after(-context.settings.stuck_after_seconds)
-    leader_id = duplicates.find_leader(job, since) if lock_leader and context.settings.reuse_seconds else None
-    source = find_result(context, job)
-    return Duplicates(None if source is None else source.job_id, leader_id)

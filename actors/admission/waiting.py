@@ -8,9 +8,9 @@ from typing import Final
 
 from actors.admission import admit
 from actors.admission.admission_pass import AdmissionPass, budget_keys
-from actors.admission.admit import find_duplicates
 from actors.admission.page_plans import min_reservation, plan_of
 from actors.context import LEASE, Context
+from actors.steps.reuse import find_duplicates
 from actors.transitions import apply
 from domain.errors import OrderRefused
 from domain.job import events
