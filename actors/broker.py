@@ -19,8 +19,9 @@ from dramatiq.brokers.rabbitmq import RabbitmqBroker, _RabbitmqConsumer
 from dramatiq.brokers.stub import StubBroker, _StubConsumer
 from dramatiq.errors import ConnectionClosed
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
-from pika.exceptions import AMQPChannelError, AMQPConnectionError, AMQPError, NackError, UnroutableError
+from pika.exceptions import AMQPChannelError, AMQPConnectionError, NackError, UnroutableError
 
+from actors.channel_pool import CONNECTION_ERRORS, ChannelPool
 from domain.backoff import backoff_s
 from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
 from domain.errors import ListenerFull, StoreUnavailable
@@ -41,11 +42,6 @@ PUBLISH_TRIES: Final = 3
 FIRST_WAIT_S: Final = 1.0
 MAX_WAIT_S: Final = 5.0
 """Maximum reconnect backoff of a consumer. Dramatiq adds three seconds of its own."""
-CONNECTION_ERRORS: Final = (AMQPError, AMQPConnectorException, OSError)
-"""What pika raises when RabbitMQ is unusable.
-
-`AMQPConnectorException` (the server accepted the connection but never answered) is not an `AMQPError`.
-"""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -70,13 +66,10 @@ class RabbitBroker(RabbitmqBroker):
     ) -> None:
         super().__init__(**options)
         self._labels_of = labels_of
+        self._pool = ChannelPool(lambda: self.parameters)
         self.stopping = threading.Event()
         self._connect_attempts = _ConnectAttempts()
         self._random = Random()  # noqa: S311 - scatters waits, guards nothing
-
-    @property
-    def consumer_class(self) -> type[ValidatingConsumer]:
-        return ValidatingConsumer
 
     def connect_to(self, url: str) -> None:
         """Set the broker's address and timeouts. Raises `BadSetting` if the URL is malformed."""
@@ -95,10 +88,10 @@ class RabbitBroker(RabbitmqBroker):
             StoreRefused: access is denied, or a queue already exists with different arguments.
         """
         try:
-            for method, arguments in declarations():
-                getattr(self.channel, method)(**arguments)
+            with self._pool.channel() as channel:
+                for method, arguments in declarations():
+                    getattr(channel, method)(**arguments)
         except CONNECTION_ERRORS as error:
-            del self.connection
             raise classify_broker_error(error) from error
         self.queues_pending.clear()
 
@@ -116,14 +109,23 @@ class RabbitBroker(RabbitmqBroker):
             if queue_name.removesuffix(".DQ") in self.queues_pending:
                 # The queue was deleted along with its binding, which Dramatiq would not restore.
                 self.declare_topology()
-            consumer = super().consume(queue_name, prefetch, timeout)
-        except StoreUnavailable as error:
-            raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
-        except CONNECTION_ERRORS as error:
-            del self.connection
+            consumer = ValidatingConsumer(self, queue_name, prefetch, timeout)
+        except (StoreUnavailable, *CONNECTION_ERRORS) as error:
             raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
         self._connect_attempts.attempts = 1
         return consumer
+
+    def close(self) -> None:
+        super().close()
+        self._pool.close()
+
+    def queue_depth(self, queue: str) -> int:
+        """Return the number of messages waiting in a queue. Raises `StoreUnavailable` if that is unknown."""
+        try:
+            with self._pool.channel() as channel:
+                return int(channel.queue_declare(queue, passive=True).method.message_count)
+        except CONNECTION_ERRORS as error:
+            raise classify_broker_error(error) from error
 
     def send(self, message: Message) -> None:
         """Publish a message to its queue. Raises `StoreUnavailable` unless RabbitMQ confirms it."""
@@ -151,29 +153,23 @@ class RabbitBroker(RabbitmqBroker):
     ) -> None:
         """Publish a persistent message. Raises `StoreUnavailable` unless RabbitMQ confirms it."""
         fields: dict[str, Any] = {"content_type": "application/json", "delivery_mode": 2, **properties}
-        for retries_left in reversed(range(PUBLISH_TRIES)):
+        basic = pika.BasicProperties(headers=dict(headers), **fields)
+        for number in range(1, PUBLISH_TRIES + 1):
             try:
-                self.channel.basic_publish(
-                    exchange,
-                    routing_key,
-                    body,
-                    pika.BasicProperties(headers=dict(headers), **fields),
-                    mandatory=not exchange,
-                )
+                # After a failure, the pool's other connections are probably broken too.
+                with self._pool.channel(fresh=number > 1) as channel:
+                    channel.basic_publish(exchange, routing_key, body, basic, mandatory=not exchange)
                 return
             except CONNECTION_ERRORS as error:
                 if isinstance(error, UnroutableError):
                     # The queue was deleted. Recreate it: without a dead-letter queue no message could be rejected.
                     self.declare_topology()
-                else:
-                    # Retry on a new connection.
-                    del self.connection
                 if exchange and isinstance(error, NackError):
                     # A retry would send every other subscriber a duplicate.
                     raise ListenerFull(
                         "A queue bound to the events exchange is full and rejected the event."
                     ) from error
-                if not retries_left or isinstance(error, AMQPConnectorException):
+                if number == PUBLISH_TRIES or isinstance(error, AMQPConnectorException):
                     raise classify_broker_error(error) from error
 
     def _build_queue_arguments(self, queue_name: str) -> dict[str, Any]:
@@ -324,6 +320,10 @@ class EmbeddedBroker(StubBroker):
     def send(self, message: Message) -> None:
         """Put a message on its queue."""
         self.queues[message.queue_name].put(message.encode())
+
+    def queue_depth(self, queue: str) -> int:
+        """Return the number of messages waiting in a queue."""
+        return int(self.queues[queue].qsize())
 
 
 class _DiscardingConsumer(_StubConsumer):

@@ -14,6 +14,7 @@ import httpx
 import structlog
 
 from actors.bulkhead import Bulkhead, Bulkheads
+from actors.scheduler.backlog import Backlog
 from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
@@ -58,6 +59,7 @@ class Context:
         instance: this installation's id, which tags its jobs at the provider.
         parsers: the child processes that parse locally and count pages.
         bulkheads: concurrency limits for calls to user-supplied URLs.
+        backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
         account: the provider account's quota state, cached likewise.
         restored: the recovery state after a database restore, cached likewise.
@@ -77,6 +79,7 @@ class Context:
     parsers: ParserPool = field(default_factory=ParserPool)
     bulkheads: Bulkheads = field(default_factory=Bulkheads)
     parser_bulkhead: Bulkhead = field(default_factory=Bulkhead)
+    backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     account: Cached[Exhausted | None] = field(default_factory=lambda: Cached(read_exhausted))
     restored: Cached[Restored | None] = field(default_factory=lambda: Cached(read_restored))

@@ -16,16 +16,16 @@ import httpx
 from dramatiq import Broker, Middleware
 from dramatiq.worker import WorkerThread
 
-from actors.broker import RabbitBroker
-from actors.context import Context, EventSink, log
+from actors.broker import EmbeddedBroker, RabbitBroker
+from actors.context import Context, log
 from actors.middleware.limited_client import LimitedClient
+from actors.scheduler.backlog import Backlog
 from domain.config.servers import display_address
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings, read_settings
 from domain.telemetry.logs import configure_logs
 from domain.telemetry.traces import configure_traces
-from domain.wire.messages import Message
 from llamaparse.egress.transport import guarded_client
 from models.admin.runtime_settings import CachedMode, check_writable, configure_mode, instance_id
 from models.db.database import DatabaseClock, server_now
@@ -35,12 +35,7 @@ from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 
 
-def build_context(
-    settings: Settings,
-    *,
-    send: Callable[[Message], None],
-    emit: EventSink | None,
-) -> Context:
+def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> Context:
     """Build the actors' context. The database must be open and its schema checked.
 
     Raises:
@@ -50,25 +45,27 @@ def build_context(
     clock = DatabaseClock()
     configure_budget(settings, clock())
     instance = instance_id(clock())
+    emit = broker.emit_event if isinstance(broker, RabbitBroker) else None
     provider, events = None, ServiceEvents(instance, exchange=emit is not None)
-    pacer = RateLimiter(
+    limiter = RateLimiter(
         configured_limits(settings), server_now, slow_s=settings.slow_call_seconds, on_change=events.breaker_changed
     )
     if settings.api_key is not None:
         provider = LimitedClient(settings.base_url, settings.api_key.get_secret_value())
-        pacer.close_breakers(unless_key=provider.key_id)
+        limiter.close_breakers(unless_key=provider.key_id)
     return Context(
         settings=settings,
         clock=clock,
         store=Store(store_url(settings)),
         mode=CachedMode(settings.effective_mode, time.monotonic),
         provider=provider,
-        send=send,
+        send=broker.send,
         emit=emit,
         http=guarded_client(settings.private_hosts, timeout=httpx.Timeout(30.0, connect=10.0)),
         instance=instance,
-        limiter=pacer,
-        random=Random(),  # noqa: S311 - scatters waits, guards nothing
+        limiter=limiter,
+        random=Random(),  # noqa: S311 - only for jitter
+        backlog=Backlog(broker.queue_depth),
     )
 
 
@@ -114,7 +111,7 @@ class Startup(Middleware):
         url = settings.amqp_url_with_vhost()
         broker.connect_to(url)
         wait_for(f"RabbitMQ at {display_address(url)}", broker.declare_topology, settings.start_wait_seconds)
-        self._context = build_context(settings, send=broker.send, emit=broker.emit_event)
+        self._context = build_context(settings, broker)
         return self._context
 
     def after_process_boot(self, broker: Broker) -> None:

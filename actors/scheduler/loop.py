@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from threading import Event
 from typing import Final
+from uuid import UUID
 
 from actors.admission.budget_alerts import report_thresholds
 from actors.context import LEASE, Context, log
@@ -52,26 +53,32 @@ def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(
         waiting: whether to enqueue the single message that covers all jobs waiting for admission.
     """
     now = context.clock()
+    context.backlog.sample(now)
     poll_in_batch = has_due_polls(now, BATCH_POLL_THRESHOLD)
     if poll_in_batch and claim_poll_message(now, LEASE):
-        context.enqueue("reconcile")
+        _enqueue(context, "reconcile")
     due = claim_due(now, now + LEASE, limit, ahead=ahead, include_polls=not poll_in_batch)
     for job_id, state, has_file in due.jobs:
         if state == JobState.RECEIVED:
-            context.enqueue("check_budget" if has_file else "fetch_source", job_id=job_id)
+            _enqueue(context, "check_budget" if has_file else "fetch_source", job_id=job_id)
         elif state == JobState.RESERVED:
-            context.enqueue("start_parse" if has_file else "upload_file", job_id=job_id)
+            _enqueue(context, "start_parse" if has_file else "upload_file", job_id=job_id)
         else:
-            context.enqueue(_ACTOR_BY_STATE[state], job_id=job_id)
+            _enqueue(context, _ACTOR_BY_STATE[state], job_id=job_id)
     for job_id in due.settlements:
-        context.enqueue("ingest_result", job_id=job_id)
+        _enqueue(context, "ingest_result", job_id=job_id)
     for delivery_id in due.deliveries:
-        context.enqueue("notify", delivery_id=delivery_id)
+        _enqueue(context, "notify", delivery_id=delivery_id)
     for document_id in due.erasures:
-        context.enqueue("erase_document", document_id=document_id)
+        _enqueue(context, "erase_document", document_id=document_id)
     if waiting and claim_waiting_message(now, LEASE):
-        context.enqueue("check_waiting")
+        _enqueue(context, "check_waiting")
     return len(due)
+
+
+def _enqueue(context: Context, actor_name: str, **ids: UUID) -> None:
+    if context.backlog.should_send(actor_name, *ids.values(), now=context.clock()):
+        context.enqueue(actor_name, **ids)
 
 
 def reprice_budgets(context: Context) -> None:
@@ -88,7 +95,7 @@ def schedule_reconciliation(context: Context) -> datetime | None:
     if upcoming is not None and now < upcoming.at:
         return upcoming.at
     if upcoming is not None and claim_poll_message(now, LEASE):
-        context.enqueue("reconcile")
+        _enqueue(context, "reconcile")
     return None
 
 

@@ -8,7 +8,7 @@ from enum import StrEnum
 from functools import cache
 from typing import Any, Generic, TypeVar
 
-from peewee import Field, FieldAlias, Function, ModelCursorWrapper, ModelObjectCursorWrapper, Node, Value
+from peewee import Field, FieldAlias, Function, JSONField, ModelCursorWrapper, ModelObjectCursorWrapper, Node, Value, fn
 
 from models.db.database import Base, database, is_postgres
 
@@ -55,7 +55,10 @@ class Prepared(Generic[_Row]):
         return statement, database.obj.run_sql(statement.sql, parameters)
 
     def _prepare(self) -> _Statement:
-        placeholders = [Value(_Placeholder(number), converter=False) for number in range(len(self._fields))]
+        placeholders: list[Any] = [Value(_Placeholder(number), converter=False) for number in range(len(self._fields))]
+        for number, field in enumerate(self._fields):
+            if isinstance(field, JSONField) and not is_postgres():
+                placeholders[number] = fn.json(placeholders[number])
         query = self._build(*placeholders)
         sql, parameters = query.sql()
         used = {part.number for part in parameters if isinstance(part, _Placeholder)}
@@ -77,7 +80,7 @@ class _Statement:
 
 def _parameter(field: Any, value: object) -> Any:
     converted = field.db_value(value)
-    # On SQLite, Peewee wraps JSON text in json(), which only minifies it.
+    # On SQLite, Peewee wraps JSON text in json(). The compiled query already has that call.
     return converted.arguments[0] if type(converted) is Function else converted
 
 

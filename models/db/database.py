@@ -378,8 +378,18 @@ class DatabaseClock:
 
     def refresh(self) -> None:
         """Read the database's time. During an outage, keep the last reading, or raise if there is none."""
+        asked_at = self._monotonic()
         try:
-            self._reference = (self._monotonic(), server_now())
+            now = server_now()
         except StoreUnavailable:
             if self._reference is None:
                 raise
+            return
+        answered_at = self._monotonic()
+        # The database read its clock at some point during the query. An estimate that is consistent with that is kept,
+        # so that a slow query does not move the time. Otherwise take the earliest possibility, to never run ahead.
+        if self._reference is not None:
+            estimate = self._reference[1] + timedelta(seconds=answered_at - self._reference[0])
+            if now <= estimate <= now + timedelta(seconds=answered_at - asked_at):
+                now = estimate
+        self._reference = (answered_at, now)

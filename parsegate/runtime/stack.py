@@ -98,7 +98,7 @@ def _embedded(settings: Settings, listener: socket.socket) -> Iterator[RunningSe
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
-        context = build_context(settings, send=broker.send, emit=None)
+        context = build_context(settings, broker)
         stack.callback(close_context, context)
         store_configured_mode(context)
         for middleware in build_middleware(lambda: context):

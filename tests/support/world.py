@@ -16,6 +16,7 @@ import httpx
 
 from actors.context import Context
 from actors.registry import run_actor
+from actors.scheduler.backlog import Backlog
 from actors.scheduler.loop import sweep
 from actors.startup import close_context
 from actors.steps.submit import submit_document
@@ -200,6 +201,7 @@ def world_of(
         limiter=RateLimiter(configured_limits(settings), world.now),
         random=random.Random(7),
         parsers=shared_parsers(),
+        backlog=Backlog(lambda queue: sum(message.queue_name == queue for message in world.queue)),
     )
     try:
         yield world

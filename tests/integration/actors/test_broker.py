@@ -6,6 +6,7 @@ import gc
 import json
 import socket
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -313,7 +314,9 @@ def test_an_event_without_listeners_is_no_fault(fresh_amqp_url: str) -> None:
 def test_a_connection_that_the_server_closed_is_made_anew(fresh_amqp_url: str, channel: Any) -> None:
     broker = rabbit(fresh_amqp_url, never)
     broker.send(job_message())
-    broker.connection.close()
+    with broker._pool.channel() as first, broker._pool.channel() as second, broker._pool.channel() as third:
+        for pooled in (first, second, third):
+            pooled.connection.close()
     broker.send(job_message())
     until(lambda: count(channel, "budget-check") == 2, what="both messages")
     broker.close()
@@ -401,3 +404,27 @@ def seen(url: str, queue: str) -> tuple[int, int]:
         except ChannelClosedByBroker:
             return 0, 0
         return int(found.message_count), int(found.consumer_count)
+
+
+def test_idle_connections_keep_their_heartbeat(fresh_amqp_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Workers and the scheduler send messages and events through this broker. RabbitMQ drops a silent connection."""
+    opened, connect = [], pika.BlockingConnection
+    monkeypatch.setattr(pika, "BlockingConnection", lambda parameters: opened.append(1) or connect(parameters))
+    handled = threading.Semaphore(0)
+
+    def publish_from_a_worker_thread() -> Context:
+        broker.emit_event("document.parsed", "{}", event_id="e", headers={})
+        handled.release()
+        raise LookupError("reached the actor")
+
+    broker = rabbit(f"{fresh_amqp_url}?heartbeat=1", publish_from_a_worker_thread)
+    with working(broker):
+        broker.send(job_message())
+        assert handled.acquire(timeout=LIMIT_S)
+        time.sleep(5)  # RabbitMQ gives up after two or three missed heartbeats
+        before = len(opened)
+        broker.emit_event("document.parsed", "{}", event_id="e", headers={})
+        assert len(opened) == before, "the publisher had to reconnect"
+        broker.send(job_message())
+        assert handled.acquire(timeout=LIMIT_S)
+    broker.close()

@@ -216,3 +216,29 @@ def first_message(world: World) -> tuple[Message, datetime]:
     thread.join()
     assert came
     return sent[0]
+
+
+def sweep_each_minute(world: World, minutes: int) -> None:
+    for _ in range(minutes):
+        sweep(world.services)
+        world.ahead += LEASE
+
+
+def test_the_backlog_stays_bounded_while_workers_are_down(world: World) -> None:
+    jobs = [a_job(world.now(), JobState.RESERVED) for _ in range(50)]
+    sweep_each_minute(world, 60)
+    assert sorted(message.kwargs["job_id"] for message in world.queue) == sorted(str(job.job_id) for job in jobs)
+
+    late = a_job(world.now(), JobState.RESERVED)
+    sweep_each_minute(world, 3)
+    assert [message.kwargs["job_id"] for message in world.queue][50:] == [str(late.job_id)]
+
+
+@pytest.mark.parametrize("remaining", [0, 2], ids=["empty queue", "busy queue"])
+def test_a_lost_message_is_replaced_after_one_lease_once_its_queue_moves(world: World, remaining: int) -> None:
+    lost, *_ = [a_job(world.now() - timedelta(seconds=3 - number), JobState.RESERVED) for number in range(3)]
+    sweep_each_minute(world, 5)
+    while len(world.queue) > remaining:
+        world.queue.popleft()
+    sweep_each_minute(world, 1)
+    assert [message.kwargs["job_id"] for message in world.queue].count(str(lost.job_id)) == 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -53,3 +53,33 @@ def test_the_databases_time_goes_on_while_it_is_away(state: str) -> None:
     go_to(AWAY)
     seconds[0] += CLOCK_REFRESH_S
     assert clock() - first == timedelta(seconds=CLOCK_REFRESH_S)
+
+
+@pytest.mark.usefixtures("state")
+@pytest.mark.parametrize(("request_s", "response_s"), [(20, 0), (0, 20)], ids=["slow request", "slow response"])
+def test_a_slow_query_neither_advances_the_clock_nor_sets_it_back(
+    monkeypatch: pytest.MonkeyPatch, request_s: int, response_s: int
+) -> None:
+    start, seconds, delays = server_now(), [0.0], [(0, 0), (request_s, response_s), (0, 0)]
+
+    def slow_server_now() -> datetime:
+        before_s, after_s = delays.pop(0)
+        answer = start + timedelta(seconds=seconds[0] + before_s)
+        seconds[0] += before_s + after_s
+        return answer
+
+    monkeypatch.setattr("models.db.database.server_now", slow_server_now)
+    clock = DatabaseClock(lambda: seconds[0])
+    while delays:
+        assert clock() == start + timedelta(seconds=seconds[0])
+        seconds[0] += CLOCK_REFRESH_S
+
+
+@pytest.mark.usefixtures("state")
+@pytest.mark.parametrize("step", [timedelta(hours=1), timedelta(hours=-1)], ids=["forward", "back"])
+def test_the_clock_follows_a_step_of_the_database_time(monkeypatch: pytest.MonkeyPatch, step: timedelta) -> None:
+    clock = DatabaseClock(lambda: 0.0)
+    stepped = clock() + step
+    monkeypatch.setattr("models.db.database.server_now", lambda: stepped)
+    clock.refresh()
+    assert clock() == stepped

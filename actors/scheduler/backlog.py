@@ -1,0 +1,64 @@
+"""Keeps the scheduler from filling a queue that no worker consumes with copies of the same messages."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Final
+from uuid import UUID
+
+from domain.errors import StoreUnavailable
+from domain.wire.messages import ACTORS
+
+SAMPLE_INTERVAL: Final = timedelta(seconds=1)
+STALLED_AFTER: Final = timedelta(seconds=30)
+"""Less than a lease, so that a stall is noticed before the first message is repeated."""
+
+
+@dataclass
+class _Queue:
+    """What was sent to a queue since it last moved, and its latest depth (0 before the first sample)."""
+
+    since: datetime
+    sampled_at: datetime
+    depth: int = 0
+    sent: set[tuple[str | UUID, ...]] = field(default_factory=set)
+
+
+class Backlog:
+    """Remembers one scheduler's messages until their queue is seen to move: to be empty, or shorter than before.
+
+    When a lease expires, the database cannot tell a lost message from one that is still queued. If the queue has moved,
+    the message is sent again. If it is stalled, a copy would only wait behind the original.
+
+    Args:
+        queue_depth: returns the number of messages waiting in a queue, or raises `StoreUnavailable`.
+    """
+
+    def __init__(self, queue_depth: Callable[[str], int]) -> None:
+        self._queue_depth = queue_depth
+        self._queues: dict[str, _Queue] = {}
+
+    def sample(self, now: datetime) -> None:
+        """Forget the queues that have moved. Each is checked at most once per `SAMPLE_INTERVAL`."""
+        for name, queue in list(self._queues.items()):
+            if abs(now - queue.sampled_at) < SAMPLE_INTERVAL:
+                continue
+            try:
+                depth = self._queue_depth(name)
+            except StoreUnavailable:
+                self._queues.clear()  # the broker may have lost any of the messages
+                return
+            if depth == 0 or depth < queue.depth:
+                del self._queues[name]
+            queue.depth, queue.sampled_at = depth, now
+
+    def should_send(self, actor_name: str, *ids: UUID, now: datetime) -> bool:
+        """False if the same message is already in a stalled queue. Otherwise record it as sent."""
+        queue = self._queues.setdefault(ACTORS[actor_name].queue, _Queue(now, now))
+        key = (actor_name, *ids)
+        if key in queue.sent and now - queue.since >= STALLED_AFTER:
+            return False
+        queue.sent.add(key)
+        return True
