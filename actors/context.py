@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from random import Random
-from typing import Final, Protocol
+from typing import Protocol
 from uuid import UUID
 
 import httpx
@@ -21,20 +21,18 @@ from domain.errors import StoreUnavailable
 from domain.ratelimit.policy import Route
 from domain.settings import Mode, Settings
 from domain.wire.messages import Message
-from llamaparse.client import LlamaParseClient
 from llamaparse.local.pool import ParserPool
+from llamaparse.provider import Provider
 from llamaparse.router import Engine, choose_engine
-from models.admin.runtime_settings import Cached, Exhausted, read_exhausted
+from models.admin.runtime_settings import Cached, Exhausted, Flags, read_flags
 from models.db.database import after_commit
+from models.leases import LEASE as LEASE
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import EndpointStatus, list_breakers
 from models.ratelimit.limiter import RateLimiter
 from models.recovery.checkpoint import Restored, read_restored
 from models.storage.store import Store
 from models.tables import Job
-
-LEASE: Final = timedelta(seconds=60)
-"""How long after enqueueing a message the scheduler waits before it looks at the job again."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -61,15 +59,14 @@ class Context:
         bulkheads: concurrency limits for calls to user-supplied URLs.
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
-        account: the provider account's quota state, cached likewise.
-        restored: the recovery state after a database restore, cached likewise.
+        flags: the quota state and the freeze after a database restore, cached likewise.
     """
 
     settings: Settings
     clock: Clock
     store: Store
     mode: Callable[[], Mode]
-    provider: LlamaParseClient | None
+    provider: Provider | None
     send: Callable[[Message], None]
     emit: EventSink | None
     http: httpx.Client
@@ -81,11 +78,13 @@ class Context:
     parser_bulkhead: Bulkhead = field(default_factory=Bulkhead)
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
-    account: Cached[Exhausted | None] = field(default_factory=lambda: Cached(read_exhausted))
-    restored: Cached[Restored | None] = field(default_factory=lambda: Cached(read_restored))
+    flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))
+    account: Cached[Flags] = field(init=False)  # BRIDGE
+    restored: Cached[Restored | None] = field(default_factory=lambda: Cached(read_restored))  # BRIDGE
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "endpoints", Cached(lambda: list_breakers(self.clock())))
+        object.__setattr__(self, "account", self.flags)
 
     @property
     def events(self) -> ServiceEvents:
@@ -94,7 +93,7 @@ class Context:
 
     def exhausted(self) -> Exhausted | None:
         """Return the quota state while the provider account has no credits left, otherwise None."""
-        account = self.account()
+        account = self.flags().exhausted
         return account if account is not None and self.clock() < account.until else None
 
     def mode_of(self, job: Job) -> Mode:

@@ -5,6 +5,7 @@ The entries are in `domain` because the gateway, which cannot import `actors`, r
 
 from __future__ import annotations
 
+import inspect
 import pkgutil
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -13,9 +14,11 @@ import dramatiq
 from dramatiq import Broker
 
 from actors.aging import AgingActor
-from actors.context import Context
+from actors.context import Context, log
 from domain.errors import ParsegateError
 from domain.wire.messages import ACTORS, ActorSpec
+from models.jobs.correlation import remember_labels
+from models.jobs.snapshot import find_snapshot
 
 
 def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
@@ -44,10 +47,17 @@ def run_actor(context: Context, name: str, kwargs: Mapping[str, Any]) -> None:
 def _handler(spec: ActorSpec, context: Callable[[], Context]) -> Callable[..., None]:
     function = pkgutil.resolve_name(spec.function)
     fields = list(spec.payload.model_fields)
+    takes_snapshot = "snapshot" in inspect.signature(function).parameters
 
     def handle(**kwargs: Any) -> None:
-        payload = spec.payload.model_validate(kwargs)
-        arguments = [payload] if len(fields) > 1 else [getattr(payload, name) for name in fields]
-        function(context(), *arguments)
+        current, payload = context(), spec.payload.model_validate(kwargs)
+        values = [payload] if len(fields) > 1 else [getattr(payload, name) for name in fields]
+        if not takes_snapshot:
+            function(current, *values)
+        elif (snapshot := find_snapshot(payload.job_id)) is None:  # type: ignore[attr-defined]
+            log.warning("message for an unknown job dropped")
+        else:
+            remember_labels(snapshot.job)
+            function(current, snapshot, *(values if len(fields) > 1 else ()))
 
     return handle

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import sys
 import threading
-import time
 import traceback
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -26,8 +25,9 @@ from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings, read_settings
 from domain.telemetry.logs import configure_logs
 from domain.telemetry.traces import configure_traces
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.egress.transport import guarded_client
-from models.admin.runtime_settings import CachedMode, check_writable, configure_mode, instance_id
+from models.admin.runtime_settings import Cached, check_writable, configure_mode, instance_id, read_flags
 from models.db.database import DatabaseClock, server_now
 from models.db.startup import configure_budget, open_shared_database, store_url, wait_for
 from models.outbox.service_events import ServiceEvents
@@ -51,13 +51,16 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         configured_limits(settings), server_now, slow_s=settings.slow_call_seconds, on_change=events.breaker_changed
     )
     if settings.api_key is not None:
-        provider = LimitedClient(settings.base_url, settings.api_key.get_secret_value())
+        client = LimitedClient(settings.base_url, settings.api_key.get_secret_value())
+        provider = LlamaParseProvider(client, private_hosts=settings.private_hosts)
         limiter.close_breakers(unless_key=provider.key_id)
+    flags = Cached(read_flags)
     return Context(
         settings=settings,
         clock=clock,
         store=Store(store_url(settings)),
-        mode=CachedMode(settings.effective_mode, time.monotonic),
+        mode=lambda: flags().mode(settings.effective_mode).mode,
+        flags=flags,
         provider=provider,
         send=broker.send,
         emit=emit,

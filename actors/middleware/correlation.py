@@ -8,14 +8,17 @@ from typing import Any, Final
 from dramatiq import Broker, MessageProxy, Middleware
 from structlog.contextvars import bind_contextvars, clear_contextvars
 
+from domain.wire.dead_letters import string_headers
+
 IDS: Final = ("job_id", "document_id", "delivery_id")
+LABELS: Final = ("correlation_id", "tenant")
 
 
 class Correlation(Middleware):
     """Binds a message's ids, correlation id and tenant to the log context while its actor runs.
 
     Args:
-        labels_of: looks up the correlation id and tenant for kwargs that lack them.
+        labels_of: looks up the correlation id and tenant of a message whose kwargs and headers lack them.
     """
 
     def __init__(self, labels_of: Callable[[Mapping[str, Any]], Mapping[str, str]] = lambda kwargs: {}) -> None:
@@ -24,8 +27,8 @@ class Correlation(Middleware):
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
         clear_contextvars()
         ids = {name: message.kwargs[name] for name in IDS if name in message.kwargs}
-        given = {name: message.kwargs[name] for name in ("correlation_id", "tenant") if message.kwargs.get(name)}
-        found = {} if "correlation_id" in given else self._labels_of(message.kwargs)
+        given = {name: message.kwargs[name] for name in LABELS if message.kwargs.get(name)}
+        found = {} if "correlation_id" in given else self._labels(message)
         if message.actor_name == "submit_document" and "document_id" in message.kwargs:
             found = {"correlation_id": str(message.kwargs["document_id"]), **found}  # the job's default
         bind_contextvars(actor=message.actor_name, message_id=message.message_id, **ids, **{**found, **given})
@@ -37,3 +40,10 @@ class Correlation(Middleware):
 
     def after_skip_message(self, broker: Broker, message: MessageProxy) -> None:
         clear_contextvars()
+
+    def _labels(self, message: MessageProxy) -> Mapping[str, str]:
+        headers = string_headers(getattr(message, "headers", None) or {})
+        # A submission's headers come from outside Parsegate.
+        if message.actor_name != "submit_document" and headers.keys() >= set(LABELS):
+            return {name: headers[name] for name in LABELS}
+        return self._labels_of(message.kwargs)

@@ -8,15 +8,17 @@ from typing import Final
 
 from peewee import DatabaseError
 
-from actors.context import LEASE, Context, log
-from actors.steps.finish import fail_job
+from actors.context import Context, log
+from actors.transitions import apply
 from domain.errors import OrderConflict, Permanent, StoreUnavailable
+from domain.job.events import Failed
 from domain.job.submission import Submission
 from domain.wire.dead_letters import DEAD_SUBMISSION, MALFORMED_SUBMISSION, DeadLetter, read_malformed
 from domain.wire.messages import MessageRefused, validate_message
 from models.admin.dead_letters import open_dead_letters
 from models.db.database import transaction
 from models.jobs import records
+from models.leases import LEASE
 
 WHO: Final = "dead letters"
 INTERVAL_S: Final = 60.0
@@ -84,7 +86,7 @@ def _fail(context: Context, submission: Submission, error: Permanent) -> bool:
         with transaction():
             accepted = records.accept_submission(submission, who=WHO, now=now, due_at=now + LEASE)
             if accepted.created:
-                fail_job(context, accepted.job, error, who=WHO)
+                apply(context, accepted.snapshot, Failed(error, WHO))
             return accepted.created
     except OrderConflict:
         return False

@@ -9,7 +9,7 @@ from typing import Final
 from uuid import UUID
 
 from actors.admission.budget_alerts import report_thresholds
-from actors.context import LEASE, Context, log
+from actors.context import Context, log
 from actors.scheduler.retention import apply_retention, remove_leftover_files
 from actors.steps.batches import finish_batches
 from domain.errors import StoreUnavailable
@@ -18,7 +18,8 @@ from llamaparse.router import Engine
 from models.jobs.idempotency import delete_expired_keys
 from models.jobs.queue import wake_deferred, wake_next
 from models.jobs.repeated_calls import delete_expired_calls
-from models.jobs.schedule import claim_due, claim_poll_message, claim_waiting_message, has_due_polls, next_due, wake_all
+from models.jobs.schedule import claim_due, has_due_polls, next_due, next_waiting_due, wake_all
+from models.leases import ADMISSION_ENQUEUED, LEASE, RECONCILE_ENQUEUED
 from models.money.budgets import reprice
 from models.recovery.checkpoint import next_scan
 
@@ -55,7 +56,7 @@ def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(
     now = context.clock()
     context.backlog.sample(now)
     poll_in_batch = has_due_polls(now, BATCH_POLL_THRESHOLD)
-    if poll_in_batch and claim_poll_message(now, LEASE):
+    if poll_in_batch and RECONCILE_ENQUEUED.acquire(now):
         _enqueue(context, "reconcile")
     due = claim_due(now, now + LEASE, limit, ahead=ahead, include_polls=not poll_in_batch)
     for job_id, state, has_file in due.jobs:
@@ -71,7 +72,8 @@ def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(
         _enqueue(context, "notify", delivery_id=delivery_id)
     for document_id in due.erasures:
         _enqueue(context, "erase_document", document_id=document_id)
-    if waiting and claim_waiting_message(now, LEASE):
+    first_waiting = next_waiting_due() if waiting else None
+    if first_waiting is not None and first_waiting <= now and ADMISSION_ENQUEUED.acquire(now):
         _enqueue(context, "check_waiting")
     return len(due)
 
@@ -94,7 +96,7 @@ def schedule_reconciliation(context: Context) -> datetime | None:
     upcoming = next_scan(now, timedelta(seconds=context.settings.doubt_seconds))
     if upcoming is not None and now < upcoming.at:
         return upcoming.at
-    if upcoming is not None and claim_poll_message(now, LEASE):
+    if upcoming is not None and RECONCILE_ENQUEUED.acquire(now):
         _enqueue(context, "reconcile")
     return None
 

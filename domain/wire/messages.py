@@ -117,7 +117,8 @@ class ActorSpec:
 
     Attributes:
         function: ``module:name``, imported only by workers (`actors.registry`). It takes the context, followed by the
-            payload's only field, or by the payload if it has several.
+            payload's only field, or by the payload if it has several. A parameter named `snapshot` before that receives
+            the job's snapshot, and replaces a lone `job_id`.
         priority_delay_ms: how long a prefetched message lets more urgent ones overtake it.
         rate_limit: the provider route that the actor calls, if any.
     """

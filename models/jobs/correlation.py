@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from functools import lru_cache
 from typing import Any, Final
 from uuid import UUID
 
@@ -13,6 +12,8 @@ from models.db.compiled_queries import Prepared
 from models.db.database import reading
 from models.tables import Delivery, Job
 
+CACHE_SIZE: Final = 4096
+_cache: Final[dict[str, Mapping[str, str]]] = {}
 _LABEL_COLUMNS: Final = (Job.correlation_id, Job.tenant)
 _QUERY_BY_ID: Final[Mapping[str, Prepared[Job]]] = {
     "job_id": Prepared(lambda job_id: Job.select(*_LABEL_COLUMNS).where(Job.job_id == job_id), Job.job_id),
@@ -33,18 +34,25 @@ def labels_of(kwargs: Mapping[str, Any]) -> Mapping[str, str]:
 
     Labels are informational, so the result is empty if there is no such job or the database is unavailable.
     """
-    for name in _QUERY_BY_ID:
-        if name in kwargs:
-            with suppress(LookupError, StoreUnavailable):
-                return _look_up(name, str(kwargs[name]))
+    name = next((name for name in _QUERY_BY_ID if name in kwargs), None)
+    if name is None:
+        return {}
+    key = str(kwargs[name])
+    if (labels := _cache.get(key)) is not None:
+        return labels
+    with suppress(StoreUnavailable), reading():
+        if (job := _QUERY_BY_ID[name].first(UUID(key))) is not None:
+            return _remember(key, job)
     return {}
 
 
-@lru_cache(maxsize=4096)
-def _look_up(name: str, value: str) -> Mapping[str, str]:
-    """Labels never change, so they are cached. A missing job raises `LookupError`, which is not cached."""
-    with reading():
-        job = _QUERY_BY_ID[name].first(UUID(value))
-    if job is None:
-        raise LookupError(value)
-    return labels_of_job(job)
+def remember_labels(job: Job) -> Mapping[str, str]:
+    """Return a loaded job's labels, and cache them so that `labels_of` needs no query. Labels never change."""
+    return _remember(str(job.job_id), job)
+
+
+def _remember(key: str, job: Job) -> Mapping[str, str]:
+    if len(_cache) >= CACHE_SIZE:
+        _cache.clear()
+    labels = _cache[key] = labels_of_job(job)
+    return labels

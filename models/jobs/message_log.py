@@ -12,7 +12,7 @@ from uuid import UUID
 
 from peewee import EXCLUDED, fn
 
-from models.db.database import is_postgres, reading, transaction
+from models.db.database import is_postgres, reading, writing
 from models.service_tables import PastMessage
 from models.tables import Delivery, Job
 
@@ -79,7 +79,7 @@ def _upsert(rows: Sequence[tuple[UUID, str, MessageOutcome, int, datetime, datet
         PastMessage.first_at: least(PastMessage.first_at, EXCLUDED.first_at),
         PastMessage.last_at: greatest(PastMessage.last_at, EXCLUDED.last_at),
     }
-    with transaction():
+    with writing():
         PastMessage.insert_many(rows, [*key, *merged]).on_conflict(conflict_target=key, update=merged).execute()
 
 

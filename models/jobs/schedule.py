@@ -89,15 +89,6 @@ def claim_waiting(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
         return _claim(Job, until, _DUE_WAITING.rows(now, limit))
 
 
-def claim_waiting_message(now: datetime, lease: timedelta) -> bool:
-    """True if waiting jobs are due and the caller should enqueue the message that handles them.
-
-    Only one scheduler gets True, and only once per lease until a worker receives the message.
-    """
-    first = next_waiting_due()
-    return first is not None and first <= now and _claim_lease(_WAITING_ENQUEUED, now, lease)
-
-
 def next_waiting_due() -> datetime | None:
     """Return when the next job that waits for admission is due, or None."""
     with reading():
@@ -120,11 +111,6 @@ def claim_polls(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
     """Claim up to `limit` jobs that are due for polling; see `claim_due`."""
     with transaction():
         return _claim(Job, until, _DUE_POLLS.rows(now, limit))
-
-
-def claim_poll_message(now: datetime, lease: timedelta) -> bool:
-    """True if the caller should enqueue the message that polls in a batch; see `claim_waiting_message`."""
-    return _claim_lease(_POLLING_ENQUEUED, now, lease)
 
 
 def release_poll_message(now: datetime) -> None:

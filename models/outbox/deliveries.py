@@ -12,7 +12,7 @@ from uuid import UUID, uuid4
 from domain.errors import NotFound
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared, create_once
-from models.db.database import reading, transaction
+from models.db.database import reading, retry_on_reconnect, transaction
 from models.tables import Delivery
 
 GIVE_UP_AFTER: Final = timedelta(days=3)
@@ -177,9 +177,7 @@ def resend(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) -> b
 
 def mark_delivered(delivery_id: UUID, now: datetime) -> None:
     """Record a successful delivery."""
-    # A transaction reconnects if PostgreSQL restarted during the call; otherwise the event would be sent twice.
-    with transaction():
-        _MARK_DELIVERED.run(now, delivery_id)
+    retry_on_reconnect(lambda: _MARK_DELIVERED.run(now, delivery_id))
 
 
 _MARK_DELIVERED: Final[Prepared[Any]] = Prepared(

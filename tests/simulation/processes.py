@@ -16,21 +16,22 @@ from dramatiq.middleware import SkipMessage
 from peewee import OperationalError
 
 from actors.broker import DeliveredMessage, to_dramatiq_message
+from actors.bulkhead import Bulkhead
 from actors.context import Context
 from actors.middleware.failures import FailureHandler
 from actors.middleware.limited_client import LimitedClient
 from actors.middleware.rate_limit import RateLimit
-from actors.parser_bulkhead import ParserBulkhead
 from actors.recovery.in_doubt import recover_after_restart
 from actors.recovery.poison import record_crash
 from actors.registry import declare_actors
+from actors.scheduler.backlog import Backlog
 from actors.scheduler.loop import IDLE_S, LOOKAHEAD, run_scheduler
 from domain.errors import StoreUnavailable
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings
 from domain.wire.messages import Message, validate_message
 from llamaparse.local.pool import ParserPool
-from models.admin.runtime_settings import Cached, CachedMode, read_exhausted
+from models.admin.runtime_settings import Cached, read_flags
 from models.db.database import database, reading
 from models.jobs.schedule import next_due, next_waiting_due
 from models.outbox.service_events import ServiceEvents
@@ -75,6 +76,12 @@ class Surroundings:
             raise StoreUnavailable("the broker did not confirm it")
         self.events.append((routing_key, body))
 
+    def queue_depth(self, queue: str) -> int:
+        """The number of messages that are ready in a queue."""
+        self.network.must_be_there()
+        ready = (letter for letter in self.network.letters if letter.comes_at <= self.fibers.now)
+        return sum(letter.message.queue_name == queue for letter in ready)
+
     def services(self) -> Context:
         """What a process that starts works with."""
         fibers, settings = self.fibers, self.settings
@@ -82,11 +89,12 @@ class Surroundings:
         told = ServiceEvents(INSTANCE, exchange=not embedded)
         client = LimitedClient(BASE_URL, KEY, transport=self.provider)
         client.sleep = fibers.sleep
+        flags = Cached(read_flags, fibers.monotonic)
         services = Context(
             settings=settings,
             clock=fibers.clock,
             store=SimStore(str(self.folder / "store"), fibers, self.faults),
-            mode=CachedMode(settings.effective_mode, fibers.monotonic),
+            mode=lambda: flags().mode(settings.effective_mode).mode,
             provider=client,
             send=self.network.send,
             emit=None if embedded else self.emit,
@@ -95,8 +103,9 @@ class Surroundings:
             limiter=RateLimiter(configured_limits(settings), fibers.clock, on_change=told.breaker_changed),
             random=random_module.Random(self.seed),
             parsers=cast(ParserPool, Parsers()),
-            parser_bulkhead=ParserBulkhead(lambda: 0.0),  # no document is slow
-            account=Cached(read_exhausted, fibers.monotonic),
+            parser_bulkhead=Bulkhead(monotonic=lambda: 0.0),  # no document is slow
+            flags=flags,
+            backlog=Backlog(self.queue_depth),
             restored=Cached(read_restored, fibers.monotonic),
         )
         breakers = Cached(lambda: list_breakers(fibers.clock()), fibers.monotonic)

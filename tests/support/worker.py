@@ -21,6 +21,7 @@ from actors.registry import declare_actors
 from actors.scheduler.loop import sweep
 from domain.job.states import FINAL, JobState
 from domain.wire.messages import Message
+from llamaparse.adapter import LlamaParseProvider
 from models.db.database import close_connection
 from models.jobs import records
 from models.ratelimit.limiter import RateLimiter
@@ -68,7 +69,7 @@ class Worker:
             self.world.ahead += step
             self.world.settle_simulator()
             self.services.endpoints.invalidate()
-            self.services.account.invalidate()
+            self.services.flags.invalidate()
             sweep(self.services)
         raise AssertionError(f"{job.job_id} is {found.state} ({found.message}), wanted {wanted}")
 
@@ -83,7 +84,8 @@ def working(
 ) -> Iterator[Worker]:
     """A worker whose actors are the real ones, or call `step`."""
     broker = EmbeddedBroker(middleware=[FailureHandler(lambda: None), _Closing()])
-    client = LimitedClient(world.services.settings.base_url, key)
+    settings = world.services.settings
+    client = LlamaParseProvider(LimitedClient(settings.base_url, key), private_hosts=settings.private_hosts)
     pacer = RateLimiter(
         world.services.limiter.limits, world.now, slow_s=slow_s, on_change=world.services.events.breaker_changed
     )

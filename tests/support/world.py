@@ -30,6 +30,7 @@ from domain.wire.messages import (
     Message,
     validate_message,
 )
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
 from llamaparse.egress.transport import guarded_client
 from llamaparse.simulator import RunningSimulator
@@ -193,7 +194,7 @@ def world_of(
         clock=world.now,
         store=Store(str(folder / "store")),
         mode=lambda: world.mode,
-        provider=LlamaParseClient(settings.base_url, KEY),
+        provider=LlamaParseProvider(LlamaParseClient(settings.base_url, KEY), private_hosts=settings.private_hosts),
         send=world.queue.append,
         emit=emit,
         http=guarded_client(settings.private_hosts, timeout=httpx.Timeout(5.0)),

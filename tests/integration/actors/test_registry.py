@@ -61,5 +61,8 @@ def test_one_entry_routes_validates_limits_and_runs_a_new_actor(fresh_amqp_url, 
 
 
 @pytest.mark.parametrize("name", ACTORS)
-def test_every_entry_names_a_function_that_takes_the_context(name):
-    assert next(iter(inspect.signature(pkgutil.resolve_name(ACTORS[name].function)).parameters)) == "context"
+def test_every_entry_names_a_function_that_accepts_its_payload(name):
+    fields = list(ACTORS[name].payload.model_fields)
+    signature = inspect.signature(pkgutil.resolve_name(ACTORS[name].function))
+    has_extra_snapshot = "snapshot" in signature.parameters and len(fields) > 1
+    signature.bind("context", *fields[:1], *["snapshot"] * has_extra_snapshot)

@@ -114,7 +114,7 @@ def test_who_was_admitted_meanwhile_is_not_taken_back(world: World) -> None:
         assert records.get_job(job.job_id).state == state
 
 
-def test_while_no_worker_comes_those_that_wait_are_told_of_once_in_a_lease(world: World) -> None:
+def test_waiting_jobs_get_one_message_per_lease(world: World) -> None:
     """Nothing piles up in the broker while the workers are away."""
     before = world.now() - timedelta(seconds=1)
     records.accept_submission(an_order(), who="test", now=before, due_at=before)
@@ -122,14 +122,18 @@ def test_while_no_worker_comes_those_that_wait_are_told_of_once_in_a_lease(world
     for _ in range(20):
         sweep(world.services)
     assert len(world.queue) == 1
-    world.ahead += LEASE + timedelta(seconds=1)
-    for _ in range(20):
+    world.queue.clear()
+    sweep(world.services)
+    assert not world.queue
+    for _ in range(3):
+        world.ahead += LEASE + timedelta(seconds=1)
         sweep(world.services)
-    assert len(world.queue) == 2
+        assert len(world.queue) == 1
+    world.queue.clear()
     world.ahead -= timedelta(hours=1)
     Job.update(due_at=world.now()).execute()
     sweep(world.services)
-    assert len(world.queue) == 3, "a clock that was set back holds up nobody"
+    assert len(world.queue) == 1, "a clock that was set back delays nothing"
 
 
 def test_a_slot_is_nudged_when_it_comes_not_at_the_next_sweep(world: World) -> None:

@@ -15,7 +15,7 @@ from actors.steps.send import start_parse, upload_file
 from domain.job.states import AttemptState, JobState
 from domain.wire.events import EventType
 from domain.wire.messages import EventMessage
-from models.admin.runtime_settings import Cached, read_exhausted
+from models.admin.runtime_settings import Cached, read_flags
 from models.jobs import attempts, records
 from models.tables import Attempt, Delivery, Drift, History, Job
 from tests.support.database import an_order
@@ -184,7 +184,7 @@ def test_two_who_hear_at_once_that_the_account_is_empty_tell_it_once(world: Worl
     while [message.actor_name for message in world.queue] != ["upload_file"] * 2:
         world.handle(world.queue.popleft())
     world.queue.clear()
-    other = replace(world.services, account=Cached(read_exhausted))
+    other = replace(world.services, flags=Cached(read_flags))
 
     def refuse(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES):

@@ -61,6 +61,6 @@ def test_its_rows_are_those_that_peewee_makes(job_id: UUID, name: str) -> None:
 def test_it_may_be_asked_while_another_query_is_read(job_id: UUID) -> None:
     with reading():
         for _ in range(3):
-            records.record(job_id, None, "received", who="test", why="", at=NOW)
+            History.create(job_id=job_id, after="received", who="test", why="", at=NOW)
         seen = [records.get_job(row.job_id) for row in History.select().iterator()]
     assert [job.job_id for job in seen] == [job_id] * 4
