@@ -17,7 +17,6 @@ from domain.job.states import JobState
 from llamaparse.router import Engine
 from models.jobs.idempotency import delete_expired_keys
 from models.jobs.queue import wake_deferred, wake_next
-from models.jobs.repeated_calls import delete_expired_calls
 from models.jobs.schedule import claim_due, has_due_polls, next_due, next_waiting_due, wake_all
 from models.leases import ADMISSION_ENQUEUED, LEASE, RECONCILE_ENQUEUED
 from models.money.budgets import reprice
@@ -119,7 +118,6 @@ def run_scheduler(context: Context, stop: Event) -> None:
                 reprice_budgets(context)
                 report_thresholds(context)
                 finish_batches(context)
-                delete_expired_calls(context.clock())
                 delete_expired_keys(context.clock())
                 upkeep_at = context.after(IDLE_S)
             if context.clock() >= retention_at:

@@ -257,7 +257,7 @@ def transaction() -> Iterator[None]:
         with _nested():
             yield
         return
-    with _collecting(), reading(), database.obj.writer, contextlib.ExitStack() as stack:
+    with _collecting(), reading(), _writer_lock(), contextlib.ExitStack() as stack:
         _begin(stack)
         _state.is_broken = False
         yield
@@ -276,7 +276,7 @@ def writing() -> Iterator[None]:
         with _nested():
             yield
     else:
-        with reading(), database.obj.writer:
+        with reading(), _writer_lock():
             yield
 
 
@@ -314,6 +314,10 @@ def _nested() -> Iterator[None]:
         is_broken = _state.is_broken
     finally:
         _state.is_broken = is_broken
+
+
+def _writer_lock() -> contextlib.AbstractContextManager[Any]:
+    return getattr(database.obj, "writer", None) or contextlib.nullcontext()
 
 
 def _begin(stack: contextlib.ExitStack) -> None:

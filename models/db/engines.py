@@ -49,7 +49,6 @@ class ServerDatabase(PostgresqlDatabase):
 
     def __init__(self, url: str, **options: Any) -> None:
         self._cached = _CachedCursor()
-        self.writer = contextlib.nullcontext()
         super().__init__(url, **options)
 
     def cursor(self, named_cursor: str | None = None, *, fresh: bool = False) -> Any:
