@@ -40,7 +40,7 @@ class Environment:
     """What a transition needs besides the job.
 
     Events that publish need the installation's id, `instance`; `exchange` says whether there is an events exchange.
-    Events that reserve need `settings`. `deliver` is given each new outbox delivery, which then is due only at
+    Events that reserve need `settings`. `deliver` is given the id of each new outbox delivery, which then is due only at
     `deliveries_due_at`; without it, the scheduler sends them.
     """
 
@@ -48,7 +48,7 @@ class Environment:
     instance: str | None = None
     exchange: bool = False
     settings: Settings | None = None
-    deliver: Callable[[Any], None] | None = None
+    deliver: Callable[[UUID], None] | None = None
     deliveries_due_at: datetime | None = None
 
 
@@ -181,7 +181,7 @@ def _with_defaults(model: type[Base], columns: Mapping[str, Any]) -> dict[str, A
 
 def _publish(after: Snapshot, change: Change, environment: Environment) -> None:
     instance, exchange, now = environment.instance, environment.exchange, environment.now
-    due_at, deliveries = environment.deliveries_due_at, []
+    due_at, deliveries = environment.deliveries_due_at, list[UUID]()
     for drift in change.drifts:
         assert instance is not None
         attempt, reporter = after.get(drift.attempt_id), ServiceEvents(instance, exchange=exchange)

@@ -12,14 +12,12 @@ from functools import partial
 from typing import Final
 from uuid import UUID
 
-from actors.admission import reservations
-from actors.admission.admission_pass import ACCOUNT, REJECTED_BY_POLICY, AdmissionPass, Shortage, budget_keys
+from actors.admission.admission_pass import REJECTED_BY_POLICY, AdmissionPass, Shortage, budget_keys
 from actors.admission.budget_alerts import report_exhausted
 from actors.admission.page_plans import is_spreadsheet, min_reservation, plan_of
-from actors.admission.reservations import follow_duplicate, reserve_with_headroom
+from actors.admission.reservations import defer, follow_duplicate, reserve_with_headroom
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
-from actors.steps.finish import announce
 from actors.steps.reuse import completed_work_keys, find_duplicates
 from actors.transitions import apply
 from domain.errors import OrderRefused, ParsegateError
@@ -29,7 +27,6 @@ from domain.money.amounts import Millicredits, format_credits_with_unit, format_
 from domain.money.budgets import BudgetKey
 from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
-from domain.wire.events import EventType
 from llamaparse.router import Engine
 from models.db.database import reading
 from models.jobs import attempts, queue, records
@@ -151,11 +148,11 @@ def _still_refused(context: Context, heads: Sequence[Job]) -> dict[UUID, Refusal
     copyable, refused = completed_work_keys(context, heads), {}
     for job in heads:
         balance = balances.get(waits_for[job.job_id]) if job.job_id in waits_for else None
-        if balance is None or balance.limit is None or balance.free is None or job.work_key in copyable:
+        if balance is None or balance.limit is None or balance.remaining is None or job.work_key in copyable:
             continue
         is_unchanged = job.state == JobState.DEFERRED and job.due_at == balance.window.ends_at
-        if is_unchanged and (job.estimate or 0) > balance.free and min_reservation(context, job) == job.estimate:
-            refused[job.job_id] = Refusal(balance.key, balance.limit, balance.free, balance.window)
+        if is_unchanged and (job.estimate or 0) > balance.remaining and min_reservation(context, job) == job.estimate:
+            refused[job.job_id] = Refusal(balance.key, balance.limit, balance.remaining, balance.window)
     return refused
 
 
@@ -212,9 +209,8 @@ def _refused(context: Context, snapshot: Snapshot, admission_pass: AdmissionPass
         admission_pass.new_refusals[refusal.key] = refusal.free
 
 
-def handle_shortage(context: Context, snapshot: Snapshot | Job, shortage: Shortage) -> bool:
+def handle_shortage(context: Context, snapshot: Snapshot, shortage: Shortage) -> bool:
     """Do what `PARSEGATE_ON_BUDGET_EXHAUSTED` says with a waiting job. Returns True if the job keeps waiting."""
-    snapshot = snapshot if isinstance(snapshot, Snapshot) else get_snapshot(snapshot.job_id)
     is_new = snapshot.job.state != JobState.DEFERRED
     if is_new and may_fall_back(context, snapshot.job):
         admit_job(context, snapshot, Provenance.MOCK)
@@ -222,34 +218,21 @@ def handle_shortage(context: Context, snapshot: Snapshot | Job, shortage: Shorta
         error = OrderRefused(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
         apply(context, snapshot, events.Rejected(error))
     else:
-        reservations.defer(context, snapshot, shortage)
+        defer(context, snapshot, shortage)
         return True
     return False
 
 
-def refuse_oversized(context: Context, snapshot: Snapshot | Job, refusal: Refusal) -> None:
+def refuse_oversized(context: Context, snapshot: Snapshot, refusal: Refusal) -> None:
     """Reject a job whose estimate exceeds a budget's whole limit, unless the local parser may take it.
 
     A job that is deferred, or lacks room only for the page above its estimate, waits for a higher limit.
     """
-    snapshot = snapshot if isinstance(snapshot, Snapshot) else get_snapshot(snapshot.job_id)
     job, plan = snapshot.job, plan_of(context, snapshot.job)
     if job.state == JobState.RECEIVED and not may_fall_back(context, job) and plan.estimate > refusal.limit:
         apply(context, snapshot, events.Rejected(over_a_whole_window(context, plan, refusal.key, refusal.limit)))
     else:
         handle_shortage(context, snapshot, Shortage.from_refusal(job, refusal))
-
-
-def admit_free(context: Context, job: Job) -> bool:
-    """Admit a queued job out of turn if it costs nothing: its submission chose `mock`, or its result exists."""
-    if job.mode != Mode.MOCK and find_duplicates(context, job).result_id is None:
-        return False
-    with queue.admission_lock():
-        snapshot = get_snapshot(job.job_id)
-        if job.mode == Mode.MOCK:
-            return bool(admit_job(context, snapshot, Provenance.MOCK))
-        source_id = None if context.mode_of(job) is Mode.MOCK else find_duplicates(context, job).result_id
-        return bool(source_id and admit_job(context, snapshot, Provenance.CACHED, reused_from=source_id))
 
 
 def wait_for_headroom(context: Context, job: Job, admission_pass: AdmissionPass) -> bool:
@@ -341,29 +324,3 @@ def reserve_estimate(context: Context, attempt: Attempt, job: Job, pages: int | 
         raise NoRoom(refusal)
     if job.page_count is not None:
         attempts.set_attempt(attempt, page_limit=pages)
-
-
-def defer(context: Context, job: Job, shortage: Shortage) -> None:
-    """Let a job wait for money, and tell its sender until when. Call it in a transaction."""
-    now, until = context.clock(), shortage.until
-    relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
-    why = f"{shortage.message} The job is deferred until {until:%Y-%m-%d %H:%M} UTC, or until {relief}."
-    if job.state == JobState.DEFERRED:
-        records.postpone(job, until, message=why, counts=False, waits_for=shortage.waits_for)
-        return
-    # A job that had been admitted gives up its headroom: it can start again as soon as its lowest limit fits.
-    changes = {} if job.page_count is None else {"estimate": min_reservation(context, job)}
-    moved = records.step(
-        job.job_id,
-        JobState(job.state),
-        JobState.DEFERRED,
-        who="admission",
-        why=why,
-        now=now,
-        due_at=until,
-        message=why,
-        waits_for=shortage.waits_for,
-        **changes,
-    )
-    if moved:
-        announce(context, records.get_job(job.job_id), EventType.DEFERRED)

@@ -15,9 +15,10 @@ from actors.transitions import apply
 from domain.errors import OrderRefused
 from domain.job import events
 from domain.job.states import WAITING, Provenance
+from domain.settings import Mode
 from llamaparse.router import Engine
 from models.jobs import queue, records
-from models.jobs.snapshot import Snapshot, build_row, locked
+from models.jobs.snapshot import Snapshot, build_row, get_snapshot, locked
 from models.lifecycle import NoBudget
 from models.money.budgets import find_balances
 from models.tables import Job
@@ -37,9 +38,7 @@ def admit_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) 
         return
     if not backlog.has_waiting:
         queue.level_turns(job.priority)
-    if not (queued := apply(context, snapshot, events.Priced(pricing))) or admit.admit_free(
-        context, queued.snapshot.job
-    ):
+    if not (queued := apply(context, snapshot, events.Priced(pricing))) or admit_free(context, queued.snapshot.job):
         return
     began_at = context.clock()
     is_full = backlog.unsent >= admit.MAX_UNSENT and context.route() is not Engine.LOCAL
@@ -50,9 +49,21 @@ def review(
     context: Context, job: Job, admission_pass: AdmissionPass | None = None, began_at: datetime | None = None
 ) -> None:
     """Admit, defer, reject or reschedule a queued job. Runs an admission pass, unless one that `began_at` is given."""
-    if not admit.admit_free(context, job):
+    if not admit_free(context, job):
         began_at = began_at or context.clock()
         _keep_waiting(context, job, admission_pass or admit.admit_waiting(context), began_at)
+
+
+def admit_free(context: Context, job: Job) -> bool:
+    """Admit a queued job out of turn if it costs nothing: its submission chose `mock`, or its result exists."""
+    if job.mode != Mode.MOCK and find_duplicates(context, job).result_id is None:
+        return False
+    with queue.admission_lock():
+        snapshot = get_snapshot(job.job_id)
+        if job.mode == Mode.MOCK:
+            return bool(admit.admit_job(context, snapshot, Provenance.MOCK))
+        source_id = None if context.mode_of(job) is Mode.MOCK else find_duplicates(context, job).result_id
+        return bool(source_id and admit.admit_job(context, snapshot, Provenance.CACHED, reused_from=source_id))
 
 
 def _skip_queue(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:

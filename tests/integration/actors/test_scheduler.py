@@ -12,7 +12,7 @@ from uuid import uuid4
 
 import pytest
 
-from actors.admission.admit import admit_free
+from actors.admission.waiting import admit_free
 from actors.context import LEASE
 from actors.scheduler.loop import BATCH_POLL_THRESHOLD, IDLE_S, LOOKAHEAD, run_scheduler, sweep
 from actors.steps.budget_check import WAITING_BATCH
