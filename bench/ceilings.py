@@ -23,14 +23,14 @@ from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
 from domain.ratelimit.policy import Limits, Route
 from domain.settings import Rate
 from llamaparse.simulator import SimulatorSettings, serve
-from models.db.database import close_connection, database, open_database, transaction
-from models.jobs.queue import enqueue
+from models.db.database import close_connection, database, open_database, server_now, transaction
 from models.jobs.records import get_job
 from models.migrations import migrate
 from models.money.budgets import set_budget
 from models.money.ledger import reserve, settle
 from models.ratelimit.limiter import Granted, RateLimiter
 from models.service_tables import Slot
+from tests.support.arrange import enqueue
 from tests.support.money import a_job
 from tests.support.system.servers import Postgres
 from tests.support.world import World, world_of
@@ -87,11 +87,11 @@ def admit(world: World) -> Mapping[str, float]:
     return {"rate": WAITING / done.seconds, "p50_ms": median(done.each_ms)}
 
 
-def take(pacer: RateLimiter, holder: UUID) -> None:
-    """A slot for a paid call, which ends at once."""
-    taken = pacer.acquire(Route.CREATE, holder)
+def take(limiter: RateLimiter, holder: UUID) -> None:
+    """Take a permit for a create call, and finish it."""
+    taken = limiter.acquire(Route.CREATE, holder)
     assert isinstance(taken, Granted)
-    pacer.finish(taken.permit_id)
+    limiter.finish(taken.permit_id)
 
 
 def measure(work: Callable[[UUID], None], count: int) -> Mapping[str, float]:
@@ -119,7 +119,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
             set_budget(key, Millicredits(10**12), who="bench", now=datetime.now(UTC), zone=ZONE)
         # As with the provider's own limits: what it publishes is not tried with each call.
         limits = Limits(dict.fromkeys(Route, (ENOUGH,)), explicit=frozenset(Route))
-        pacer = RateLimiter(limits, lambda: datetime.now(UTC), published=dict.fromkeys(Route, ENOUGH))
+        limiter = RateLimiter(limits, server_now, published=dict.fromkeys(Route, ENOUGH))
         count = max(THREADS, round(COUNT_A_S * seconds))
         subjects: dict[str, Callable[[], Mapping[str, float]]] = {
             "commits of one row": partial(measure, commit, count),
@@ -127,7 +127,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
             f"reservations in {SHARDS} budgets": partial(measure, partial(hold, shards), count),
             "settlements": partial(settle_all, count),
             "admissions, one thread": partial(admit, world),
-            "rate-limit permits": partial(measure, partial(take, pacer), count),
+            "rate-limit permits": partial(measure, partial(take, limiter), count),
         }
         return table(interleaved(rounds, subjects, say))
 

@@ -6,6 +6,7 @@ import random as random_module
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from threading import Event
 from typing import Any, Final, cast
@@ -19,7 +20,7 @@ from actors.broker import DeliveredMessage, to_dramatiq_message
 from actors.bulkhead import Bulkhead
 from actors.context import Context
 from actors.middleware.failures import FailureHandler
-from actors.middleware.limited_client import LimitedClient
+from actors.middleware.limited_client import limited_call
 from actors.middleware.rate_limit import RateLimit
 from actors.recovery.in_doubt import recover_after_restart
 from actors.recovery.poison import record_crash
@@ -30,6 +31,8 @@ from domain.errors import StoreUnavailable
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings
 from domain.wire.messages import Message, validate_message
+from llamaparse.adapter import LlamaParseProvider
+from llamaparse.client import LlamaParseClient
 from llamaparse.local.pool import ParserPool
 from models.admin.runtime_settings import Cached, read_flags
 from models.db.database import database, reading
@@ -87,15 +90,14 @@ class Surroundings:
         fibers, settings = self.fibers, self.settings
         embedded = self.faults.profile.embedded
         told = ServiceEvents(INSTANCE, exchange=not embedded)
-        client = LimitedClient(BASE_URL, KEY, transport=self.provider)
-        client.sleep = fibers.sleep
+        client = LlamaParseClient(BASE_URL, KEY, transport=self.provider)
         flags = Cached(read_flags, fibers.monotonic)
         services = Context(
             settings=settings,
             clock=fibers.clock,
             store=SimStore(str(self.folder / "store"), fibers, self.faults),
             mode=lambda: flags().mode(settings.effective_mode).mode,
-            provider=client,
+            provider=LlamaParseProvider(client, gate=partial(limited_call, key_id=client.key_id)),
             send=self.network.send,
             emit=None if embedded else self.emit,
             http=httpx.Client(transport=httpx.MockTransport(_nobody_answers)),

@@ -31,6 +31,7 @@ from models.ratelimit.limiter import Granted
 from models.ratelimit.waiters import RATE_LIMITED
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Delivery, Job
+from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import stop_endpoint
 from tests.support.samples.documents import new_pdf
@@ -259,7 +260,7 @@ def test_no_credits_left_is_an_exhausted_budget(worker: Worker) -> None:
     for job in (records.get_job(first.job_id), records.get_job(second.job_id)):
         assert (job.state, job.waits_for, job.tries) == (JobState.DEFERRED, "account", 0)
         assert "credits" in (job.message or "")
-        assert not ledger.is_reserved(Attempt.get(Attempt.job == job.job_id).attempt_id)
+        assert not ledger.open_reservations(Attempt.get(Attempt.job == job.job_id).attempt_id)
     late = order(worker.world, "late")
     worker.drain()
     assert records.get_job(late.job_id).state == JobState.DEFERRED
@@ -380,7 +381,7 @@ def test_what_was_parsed_here_meanwhile_is_left_alone(worker: Worker) -> None:
     attempt = Attempt.get(Attempt.job == job.job_id)
     stale = records.get_job(job.job_id)
     now = worker.world.now()
-    records.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="here", now=now, due_at=now)
+    arrange.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="here", now=now, due_at=now)
     Attempt.update(provenance=Provenance.MOCK, estimate=0).execute()
     ledger.release(attempt.attempt_id, now=now, why="here")
     assert not send._claim(worker.services, stale, attempt, "key", ())

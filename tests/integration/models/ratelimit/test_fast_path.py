@@ -11,7 +11,8 @@ import pytest
 
 from domain.ratelimit.policy import INITIAL_SAFE_COUNT, MIN_PROBE_CONCURRENCY, Limits, Outcome, Route
 from domain.settings import Rate
-from models.db.database import close_connection, database, server_now
+from models import migrations
+from models.db.database import close_connection, database, open_database, server_now
 from models.ratelimit.limiter import HUNG_AFTER, Granted, RateLimiter, Scheduled
 from models.ratelimit.overrides import prepare_overrides
 from models.service_tables import Pace, Slot
@@ -146,3 +147,16 @@ def test_upkeep_learns_from_calls_that_never_took_the_lock(any_database):
         call(limiter)
     limiter.maintain()
     assert Pace.get_by_id(Route.UPLOAD).proven == 15
+
+
+def test_upgrade_ends_a_hung_call_whose_holder_has_another_permit(tmp_path):
+    open_database(f"sqlite:///{tmp_path}/old.db")
+    try:
+        migrations.migrate([step for step in migrations.steps() if step[0] < 34])
+        for holder, successor in ((uuid4(), None), (uuid4(), START)):
+            for used_at in (START, successor):
+                Slot.create(route=Route.READ, holder=holder, at=START, used_at=used_at)
+        migrations.migrate()
+        assert [permit.outcome for permit in Slot.select().order_by(Slot.slot_id)] == ["lost", None, "lost", None]
+    finally:
+        close_connection()

@@ -21,11 +21,12 @@ from domain.job.states import AttemptState, JobState
 from domain.ratelimit.policy import Outcome, Route, configured_limits
 from models.admin.tokens import Scope
 from models.db.database import server_now
-from models.jobs import attempts, records
+from models.jobs import records
 from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.ratelimit.overrides import parse_override, prepare_overrides
 from models.service_tables import Pace, Slot
 from models.tables import Job
+from tests.support import arrange
 from tests.support.database import KINDS, an_order, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
 from tests.support.money import attempt_of
@@ -122,7 +123,7 @@ def test_a_change_is_in_force_on_every_process_at_once_and_is_undone(gateway: Ga
 def test_a_limit_of_documents_in_flight_says_that_it_limits_now(gateway: Gateway) -> None:
     http, now = gateway.client(Scope.ADMIN), server_now()
     attempt = attempt_of(records.get_job(a_job("t")), 3000, now)
-    attempts.set_attempt(
+    arrange.set_attempt(
         attempt, state=AttemptState.SENT, submitted_at=now, provider_job_id="pjb-1", base_url="http://p"
     )
     for most in (2, 1):
