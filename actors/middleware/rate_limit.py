@@ -12,12 +12,10 @@ from dramatiq import Broker, MessageProxy, Middleware, Worker
 from peewee import DatabaseError
 
 from actors.context import Context, log
-from actors.middleware.limited_client import MessagePermits, current_permits, take_permit
+from actors.middleware.limited_client import MessagePermits, current_permits
 from domain.errors import StoreUnavailable
 from domain.ratelimit.policy import RENEW_INTERVAL_S, Route
-from llamaparse.router import Engine
 from models.db.database import close_connection
-from models.jobs.snapshot import find_snapshot
 
 
 class RateLimit(Middleware):
@@ -53,8 +51,6 @@ class RateLimit(Middleware):
             holder = None if subject is None else UUID(str(subject))
             job_id = holder if "job_id" in message.kwargs else None
             current_permits.set(MessagePermits(self._context().limiter, Route(route), self._sleep, holder, job_id))
-            if route != Route.READ and job_id is not None:  # BRIDGE: until the steps call take_permit
-                _take_for_step(self._context(), Route(route), job_id)
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
@@ -72,19 +68,6 @@ class RateLimit(Middleware):
                 log.warning("could not renew permits of slow calls", error=str(error))
             # This thread seldom needs a connection, and an idle one is stale after a restart of the database.
             close_connection()
-
-
-def _take_for_step(context: Context, route: Route, job_id: UUID) -> None:  # BRIDGE
-    snapshot = find_snapshot(job_id)
-    attempt = None if snapshot is None else snapshot.attempt
-    if snapshot is None or attempt is None or context.provider is None:
-        return
-    if (snapshot.job.state, attempt.state, attempt.provenance) != ("reserved", "open", "real"):
-        return
-    if context.route_of(snapshot.job) is Engine.LOCAL or context.exhausted() is not None:
-        return
-    if (route is Route.CREATE) is (attempt.file_id is not None and attempt.base_url == context.provider.base_url):
-        take_permit(attempt.attempt_id, job_id)
 
 
 def _close_permits() -> None:
