@@ -8,6 +8,7 @@ import threading
 import traceback
 from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -17,7 +18,7 @@ from dramatiq.worker import WorkerThread
 
 from actors.broker import EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
-from actors.middleware.limited_client import LimitedClient
+from actors.middleware.limited_client import limited_call
 from actors.scheduler.backlog import Backlog
 from domain.config.servers import display_address
 from domain.errors import ParsegateError, StoreUnavailable
@@ -26,6 +27,7 @@ from domain.settings import Settings, read_settings
 from domain.telemetry.logs import configure_logs
 from domain.telemetry.traces import configure_traces
 from llamaparse.adapter import LlamaParseProvider
+from llamaparse.client import LlamaParseClient
 from llamaparse.egress.transport import guarded_client
 from models.admin.runtime_settings import Cached, check_writable, configure_mode, instance_id, read_flags
 from models.db.database import DatabaseClock, server_now
@@ -51,8 +53,9 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         configured_limits(settings), server_now, slow_s=settings.slow_call_seconds, on_change=events.breaker_changed
     )
     if settings.api_key is not None:
-        client = LimitedClient(settings.base_url, settings.api_key.get_secret_value())
-        provider = LlamaParseProvider(client, private_hosts=settings.private_hosts)
+        client = LlamaParseClient(settings.base_url, settings.api_key.get_secret_value())
+        gate = partial(limited_call, key_id=client.key_id)
+        provider = LlamaParseProvider(client, private_hosts=settings.private_hosts, gate=gate)
         limiter.close_breakers(unless_key=provider.key_id)
     flags = Cached(read_flags)
     return Context(

@@ -111,7 +111,7 @@ class SimDatabase(SqliteDatabase):
             self.bookings += 1
         return cursor
 
-    def ask(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
+    def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
         """See `models.db.engines.ServerDatabase.run_sql`."""
         return self.execute_sql(sql, parameters)
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
+from functools import partial
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -15,13 +16,14 @@ from dramatiq import Broker, Middleware
 from actors.broker import EmbeddedBroker
 from actors.context import Context
 from actors.middleware.failures import FailureHandler
-from actors.middleware.limited_client import LimitedClient
+from actors.middleware.limited_client import limited_call
 from actors.middleware.rate_limit import RateLimit
 from actors.registry import declare_actors
 from actors.scheduler.loop import sweep
 from domain.job.states import FINAL, JobState
 from domain.wire.messages import Message
 from llamaparse.adapter import LlamaParseProvider
+from llamaparse.client import LlamaParseClient
 from models.db.database import close_connection
 from models.jobs import records
 from models.ratelimit.limiter import RateLimiter
@@ -85,12 +87,14 @@ def working(
     """A worker whose actors are the real ones, or call `step`."""
     broker = EmbeddedBroker(middleware=[FailureHandler(lambda: None), _Closing()])
     settings = world.services.settings
-    client = LlamaParseProvider(LimitedClient(settings.base_url, key), private_hosts=settings.private_hosts)
-    pacer = RateLimiter(
+    client = LlamaParseClient(settings.base_url, key)
+    gate = partial(limited_call, key_id=client.key_id)
+    provider = LlamaParseProvider(client, private_hosts=settings.private_hosts, gate=gate)
+    limiter = RateLimiter(
         world.services.limiter.limits, world.now, slow_s=slow_s, on_change=world.services.events.breaker_changed
     )
-    pacer.close_breakers(unless_key=client.key_id)
-    worker = Worker(world, broker, replace(world.services, provider=client, limiter=pacer))
+    limiter.close_breakers(unless_key=client.key_id)
+    worker = Worker(world, broker, replace(world.services, provider=provider, limiter=limiter))
     broker.add_middleware(RateLimit(lambda: worker.services, worker.slept.append))
     declare_actors(broker, lambda: worker.services)
     if step is not None:
@@ -102,7 +106,7 @@ def working(
         yield worker
     finally:
         running.stop(10_000)
-        client.close()
+        provider.close()
 
 
 class _Closing(Middleware):
