@@ -1,4 +1,4 @@
-"""Decides when a provider job counts as stuck.
+"""Decides when a provider job is polled, and when it counts as stuck.
 
 A job gets `PARSEGATE_STUCK_AFTER_SECONDS` from its submission. Small plans run a few jobs at once and queue the rest,
 so that period restarts for a pending job whenever a job ahead of it makes progress. A running job gets its own timeout.
@@ -12,8 +12,9 @@ from typing import Final
 from actors.context import Context, log
 from actors.results.settlement import provider_for
 from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
+from domain.job.states import AttemptState
 from llamaparse.provider import JobStatus, ProviderJob
-from models.jobs import attempts
+from models.jobs import attempts, records
 from models.recovery.sent_attempts import last_progress_before
 from models.tables import Attempt, Job
 
@@ -57,6 +58,18 @@ def next_poll_at(context: Context, attempt: Attempt, tries: int) -> datetime:
     return min(poll_at, stuck_at) if stuck_at is not None and stuck_at > context.clock() else poll_at
 
 
+def schedule_poll(
+    context: Context, job: Job, attempt: Attempt, message: str | None, *, due_at: datetime | None = None
+) -> None:
+    """Schedule the attempt's next poll: at `due_at`, or after a backoff."""
+    if attempt.state != AttemptState.SENT:
+        return  # A webhook triggered this poll. The in-doubt search has its own schedule.
+    if job.due_at is not None:
+        records.postpone(job, due_at or next_poll_at(context, attempt, job.tries + 1), message=message)
+    elif attempt.due_at is not None:
+        attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
+
+
 def running_timeout_s(job: Job, stuck_after_s: int) -> float:
     """How long a job may run at the provider, in seconds: by its size, and at least as long as it asked for."""
     pages = job.pages or 1
@@ -74,30 +87,23 @@ def running_timeout_s(job: Job, stuck_after_s: int) -> float:
 
 
 def start_timeout(context: Context, job: Job, attempt: Attempt, status: JobStatus) -> Attempt:
-    """Start a job's own timeout when it is first seen running. Returns the current attempt."""
-    if status is not JobStatus.RUNNING or attempt.started_at is not None or attempt.cancel_requested_at is not None:
-        return attempt
-    deadline = context.after(running_timeout_s(job, context.settings.stuck_after_seconds))
-    attempts.set_attempt(attempt, started_at=context.clock(), deadline_at=deadline)
-    return attempts.get_attempt(attempt.attempt_id)
+    """Start a job's own timeout when it is first seen running. Updates and returns `attempt`."""
+    if status is JobStatus.RUNNING and attempt.started_at is None and attempt.cancel_requested_at is None:
+        deadline = context.after(running_timeout_s(job, context.settings.stuck_after_seconds))
+        attempts.set_attempt(attempt, started_at=context.clock(), deadline_at=deadline)
+    return attempt
 
 
-def extend_if_queued(context: Context, attempt: Attempt, provider_job: ProviderJob) -> Attempt:
-    """Extend an overdue pending job's deadline if jobs ahead of it are making progress. Returns the current attempt.
-
-    Raises:
-        ProviderBusy: a rate limit prevents the check now.
-    """
+def extend_if_queued(context: Context, attempt: Attempt, provider_job: ProviderJob) -> None:
+    """Extend an overdue pending job's deadline if jobs ahead of it are making progress. May raise `ProviderBusy`."""
     is_pending = provider_job.status is JobStatus.PENDING and attempt.cancel_requested_at is None
     if not is_pending or not is_overdue(context, attempt):
-        return attempt
+        return
     now, period = context.clock(), _period(context)
     progress_at = last_progress_before(attempt, since=now - period, now=now)
     progress_at = progress_at or _listed_progress(context, attempt, provider_job)
-    if progress_at is None or progress_at + period <= now:
-        return attempt
-    attempts.set_attempt(attempt, deadline_at=progress_at + period)
-    return attempts.get_attempt(attempt.attempt_id)
+    if progress_at is not None and progress_at + period > now:
+        attempts.set_attempt(attempt, deadline_at=progress_at + period)
 
 
 def _listed_progress(context: Context, attempt: Attempt, provider_job: ProviderJob) -> datetime | None:

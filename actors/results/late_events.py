@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
-from uuid import UUID
-
 from actors.context import Context
 from domain.wire.messages import Event003Message, EventMessage
-from models.admin import rejected_webhooks
-from models.admin.rejected_webhooks import Rejection
-from models.jobs import attempts
+from domain.wire.signatures import EVENT_ROUTE
+from models.admin.rejected_webhooks import Rejection, record_rejections
+from models.jobs.snapshot import Snapshot
 from models.ratelimit import call_log
 
 
-def was_sent(job_id: UUID, provider_job_id: str | None) -> bool:
-    """True if one of the job's attempts has this provider job, so that an event about it is late but genuine."""
-    if provider_job_id is None:
-        return False
-    return any(attempt.provider_job_id == provider_job_id for attempt in attempts.for_job(job_id))
+def was_sent(snapshot: Snapshot, provider_job_id: str | None) -> bool:
+    """True if one of the job's attempts has this provider job."""
+    return provider_job_id is not None and any(other.provider_job_id == provider_job_id for other in snapshot.attempts)
+
+
+def record_ignored_event(context: Context, snapshot: Snapshot, event: EventMessage) -> None:
+    """Record an event that is late or names a provider job that this job never created."""
+    if was_sent(snapshot, event.provider_job_id):
+        record_late_event(context, event, event.event_type)
+    elif event.provider_job_id is not None:
+        record_rejected_event(context, event, "no_such_parse")
 
 
 def record_late_event(context: Context, event: EventMessage | Event003Message, event_type: str | None) -> None:
@@ -25,15 +29,10 @@ def record_late_event(context: Context, event: EventMessage | Event003Message, e
         call_log.record_late_webhook(event.job_id, event_type or "an event", event.body_sha256, context.clock())
 
 
-def record_rejected_event(context: Context, event: EventMessage | Event003Message, route: str, reason: str) -> None:
-    """Record an event's ids and the hash of its body, but none of its free text.
-
-    Args:
-        route: the route that received it.
-        reason: a stable reason code.
-    """
+def record_rejected_event(context: Context, event: EventMessage | Event003Message, reason: str) -> None:
+    """Record an event's ids and the hash of its body, but none of its free text. `reason` is a stable code."""
+    route, now = "003" if isinstance(event, Event003Message) else EVENT_ROUTE, context.clock()
     payload = event.model_dump(mode="json", exclude_none=True, exclude={"body_sha256", "error"})
-    rejection = Rejection(
-        context.clock(), route, reason, str(event.job_id), payload=payload, body_sha256=event.body_sha256
+    record_rejections(
+        [Rejection(now, route, reason, str(event.job_id), payload=payload, body_sha256=event.body_sha256)]
     )
-    rejected_webhooks.record_rejections([rejection])

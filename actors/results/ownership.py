@@ -55,11 +55,7 @@ def classify_created(context: Context, attempt: Attempt, provider_job: ProviderJ
 
 
 def predates_call(provider_job: ProviderJob, *, began: datetime, ended: datetime) -> bool:
-    """True if a job without metadata existed before the create call that returned it.
-
-    Args:
-        began, ended: the call's times by our clock.
-    """
+    """True if a job without tags existed before the create call that returned it. The call's times are our own."""
     created_at, server_date = provider_job.created_at, provider_job.server_date
     if created_at is None:
         return provider_job.status.is_final
@@ -72,14 +68,11 @@ def predates_call(provider_job: ProviderJob, *, began: datetime, ended: datetime
     return created_at < earliest.replace(microsecond=0)
 
 
-def confirm_origin(context: Context, attempt: Attempt, provider_job: ProviderJob) -> Attempt:
-    """Return a sent attempt, with `borrowed` corrected if a GET shows metadata that the create response lacked."""
-    check = provider_job.tags.match if attempt.borrowed else provider_job.tags.contradict
-    is_wrong = check(context.instance, attempt.attempt_id)
-    if not is_wrong or attempts.is_shared(attempt):
-        return attempt
-    attempts.set_attempt(attempt, borrowed=not attempt.borrowed)
-    return attempts.get_attempt(attempt.attempt_id)
+def confirm_origin(context: Context, attempt: Attempt, provider_job: ProviderJob) -> None:
+    """Correct a sent attempt's `borrowed` if a poll shows tags that the create response lacked."""
+    is_wrong = provider_job.tags.match if attempt.borrowed else provider_job.tags.contradict
+    if is_wrong(context.instance, attempt.attempt_id) and not attempts.is_shared(attempt):
+        attempts.set_attempt(attempt, borrowed=not attempt.borrowed)
 
 
 def _document_sha256(attempt: Attempt) -> str | None:

@@ -6,9 +6,11 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
-from uuid import UUID
+from typing import Final
+from uuid import UUID, uuid5
 
 from actors.context import Context, log
+from actors.middleware.limited_client import take_permit
 from actors.results.fetch import with_archive
 from actors.results.linked_files import stage_archive
 from actors.results.settlement import CACHE_HOURS, provider_for
@@ -23,14 +25,13 @@ from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import is_intact
 from models.tables import Attempt, Job
 
+MIN_INTERVAL_S: Final = 600.0
+
 
 def refetch_result(context: Context, job_id: UUID) -> None:
     """Store a completed job's result again, if the provider still has it with the same checksum.
 
     Failures are not retried: the next request that finds a file missing sends another message.
-
-    Raises:
-        StoreUnavailable: the store or the database is unavailable.
     """
     requested = records.find_job(job_id)
     if requested is None:
@@ -40,6 +41,8 @@ def refetch_result(context: Context, job_id: UUID) -> None:
     provider = None if source is None else provider_for(context, source)
     if source is None or provider is None or (not job.warnings and is_intact(context.store, job)):
         return
+    # Readers of a result that is gone for good must not use up the rate limit.
+    take_permit(uuid5(job.job_id, "refetch"), min_interval_s=MIN_INTERVAL_S)
     try:
         result = provider.fetch_result(str(source.provider_job_id), job.tier, job.options)
         parsed = _as_stored(job, result.document())

@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from typing import Final
-from uuid import UUID
 
 from actors.context import Context, log
+from actors.transitions import apply
 from domain.errors import FAILURES_BEFORE_PARSING, CallRefused, Misconfigured, ProviderBusy, Transient
-from domain.job.events import Cost, CostPending
-from domain.job.states import AttemptState
+from domain.job.events import Cost, CostCorrected, CostPending, CostReported
+from domain.job.states import ATTEMPT_FINAL, AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.pricing import has_mixed_prices
-from domain.money.settlement import Bill, DriftKind, decide_settlement
+from domain.money.settlement import Bill, decide_settlement
 from llamaparse.provider import Provider, ProviderJob
-from models.jobs import attempts, records
+from models.jobs import attempts
+from models.jobs.snapshot import Snapshot, locked
 from models.money import drifts
-from models.tables import Attempt, Job
+from models.tables import Attempt
 
 CACHE_HOURS: Final = 48
 """How long the provider serves the same file with the same options for free, according to its docs."""
@@ -55,117 +56,6 @@ def _may_be_cached(attempt: Attempt) -> bool:
     return attempts.was_sent_before(attempt, timedelta(hours=CACHE_HOURS))
 
 
-def settle_or_wait(context: Context, attempt: Attempt, bill: Bill) -> None:
-    """Settle an ended attempt, or schedule another check if its cost is not known yet.
-
-    Call it in a transaction that has locked the job.
-    """
-    now, bill = context.clock(), with_cache_hit(attempt, bill)
-    since = attempt.submitted_at or attempt.created_at
-    prices = context.settings.prices_at(since)
-    settled = decide_settlement(
-        bill,
-        reserved=Millicredits(attempt.estimate),
-        page_price=None if attempt.page_price is None else Millicredits(attempt.page_price),
-        overdue=now >= since + timedelta(seconds=context.settings.usage_wait_seconds),
-        tier_prices=[
-            amount + surcharge for amount in prices.tiers.values() for surcharge in (0, prices.high_confidence)
-        ],
-    )
-    if settled is None:
-        due_at = context.retry_at(attempt.tries, first_s=1.0)
-        attempts.set_attempt(attempt, due_at=due_at, tries=attempt.tries + 1)
-        return
-    why = f"assumed: {settled.drift}" if settled.assumed and settled.drift else "billed by the provider"
-    if bill.cached and bill.reported == ZERO:
-        why = "cached result"
-    if (
-        attempts.settle(attempt, settled.amount, now=now, why=why, assumed=settled.assumed)
-        and settled.drift is not None
-    ):
-        context.events.report_drift(attempt, settled.drift, bill.reported, now=now)
-
-
-def settle_late(context: Context, job: Job, attempt_ids: Collection[UUID]) -> None:
-    """Fetch and settle the cost of attempts that ended before the provider reported it."""
-    for attempt in attempts.ended_unsettled(job.job_id):
-        if attempt.attempt_id not in attempt_ids:
-            continue
-        try:
-            result = _fetch_cost(context, attempt)
-        except ProviderBusy:
-            # No request was answered, so do not assume a cost.
-            attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
-            continue
-        bill = (
-            Bill(None, failed_before_parsing=job.reason in FAILURES_BEFORE_PARSING)
-            if result is None
-            else read_bill(result, parsed_pages=_parsed_pages(job, attempt), price_varies=price_varies(job))
-        )
-        with records.lock_job(job.job_id):
-            settle_or_wait(context, attempts.get_attempt(attempt.attempt_id), bill)
-
-
-def recheck_drifts(context: Context, job: Job) -> None:
-    """Fetch the cost of attempts that were settled at their estimate, and correct those that now have one."""
-    now = context.clock()
-    for drift in drifts.find_pending_rechecks(job.job_id):
-        attempt = attempts.get_attempt(drift.attempt_id)
-        try:
-            result = _fetch_cost(context, attempt)
-        except ProviderBusy:
-            result = None
-        reported = None if result is None else result.cost
-        if reported == ZERO and attempt.state == AttemptState.COMPLETED and not _may_be_cached(attempt):
-            reported = None  # parsed pages are not free
-        with records.lock_job(job.job_id):
-            if reported is not None and attempts.correct(
-                attempt, reported, now=now, why="cost reported by the provider"
-            ):
-                drifts.explain(drift, f"the provider later reported {format_credits_with_unit(reported)}", now=now)
-                if reported > attempt.estimate:
-                    context.events.report_drift(attempt, DriftKind.OVER_RESERVATION, reported, now=now)
-            else:
-                drifts.schedule_recheck(
-                    drift, now=now, answered=result is not None or now >= drift.at + STOP_POLLING_AFTER
-                )
-
-
-def price_varies(job: Job) -> bool:
-    """True if single pages of a job may be billed at another tier than the rest."""
-    return has_mixed_prices(job.options)
-
-
-def _parsed_pages(job: Job, attempt: Attempt) -> int | None:
-    return job.parsed_pages if attempt.state == AttemptState.COMPLETED else None
-
-
-def _fetch_cost(context: Context, attempt: Attempt) -> ProviderJob | None:
-    """Fetch an attempt's cost; None if the request fails.
-
-    Raises:
-        ProviderBusy: the provider's rate limit, or ours, prevents the request now.
-    """
-    provider = provider_for(context, attempt)
-    if provider is None or attempt.provider_job_id is None:
-        return None
-    try:
-        return provider.get(attempt.provider_job_id, with_cost=True)
-    except ProviderBusy:
-        raise
-    except (Transient, Misconfigured, CallRefused) as error:
-        log.warning("could not fetch cost", job_id=str(attempt.job_id), error=str(error))
-        return None
-
-
-def provider_for(context: Context, attempt: Attempt) -> Provider | None:
-    """The configured provider, if the attempt was sent to it."""
-    provider = context.provider
-    if provider is not None:  # BRIDGE
-        vars(provider)["private_hosts"] = context.settings.private_hosts
-    return provider if provider is not None and provider.base_url == attempt.base_url else None
-
-
 def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPending:
     """What to settle an ended attempt at, or when to ask again if its cost is not known yet."""
     now, bill = context.clock(), with_cache_hit(attempt, bill)
@@ -186,3 +76,67 @@ def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPendin
     if bill.cached and bill.reported == ZERO:
         why = "cached result"
     return Cost(settled.amount, why, settled.assumed, settled.drift, bill.reported)
+
+
+def settle_or_wait(context: Context, attempt: Attempt, bill: Bill) -> None:  # BRIDGE
+    apply(context, attempt.job_id, CostReported(attempt.attempt_id, cost_of(context, attempt, bill)))
+
+
+def settle_late(context: Context, snapshot: Snapshot) -> None:
+    """Fetch and settle the cost of attempts that ended before the provider reported it."""
+    job = snapshot.job
+    for attempt in snapshot.unsettled:
+        try:
+            provider_job = _fetch_cost(context, attempt)
+        except ProviderBusy:
+            # No request was answered, so do not assume a cost.
+            attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
+            continue
+        if provider_job is None:
+            bill = Bill(None, failed_before_parsing=job.reason in FAILURES_BEFORE_PARSING)
+        else:
+            pages = job.parsed_pages if attempt.state == AttemptState.COMPLETED else None
+            bill = read_bill(provider_job, parsed_pages=pages, price_varies=has_mixed_prices(job.options))
+        snapshot = apply(context, snapshot, CostReported(attempt.attempt_id, cost_of(context, attempt, bill))).snapshot
+
+
+def recheck_drifts(context: Context, snapshot: Snapshot) -> None:
+    """Fetch the cost of attempts that were settled at their estimate, and correct those that now have one."""
+    if all(attempt.state not in ATTEMPT_FINAL for attempt in snapshot.attempts):
+        return
+    for drift in drifts.find_pending_rechecks(snapshot.job.job_id):
+        attempt, now, provider_job = attempts.get_attempt(drift.attempt_id), context.clock(), None
+        with suppress(ProviderBusy):
+            provider_job = _fetch_cost(context, attempt)
+        cost = None if provider_job is None else provider_job.cost
+        if cost == ZERO and attempt.state == AttemptState.COMPLETED and not _may_be_cached(attempt):
+            cost = None  # parsed pages are not free
+        with locked(snapshot) as current:
+            why = "cost reported by the provider"
+            if cost is not None and apply(context, current, CostCorrected(attempt.attempt_id, cost, why)):
+                drifts.explain(drift, f"the provider later reported {format_credits_with_unit(cost)}", now=now)
+            else:
+                answered = provider_job is not None or now >= drift.at + STOP_POLLING_AFTER
+                drifts.schedule_recheck(drift, now=now, answered=answered)
+
+
+def _fetch_cost(context: Context, attempt: Attempt) -> ProviderJob | None:
+    """Fetch an attempt's cost; None if the request fails. Raises `ProviderBusy` if a rate limit prevents it."""
+    provider = provider_for(context, attempt)
+    if provider is None or attempt.provider_job_id is None:
+        return None
+    try:
+        return provider.get(attempt.provider_job_id, with_cost=True)
+    except ProviderBusy:
+        raise
+    except (Transient, Misconfigured, CallRefused) as error:
+        log.warning("could not fetch cost", job_id=str(attempt.job_id), error=str(error))
+        return None
+
+
+def provider_for(context: Context, attempt: Attempt) -> Provider | None:
+    """The configured provider, if the attempt was sent to it."""
+    provider = context.provider
+    if provider is not None:  # BRIDGE
+        vars(provider)["private_hosts"] = context.settings.private_hosts
+    return provider if provider is not None and provider.base_url == attempt.base_url else None

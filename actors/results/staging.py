@@ -37,10 +37,10 @@ class StagedResult:
     def move_into_place(self, document: Document, markdown_path: str) -> dict[str, Any]:
         """Move the files, and the archive if there is one, to their paths. Returns the columns of the result's row."""
         pages = pages_path(document.user_id, document.document_id)
+        moves = {self.pages_staged: pages, self.markdown_staged: markdown_path}
         if self.parsed.archive is not None:
-            self.store.move(self.parsed.archive.path, archive_path(document.user_id, document.document_id))
-        self.store.move(self.pages_staged, pages)
-        self.store.move(self.markdown_staged, markdown_path)
+            moves = {self.parsed.archive.path: archive_path(document.user_id, document.document_id), **moves}
+        self.store.move_all(moves)
         self.in_place = True
         return {
             "markdown_path": markdown_path,
