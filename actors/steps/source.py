@@ -6,7 +6,9 @@ import errno
 import os
 import stat
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote, urlsplit
@@ -24,6 +26,8 @@ DEADLINE_S: Final = 600.0
 """The time limit for fetching one document."""
 MIN_BYTES_PER_S: Final = 10 * 1024
 """The minimum transfer rate of a source, enforced after a grace period."""
+
+_Prefixes = tuple[str, ...]
 
 
 @dataclass(frozen=True)
@@ -44,15 +48,37 @@ class AllowedPaths:
 
     def check(self, path: Path, given_path: str) -> None:
         """Raise `OrderRefused` if the resolved `path` is not allowed. The message quotes `given_path`."""
-        is_in_root = any(path.is_relative_to(os.path.realpath(root)) for root in self.roots) and not any(
-            _is_within(path, folder) for folder in self.stored
-        )
-        is_allowed = is_in_root or any(path.is_relative_to(shared) for shared in self.shared)
-        if not is_allowed or any(_is_within(path, hidden) for hidden in self.secret):
+        roots, stored, secret, secret_files = self._resolved
+        name = os.path.join(path, "")
+        is_allowed = name.startswith(roots) and not name.startswith(stored)
+        is_allowed = is_allowed or any(path.is_relative_to(shared) for shared in self.shared)
+        # A hard link is refused too: opening and closing the database file would drop its locks.
+        if not is_allowed or name.startswith(secret) or _file_identity(path) in secret_files:
             raise OrderRefused(
                 f"{given_path} is outside the allowed folders. Use a file under PARSEGATE_SOURCE_ROOTS.",
                 reason="source_refused",
             )
+
+    @cached_property
+    def _resolved(self) -> tuple[_Prefixes, _Prefixes, _Prefixes, set[tuple[int, int]]]:
+        """`roots`, `stored` and `secret` as resolved paths that end in a slash, and the secret files' identities."""
+        real_folder = cache(os.path.realpath)  # Most of the paths are in the same folder.
+
+        def resolve(path: Path) -> str:
+            folder, name = os.path.split(path)
+            is_plain = name not in {"", ".", ".."} and not os.path.islink(path)
+            return os.path.join(real_folder(folder), name, "") if is_plain else os.path.join(os.path.realpath(path), "")
+
+        roots, stored, secret = (tuple(map(resolve, paths)) for paths in (self.roots, self.stored, self.secret))
+        return roots, stored, secret, set(filter(None, map(_file_identity, self.secret)))
+
+
+def _file_identity(path: Path) -> tuple[int, int] | None:
+    with suppress(FileNotFoundError):  # SQLite's journal comes and goes.
+        if path.is_file():
+            status = path.stat()
+            return status.st_dev, status.st_ino
+    return None
 
 
 def is_remote(source: str) -> bool:
@@ -115,13 +141,6 @@ def _read_file(source: str, allowed: AllowedPaths) -> Iterator[bytes]:
         if error.errno in {errno.ELOOP, errno.ENXIO, errno.ENAMETOOLONG}:
             raise OrderRefused(f"{given_path} is not a regular file.", reason="source_refused") from None
         raise SourceUnavailable(f"Could not read {given_path}: {error.strerror}.") from error
-
-
-def _is_within(path: Path, hidden: Path) -> bool:
-    """Also true for a hard link to `hidden`: opening and closing the database file would drop its locks."""
-    if path.is_relative_to(os.path.realpath(hidden)):
-        return True
-    return hidden.is_file() and path.exists() and path.samefile(hidden)
 
 
 def allowed_paths(settings: Settings, store: Path | None, raw_path: str) -> AllowedPaths:
