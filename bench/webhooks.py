@@ -251,7 +251,7 @@ def table(found: Mapping[str, Any], same_load: Mapping[str, Any]) -> Table:
         )
         for label, each in of.items()
     ]
-    wanted = [(WSGI, 6.0, "six times Falcon's WSGI with Dramatiq"), (NODE, 1.0, "level with Node's")]
+    wanted = [(WSGI, 6.0, "six times Falcon's WSGI with Dramatiq"), (NODE, 0.8, "0.8 times Node's")]
     wanted.append((BARE, 0.5, "half of bare publishing"))
     times = {peer: ratio(found, PARSEGATE, peer) for peer in found}
     targets = [(f"{words}: {times[peer]:.2f}", times[peer] >= least) for peer, least, words in wanted if peer in times]

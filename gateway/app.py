@@ -41,7 +41,6 @@ from gateway.v1.money.quote import Quotes
 from gateway.v1.money.usage import UsageResource
 from gateway.v1.results.artifacts import ArtifactContent, Artifacts
 from gateway.v1.results.resource import Result
-from gateway.webhooks.intake import WebhookIntake
 from gateway.webhooks.llamaparse import LlamaParseWebhook
 from gateway.webhooks.pipeline_003 import Webhook003
 from gateway.webhooks.rejections import RejectedWebhooks, RejectionLog
@@ -104,10 +103,6 @@ def create_app(dependencies: Dependencies) -> Asgi:
     return EarlyRouting(app)
 
 
-def webhook_intake(dependencies: Dependencies) -> WebhookIntake:
-    return WebhookIntake(dependencies.settings.secret_key_bytes, dependencies.publisher, dependencies.host_clock)
-
-
 def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dict[str, Resource]:
     creation, links = JobCreator(dependencies, counting), LinkSigner(dependencies)
     return {
@@ -129,11 +124,11 @@ def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dic
 def routes(dependencies: Dependencies) -> dict[str, Resource]:
     """Map every route template to its resource."""
     keys, clock = dependencies.settings.secret_key_bytes, dependencies.host_clock
-    rejections, allowance = RejectionLog(dependencies.pool, clock), ByteQuota(MAX_UNVERIFIED_BYTES)
-    webhook_003 = Webhook003(dependencies, rejections, allowance)
+    rejections, quota = RejectionLog(dependencies.pool, clock), ByteQuota(MAX_UNVERIFIED_BYTES)
+    webhook_003 = Webhook003(dependencies, rejections, quota)
     counting = PageCounter(dependencies.pool, dependencies.settings.max_file_bytes, dependencies.parsers)
     table: dict[str, Resource] = {
-        EVENT_ROUTE: LlamaParseWebhook(webhook_intake(dependencies), rejections, allowance),
+        EVENT_ROUTE: LlamaParseWebhook(dependencies, rejections, quota),
         "/api/v1/webhooks/llamaparse": webhook_003,
         "/webhook/llamaparse/{job_id}": webhook_003,
         "/v1/webhooks/rejected": RejectedWebhooks(dependencies, rejections),

@@ -8,10 +8,12 @@ import threading
 from collections.abc import MutableMapping
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final, TextIO
 from uuid import uuid4
 
 import structlog
+from structlog.typing import Processor
 
 from domain.wire.strict_json import write_json
 
@@ -26,10 +28,8 @@ _PROCESS_CORRELATION_ID: Final = str(uuid4())
 """The correlation id of log lines that belong to no job or request."""
 _LEVELS: Final = {"warn": "warning", "exception": "error"}
 """Logger methods whose name differs from their level."""
-
-
-class CorrelationIds(tuple[str, ...]):
-    """Several correlation ids. The record is written once per id, in a single write."""
+RECORDS: Final = "_records"
+"""The key of a list of field mappings. Each becomes a line with the call's other fields, in a single write."""
 
 
 def _add_context(logger: object, method: str, record: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
@@ -41,15 +41,18 @@ def _add_context(logger: object, method: str, record: MutableMapping[str, Any]) 
     return record
 
 
-def _to_json(record: dict[str, Any], **_: object) -> str:
+def _to_json(logger: object, method: str, record: MutableMapping[str, Any]) -> str:
     try:
-        ids = record.get("correlation_id")
-        if isinstance(ids, CorrelationIds):
-            line = write_json({**record, "correlation_id": _PROCESS_CORRELATION_ID}).decode()
-            return "\n".join([line.replace(_PROCESS_CORRELATION_ID, correlation_id) for correlation_id in ids])
         return write_json(record).decode()
     except (ValueError, RecursionError):
         return write_json({"event": "log record not serializable", "said": repr(record)[:1000]}).decode()
+
+
+def _render_lines(render: Processor, logger: object, method: str, record: MutableMapping[str, Any]) -> Any:
+    records = record.pop(RECORDS, None)
+    if records is None:
+        return render(logger, method, record)
+    return "\n".join([str(render(logger, method, {**record, **fields})) for fields in records])
 
 
 class _LineWriter:
@@ -72,9 +75,9 @@ def configure_logs(level: int = logging.INFO) -> None:
     # The default Rich tracebacks show local variables, which include tokens and documents.
     console = structlog.dev.ConsoleRenderer(exception_formatter=structlog.dev.plain_traceback)
     renderers: list[Any] = (
-        [console]
+        [partial(_render_lines, console)]
         if is_terminal
-        else [structlog.processors.format_exc_info, structlog.processors.JSONRenderer(_to_json)]
+        else [structlog.processors.format_exc_info, partial(_render_lines, _to_json)]
     )
     structlog.configure(
         processors=[_add_context, *renderers],

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, AsyncIterator
-from typing import Any
+from typing import Any, Final
 
 import falcon.asgi
 
@@ -26,6 +26,9 @@ __all__ = [
     "read_json",
     "read_json_body",
 ]
+
+SMALL_BODY_BYTES: Final = 16 * 1024
+"""Bodies up to this size need no quota: the connection limit bounds them, and large ones cannot crowd them out."""
 
 
 class ByteQuota:
@@ -58,20 +61,26 @@ async def read_body(req: falcon.asgi.Request, max_bytes: int, quota: ByteQuota |
     declared = declared_length(req)
     if declared is not None and declared > max_bytes:
         raise _too_large(max_bytes)
-    body = bytearray()
-    try:
-        async for chunk in req.stream:
-            if quota is not None:
-                quota.acquire(len(chunk))
-            body += chunk
-            if len(body) > max_bytes:
-                raise _too_large(max_bytes)
-    finally:
-        if quota is not None:
-            quota.release(len(body))
+    if declared is not None and declared <= SMALL_BODY_BYTES:
+        body = await req.stream.readall()
+    else:
+        body = await _read_limited(req.stream, max_bytes, quota or ByteQuota(max_bytes))
     if declared is not None and len(body) != declared:
         raise Problem(400, "body_incomplete", "The request body is shorter than its Content-Length.")
     await recheck_token(req)
+    return body
+
+
+async def _read_limited(stream: AsyncIterable[bytes], max_bytes: int, quota: ByteQuota) -> bytes:
+    body = bytearray()
+    try:
+        async for chunk in stream:
+            if len(body) + len(chunk) > max_bytes:
+                raise _too_large(max_bytes)
+            quota.acquire(len(chunk))
+            body += chunk
+    finally:
+        quota.release(len(body))
     return bytes(body)
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
+from collections.abc import Awaitable, Callable
 from typing import Any, Final
 from uuid import UUID
 
@@ -12,23 +13,23 @@ import structlog
 from opentelemetry.trace import SpanKind
 
 from domain.ids import UUID_TEXT, new_id
-from domain.telemetry.logs import CorrelationIds
+from domain.telemetry.logs import RECORDS
 from domain.telemetry.traces import begin_span, is_traced
 from gateway.http.request_metrics import RequestTimes
 
-ON_AUTHENTICATED: Final = "parsegate.vouched"
+ON_AUTHENTICATED: Final = "parsegate.on_authenticated"
 """ASGI scope key of a callback that tells the connection which token authenticated the request."""
 SECURITY_HEADERS: Final = {
-    "X-Content-Type-Options": "nosniff",
-    "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",
-    "X-Frame-Options": "DENY",
-    "Referrer-Policy": "no-referrer",
-    "Cross-Origin-Resource-Policy": "same-origin",
-    "Cache-Control": "no-store",
+    "x-content-type-options": "nosniff",
+    "content-security-policy": "default-src 'none'; frame-ancestors 'none'",
+    "x-frame-options": "DENY",
+    "referrer-policy": "no-referrer",
+    "cross-origin-resource-policy": "same-origin",
+    "cache-control": "no-store",
 }
-"""Defaults for every response (OWASP HTTP Headers Cheat Sheet)."""
+"""Defaults for every response (OWASP HTTP Headers Cheat Sheet). In lower case, like Falcon's own keys."""
 
-_TRACE_PARENT: Final = re.compile(rb"00-(?!0{32})([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}")
+_TRACE_PARENT: Final = re.compile(r"00-(?!0{32})([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}")
 _UNTRACED: Final = {"/healthz", "/readyz", "/metrics"}
 """Polled constantly, and unrelated to any job."""
 _CORRELATION_ID: Final = "parsegate.correlation_id"
@@ -43,52 +44,50 @@ class RequestLog:
     """
 
     def __init__(self, monotonic: Callable[[], float], times: RequestTimes) -> None:
-        self.monotonic, self._times, self._log = monotonic, times, log.bind()
+        self._monotonic, self._times, self._log = monotonic, times, log.bind()
         self._is_traced = is_traced()
+        self._backlog: list[dict[str, Any]] | None = None
+        """Records that end in the current loop iteration, after its first one."""
 
     async def process_request(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        req.context.started = self.monotonic()
+        req.context.started = self._monotonic()
 
     async def process_response(
         self, req: falcon.asgi.Request, resp: falcon.asgi.Response, resource: object, req_succeeded: bool
     ) -> None:
-        resp.set_header("Correlation-Id", correlation_id(req))
-        for name, value in SECURITY_HEADERS.items():
-            if resp.get_header(name) is None:
-                resp.set_header(name, value)
-        problem: str | None = getattr(req.context, "problem", None)
+        method, route, status, request_id = req.method, req.uri_template or "-", resp.status_code, correlation_id(req)
+        resp.set_headers({**SECURITY_HEADERS, **resp.headers, "correlation-id": request_id})
+        now = self._monotonic()
         # Falcon may reject a request before `process_request` runs.
-        started: float = getattr(req.context, "started", self.monotonic())
-        self.write(req.method, req.uri_template or "-", resp.status_code, started, problem, correlation_id(req))
-
-    def write(self, method: str, route: str, status: int, started: float, problem: str | None, request_id: str) -> None:
-        self.write_all(method, route, status, started, problem, (request_id,))
-
-    def write_all(
-        self, method: str, route: str, status: int, started: float, problem: str | None, ids: Sequence[str]
-    ) -> None:
-        seconds = self.monotonic() - started
-        self._times.observe(method, route, status, seconds, len(ids))
+        seconds = now - getattr(req.context, "started", now)
+        self._times.observe(method, route, status, seconds)
         if self._is_traced and route not in _UNTRACED:
-            self._trace(method, route, status, seconds, ids)
-        self._log.info(
-            "request",
-            method=method,
-            route=route,
-            status=status,
-            ms=round(seconds * 1000, 1),
-            problem=problem,
-            correlation_id=ids[0] if len(ids) == 1 else CorrelationIds(ids),
-        )
-
-    def _trace(self, method: str, route: str, status: int, seconds: float, ids: Sequence[str]) -> None:
-        attributes: dict[str, str | int] = {
-            "http.request.method": method,
-            "http.route": route,
-            "http.response.status_code": status,
-        }
-        for request_id in ids:
+            attributes: dict[str, str | int] = {
+                "http.request.method": method,
+                "http.route": route,
+                "http.response.status_code": status,
+            }
             begin_span(f"{method} {route}", request_id, SpanKind.SERVER, attributes, elapsed_s=seconds).end()
+        record = {
+            "method": method,
+            "route": route,
+            "status": status,
+            "ms": round(seconds * 10_000) / 10,
+            "problem": getattr(req.context, "problem", None),
+            "correlation_id": request_id,
+        }
+        # A single request is logged at once. Under load, one write covers the rest of the loop iteration.
+        if self._backlog is None:
+            self._backlog = []
+            asyncio.get_running_loop().call_soon(self._write_backlog)
+            self._log.info("request", **record)
+        else:
+            self._backlog.append(record)
+
+    def _write_backlog(self) -> None:
+        records, self._backlog = self._backlog, None
+        if records:
+            self._log.info("request", **{RECORDS: records})
 
 
 def route_of(req: falcon.asgi.Request) -> str:
@@ -101,23 +100,21 @@ def is_dashboard(path: str) -> bool:
 
 
 def correlation_id(req: falcon.asgi.Request) -> str:
-    """Return the request's `Correlation-Id` if it is a single UUID, else its trace id, else a new id."""
-    return correlation_id_of(req.scope)
+    """Return the request's `Correlation-Id` if it is a single UUID, else its W3C trace id, else a new id."""
+    request_id: str | None = req.scope.get(_CORRELATION_ID)
+    if request_id is None:
+        request_id = req.scope[_CORRELATION_ID] = _client_id(req) or new_id()
+    return request_id
 
 
-def correlation_id_of(scope: MutableMapping[str, Any]) -> str:
-    known: str | None = scope.get(_CORRELATION_ID)
-    if known is None:
-        values = [value.decode("latin-1").lower() for value in header_values(scope, b"correlation-id")]
-        known = values[0] if len(values) == 1 and UUID_TEXT.fullmatch(values[0]) else trace_id_of(scope) or new_id()
-        scope[_CORRELATION_ID] = known
-    return known
-
-
-def trace_id_of(scope: Mapping[str, Any]) -> str | None:
-    """Return the trace id of the W3C `traceparent` header, formatted as a UUID."""
-    matches = [_TRACE_PARENT.fullmatch(value) for value in header_values(scope, b"traceparent")]
-    return str(UUID(matches[0][1].decode())) if len(matches) == 1 and matches[0] is not None else None
+def _client_id(req: falcon.asgi.Request) -> str | None:
+    # Falcon joins repeated headers with commas, so they match neither pattern.
+    given = req.get_header("correlation-id")
+    if given is not None and UUID_TEXT.fullmatch(given.lower()):
+        return given.lower()
+    parent = req.get_header("traceparent")
+    match = None if parent is None else _TRACE_PARENT.fullmatch(parent)
+    return None if match is None else str(UUID(match[1]))
 
 
 async def recheck_token(req: falcon.asgi.Request) -> None:
@@ -135,11 +132,7 @@ async def recheck_token(req: falcon.asgi.Request) -> None:
 
 def raw_headers(req: falcon.asgi.Request, name: bytes) -> list[bytes]:
     """Return every value of a header, whose `name` is in lower case. Falcon itself merges repeated headers."""
-    return header_values(req.scope, name)
-
-
-def header_values(scope: Mapping[str, Any], name: bytes) -> list[bytes]:
-    headers: list[tuple[bytes, bytes]] = scope["headers"]
+    headers: list[tuple[bytes, bytes]] = req.scope["headers"]
     return [value for header, value in headers if header == name]
 
 

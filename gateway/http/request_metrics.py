@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Iterator
 from itertools import accumulate
 from typing import Final
@@ -17,26 +18,23 @@ KNOWN_METHODS: Final = frozenset({"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIO
 
 
 class RequestTimes(Collector):
-    """Collects request durations by route and status, and the process's memory, CPU time and open files.
-
-    prometheus_client's own histogram costs several times as much per observation.
-    """
+    """Collects request durations by route and status, and the process's memory, CPU time and open files."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._counts: dict[tuple[str, str, str], list[int]] = {}
-        self._sums_s: dict[tuple[str, str, str], float] = {}
+        self._counts = defaultdict[tuple[str, str, str], list[int]](lambda: [0] * (len(BUCKETS_S) + 1))
+        self._sums_s = defaultdict[tuple[str, str, str], float](float)
         self.registry = CollectorRegistry()
         ProcessCollector(registry=self.registry)
         GCCollector(registry=self.registry)
         self.registry.register(self)
 
-    def observe(self, method: str, route: str, status: int, seconds: float, count: int = 1) -> None:
+    def observe(self, method: str, route: str, status: int, seconds: float) -> None:
         # Clients choose the method, so unknown ones share a series to bound cardinality.
         labels = (method if method in KNOWN_METHODS else "other", route, str(status))
         with self._lock:
-            self._counts.setdefault(labels, [0] * (len(BUCKETS_S) + 1))[bisect_left(BUCKETS_S, seconds)] += count
-            self._sums_s[labels] = self._sums_s.get(labels, 0.0) + seconds * count
+            self._counts[labels][bisect_left(BUCKETS_S, seconds)] += 1
+            self._sums_s[labels] += seconds
 
     def collect(self) -> Iterator[Metric]:
         family = HistogramMetricFamily(

@@ -1,4 +1,4 @@
-"""Encodes messages as AMQP frames, and batches them into one socket write.
+"""Encodes messages as AMQP frames, so that many can go in one socket write.
 
 pika makes three frames and three system calls per message, which is most of the cost of publishing (decision 0034).
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from struct import pack
-from typing import Any, Final
+from typing import Final
 
 from pika import spec
 from pika.adapters.asyncio_connection import AsyncioConnection
@@ -66,21 +66,8 @@ def _short_string(text: str) -> bytes:
     return bytes([len(encoded)]) + encoded
 
 
-class BatchingConnection(AsyncioConnection):  # type: ignore[misc]  # pika has no types
-    """A connection that writes all frames of one event loop iteration together."""
+class FrameConnection(AsyncioConnection):  # type: ignore[misc]  # pika has no types
+    """A connection that accepts encoded frames, for which pika has no public method."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        self._pending: list[bytes] = []
-        super().__init__(*args, **kwargs)
-
-    def queue_frames(self, frames: bytes) -> None:
-        """Queue whole frames for the next loop iteration. They are lost if the connection closes first."""
-        if not self._pending:
-            self.ioloop.call_soon(self.flush)
-        self._pending.append(frames)
-
-    def flush(self) -> None:
-        frames = b"".join(self._pending)
-        self._pending.clear()
-        if frames and self.is_open:
-            self._adapter_emit_data(frames)
+    def write_frames(self, frames: bytes) -> None:
+        self._adapter_emit_data(frames)

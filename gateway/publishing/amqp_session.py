@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from enum import Enum
+from functools import partial
 from itertools import takewhile
 from typing import Any, Final
 
@@ -16,7 +17,7 @@ from pika.exceptions import AMQPError
 from domain.config.servers import CONNECT_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
 from domain.errors import StoreUnavailable
 from domain.wire.messages import Message, declarations
-from gateway.publishing.amqp_frames import BatchingConnection, publish_frames
+from gateway.publishing.amqp_frames import FrameConnection, publish_frames
 
 CLOSE_TIMEOUT_S: Final = 5.0
 
@@ -60,6 +61,7 @@ class AmqpSession:
         self._connection: Any = None
         self._channel: Any = None
         self._last_tag = 0
+        self._unsent: list[Message] = []
         self._outstanding: dict[int, tuple[str, Callable[[Outcome], None]]] = {}
         self._returned: set[str] = set()
 
@@ -90,29 +92,39 @@ class AmqpSession:
         self._end(StoreUnavailable("the gateway closed the RabbitMQ connection"))
         await asyncio.wait({self._disconnected}, timeout=CLOSE_TIMEOUT_S)
 
-    @property
-    def unconfirmed(self) -> int:
-        """How many messages the broker has not given its verdict on; they are in memory."""
-        return len(self._outstanding)
-
-    def publish(self, message: Message, body: bytes, settle: Callable[[Outcome], None]) -> None:
-        """Publish a persistent message, encoded as `body`. `settle` is called once with the outcome.
+    def publish(self, message: Message, settle: Callable[[Outcome], None]) -> None:
+        """Publish a persistent message in the next loop iteration. `settle` is called once with the outcome.
 
         Raises:
             StoreUnavailable: the connection is closed, and nothing was sent.
         """
         if not self._channel.is_open:
             raise self.closed.result() if self.closed.done() else StoreUnavailable("the RabbitMQ connection is closing")
-        number, frame_max = self._channel.channel_number, self._connection.params.frame_max
-        self._connection.queue_frames(
-            publish_frames(number, message.queue_name, body, message.message_id, message.headers, frame_max)
-        )
+        if not self._unsent:
+            self._loop.call_soon(self._flush)
+        self._unsent.append(message)
         self._last_tag += 1
         self._outstanding[self._last_tag] = message.message_id, settle
 
-    def flush(self) -> None:
-        """Send what was published without waiting for more: the broker works on it while the next ones are read."""
-        self._connection.flush()
+    def _flush(self) -> None:
+        """Encode all unsent messages and write them together."""
+        messages, self._unsent = self._unsent, []
+        if not self._channel.is_open:
+            return  # closing reports them as lost
+        number, frame_max = self._channel.channel_number, self._connection.params.frame_max
+        try:
+            self._connection.write_frames(
+                b"".join(
+                    publish_frames(
+                        number, message.queue_name, message.encode(), message.message_id, message.headers, frame_max
+                    )
+                    for message in messages
+                )
+            )
+        except Exception:
+            # The delivery tags no longer match the broker's, so a later confirm would settle the wrong message.
+            self._end(StoreUnavailable("a message could not be encoded"))
+            raise
 
     async def declare(self, seen: int) -> None:
         """Declare every queue, exchange and binding, unless another task has done so since `declared` was `seen`.
@@ -133,7 +145,7 @@ class AmqpSession:
         self._connection.add_on_connection_blocked_callback(lambda *_: self._set_blocked(True))
         self._connection.add_on_connection_unblocked_callback(lambda *_: self._set_blocked(False))
         channel_opened: asyncio.Future[Any] = self._loop.create_future()
-        self._channel = self._connection.channel(on_open_callback=_resolver(channel_opened))
+        self._channel = self._connection.channel(on_open_callback=partial(resolve, channel_opened))
         self._channel.add_on_close_callback(lambda _channel, error: self._end(classify_broker_error(error)))
         self._channel.add_on_return_callback(self._on_return)
         await self._wait_for(channel_opened)
@@ -141,7 +153,7 @@ class AmqpSession:
 
     async def _connect(self, parameters: pika.URLParameters) -> Any:
         reply: asyncio.Future[Any] = self._loop.create_future()
-        BatchingConnection.create_connection([parameters], on_done=_resolver(reply), custom_ioloop=self._loop)
+        FrameConnection.create_connection([parameters], on_done=partial(resolve, reply), custom_ioloop=self._loop)
         try:
             await asyncio.wait({reply})
         finally:
@@ -155,7 +167,7 @@ class AmqpSession:
     async def _call(self, method: Callable[..., None], *args: Any, **kwargs: Any) -> None:
         reply: asyncio.Future[Any] = self._loop.create_future()
         try:
-            method(*args, **kwargs, callback=_resolver(reply))
+            method(*args, **kwargs, callback=partial(resolve, reply))
         except AMQPError as error:
             raise classify_broker_error(error) from error
         await self._wait_for(reply)
@@ -205,12 +217,10 @@ class AmqpSession:
             self._connection.close()
 
 
-def _resolver(future: asyncio.Future[Any]) -> Callable[[Any], None]:
-    def resolve(value: Any) -> None:
-        if not future.done():
-            future.set_result(value)
-
-    return resolve
+def resolve(future: asyncio.Future[Any], value: Any) -> None:
+    """Set a future's result, unless it has one or was cancelled."""
+    if not future.done():
+        future.set_result(value)
 
 
 def _close_late(reply: asyncio.Future[Any]) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from datetime import timedelta
@@ -19,14 +19,12 @@ from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.wire.messages import Message
 from gateway.http.threads import run_in
-from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameters
+from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameters, resolve
 from models.recovery.webhook_hints import persist_event
 
 SEND_TIMEOUT_S: Final = 8.0
 """A webhook is durable or has failed within this time, because the provider does not wait long."""
 BEST_EFFORT_TIMEOUT_S: Final = 2.0
-SOON_S: Final = 4.0
-"""What is begun and not confirmed by then is sent again, with all the patience that there is."""
 HEAD_START: Final = timedelta(seconds=10)
 """A webhook makes its job due only after this delay, so that its message, which may carry a result, comes first."""
 FIRST_WAIT_S: Final = 0.5
@@ -79,37 +77,8 @@ class Publisher(Protocol):
             StoreUnavailable: the message may not be durable. Sending it again is harmless.
         """
 
-    def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
-        """Begin to send in the running loop, and return; False if that can't be done at once: send them otherwise.
-
-        Args:
-            then: called once, later: True if all are safe; otherwise nobody knows, and they must be sent again.
-        """
-
     async def nudge(self, message: Message) -> None:
         """Send on a best-effort basis. A failure is only logged, because the scheduler retries unfinished jobs."""
-
-
-class Batch:
-    """Messages that are published together, and whose sender is told once."""
-
-    def __init__(self, size: int, then: Callable[[bool], None]) -> None:
-        self._left, self._then, self._has_ended = size, then, False
-        self._timer = asyncio.get_running_loop().call_later(SOON_S, self._end, False)
-
-    def settle(self, outcome: Outcome) -> None:
-        """The broker's verdict on one of them."""
-        self._left -= 1
-        if outcome is not Outcome.CONFIRMED:
-            self._end(False)
-        elif not self._left:
-            self._end(True)
-
-    def _end(self, are_safe: bool) -> None:
-        if not self._has_ended:
-            self._has_ended = True
-            self._timer.cancel()
-            asyncio.get_running_loop().call_soon(self._then, are_safe)
 
 
 class AmqpPublisher:
@@ -132,9 +101,9 @@ class AmqpPublisher:
         max_outstanding: int = MAX_OUTSTANDING,
     ) -> None:
         self._parameters = amqp_parameters(url)
-        self._random = random or Random()  # noqa: S311 (it only scatters waits)
+        self._random = random or Random()  # noqa: S311 (jitter only)
         self._confirm_timeout_s = confirm_timeout_s
-        self._max_outstanding, self._capacity = max_outstanding, asyncio.Semaphore(max_outstanding)
+        self._capacity = asyncio.Semaphore(max_outstanding)
         self._session: AmqpSession | None = None
         self._connector: asyncio.Task[None] | None = None
         self._tried = threading.Event()
@@ -175,26 +144,9 @@ class AmqpPublisher:
         if session is not None:
             await session.close()
 
-    async def send(self, message: Message) -> None:
-        await self._publish(message, self._confirm_timeout_s)
-
-    def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
-        """Publish without a task, if there is a connection with room in it; see `Publisher.begin`."""
-        session = self._session
-        if session is None or not self.ready or session.unconfirmed + len(messages) > self._max_outstanding:
-            return False
-        batch = Batch(len(messages), then)
-        try:
-            for message in messages:
-                session.publish(message, message.encode(), batch.settle)
-        except StoreUnavailable:
-            return False
-        session.flush()
-        return True
-
     async def nudge(self, message: Message) -> None:
         try:
-            await self._publish(message, min(BEST_EFFORT_TIMEOUT_S, self._confirm_timeout_s))
+            await self.send(message, min(BEST_EFFORT_TIMEOUT_S, self._confirm_timeout_s))
         except StoreUnavailable as error:
             job_id = message.kwargs.get("job_id")
             log.warning(
@@ -204,7 +156,8 @@ class AmqpPublisher:
                 error=str(error),
             )
 
-    async def _publish(self, message: Message, timeout_s: float) -> None:
+    async def send(self, message: Message, timeout_s: float | None = None) -> None:
+        timeout_s = timeout_s or self._confirm_timeout_s
         ends_at, outcome = asyncio.get_running_loop().time() + timeout_s, Outcome.LOST
         for pause_s in (*RETRY_DELAYS_S, None):
             outcome = await self._publish_once(message, ends_at)
@@ -232,30 +185,31 @@ class AmqpPublisher:
 
     async def _publish_once(self, message: Message, ends_at: float) -> Outcome:
         """Publish, and wait for the outcome until the loop time `ends_at`."""
-        body = message.encode()
-        session = await self._acquire_capacity(ends_at)
-        if session is None:
+        if not self._capacity.locked():
+            await self._capacity.acquire()
+        elif not await self._wait_for_capacity(ends_at):
             return Outcome.TIMED_OUT
-        seen, future = session.declared, asyncio.get_running_loop().create_future()
+        loop = asyncio.get_running_loop()
+        future = loop.create_future()
 
         def settle(outcome: Outcome) -> None:
             # Only the broker's reply frees capacity: an unconfirmed message uses memory even after a timeout.
             self._capacity.release()
-            if not future.done():
-                future.set_result(outcome)
+            resolve(future, outcome)
 
-        is_sent = False
         try:
-            session.publish(message, body, settle)
-            is_sent = True
+            session = self._usable_session()
+            session.publish(message, settle)
+        except StoreUnavailable:
+            self._capacity.release()
+            raise
+        seen = session.declared
+        # A plain timer costs a fraction of `asyncio.timeout`, and every webhook needs one.
+        timer = loop.call_at(ends_at, resolve, future, Outcome.TIMED_OUT)
+        try:
+            outcome: Outcome = await future
         finally:
-            if not is_sent:
-                self._capacity.release()
-        try:
-            async with asyncio.timeout_at(ends_at):
-                outcome: Outcome = await future
-        except TimeoutError:
-            return Outcome.TIMED_OUT
+            timer.cancel()
         if outcome is Outcome.RETURNED:
             log.warning("queue missing, redeclaring the topology", queue=message.queue_name)
             try:
@@ -265,22 +219,14 @@ class AmqpPublisher:
                 return Outcome.TIMED_OUT
         return outcome
 
-    async def _acquire_capacity(self, ends_at: float) -> AmqpSession | None:
-        """Acquire capacity for one unconfirmed message and return the session, or None on timeout."""
-        session = self._usable_session()
-        if not self._capacity.locked():
-            await self._capacity.acquire()
-            return session
+    async def _wait_for_capacity(self, ends_at: float) -> bool:
+        """Acquire capacity for one unconfirmed message. Return False on timeout."""
+        self._usable_session()  # fail at once, rather than wait behind a blocked broker
         try:
             async with asyncio.timeout_at(ends_at):
-                await self._capacity.acquire()
+                return await self._capacity.acquire()
         except TimeoutError:
-            return None
-        try:
-            return self._usable_session()
-        except StoreUnavailable:
-            self._capacity.release()
-            raise
+            return False
 
     def _usable_session(self) -> AmqpSession:
         if self._session is None or self._session.closed.done():
@@ -380,10 +326,6 @@ class EmbeddedPublisher:
         async with send_deadline():
             await run_in(self._pool, lambda: persist_event(job_id, provider_job_id, self._clock() + HEAD_START))
         self._enqueue(message)
-
-    def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
-        """Never: a commit has to wait for the disk."""
-        return False
 
     async def nudge(self, message: Message) -> None:
         self._enqueue(message)

@@ -36,7 +36,7 @@ _EMPTY_RESPONSE: Final = b"HTTP/1.1 %s\r\nconnection: close\r\ncontent-length: 0
 
 _VERSIONS: Final = ("1.0", "1.1")
 _TARGET: Final = re.compile(rb"/.*|https?://[^/].*", re.DOTALL | re.IGNORECASE)
-HOST: Final = re.compile(rb"(?:\[[0-9a-f:.]+\]|[0-9a-z._~!$&'()*+,;=%-]*)(?::\d{0,5})?", re.IGNORECASE)
+_HOST: Final = re.compile(rb"(?:\[[0-9a-f:.]+\]|[0-9a-z._~!$&'()*+,;=%-]*)(?::\d{0,5})?", re.IGNORECASE)
 
 
 class _Rejected(Exception):
@@ -74,10 +74,7 @@ class StrictProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._check_head()
-        # A head that arrives in one piece escapes the check in `data_received`.
-        if len(self.url) + sum(len(name) + len(value) for name, value in self.headers) > MAX_HEAD_BYTES:
-            self._stop_reading(HEAD_TOO_LARGE)
-        if self._is_pipeline_full:
+        if len(self.pipeline) >= MAX_PIPELINED or (self.pipeline and self._pipelined_bytes > MAX_PIPELINED_BYTES):
             self._stop_reading(TOO_MANY_REQUESTS)
         super().on_headers_complete()
         self._in_body, self._unparsed_bytes = True, 0
@@ -133,19 +130,20 @@ class StrictProtocol(HttpToolsProtocol):
         self._stopped_reading = True
         self.cycle.keep_alive = False
 
-    @property
-    def _is_pipeline_full(self) -> bool:
-        return len(self.pipeline) >= MAX_PIPELINED or (
-            bool(self.pipeline) and self._pipelined_bytes > MAX_PIPELINED_BYTES
-        )
-
     def _check_head(self) -> None:
         version, method = self.parser.get_http_version(), self.parser.get_method()
-        hosts = [value for name, value in self.headers if name == b"host"]
         is_target = _TARGET.fullmatch(self.url) or (method, self.url) == (b"OPTIONS", b"*")
         if version not in _VERSIONS or method == b"CONNECT" or not is_target:
             raise _Rejected
-        if len(hosts) != 1 and (version, hosts) != ("1.0", []):
+        size, has_host = len(self.url), False
+        for name, value in self.headers:
+            size += len(name) + len(value)
+            if name == b"host":
+                if has_host or not _HOST.fullmatch(value):
+                    raise _Rejected
+                has_host = True
+        if not has_host and version != "1.0":
             raise _Rejected
-        if not all(HOST.fullmatch(host) for host in hosts):
-            raise _Rejected
+        # A head that arrives in one piece escapes the check in `data_received`.
+        if size > MAX_HEAD_BYTES:
+            self._stop_reading(HEAD_TOO_LARGE)

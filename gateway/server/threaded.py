@@ -14,8 +14,7 @@ import uvicorn
 import uvloop
 
 from domain.errors import ParsegateError, StoreUnavailable
-from gateway.server.event_lane import Lane, protocol_with
-from gateway.server.timeouts import ConnectionLimits, default_limits
+from gateway.server.timeouts import ConnectionLimits, TimeoutProtocol, default_limits
 
 SHUTDOWN_TIMEOUT_S: Final = 10
 
@@ -66,13 +65,12 @@ class ServerThread:
         before: Callable[[], Awaitable[None]],
         after: Callable[[], Awaitable[None]],
         limits: ConnectionLimits | None = None,
-        lane: Lane | None = None,
         proxies: Sequence[str] = (),
     ) -> None:
         config = uvicorn.Config(
             app,
             loop="none",
-            http=protocol_with(limits or default_limits(), lane),
+            http=type("Connection", (TimeoutProtocol,), {"limits": limits or default_limits()}),
             ws="none",
             lifespan="off",
             log_config=None,

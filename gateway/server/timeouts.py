@@ -32,7 +32,7 @@ AUTHENTICATED_PATHS: Final = (
 CHECK_OFFSETS: Final = 50
 """The number of moments per interval over which the connections' checks are spread."""
 
-_Phase = Literal["head", "body", "answer", "rest", "pause"]
+_Phase = Literal["head", "body", "response", "drain", "idle"]
 """What a connection waits for: headers, a body, the response, the rest of an answered body, or the next request."""
 
 
@@ -95,7 +95,7 @@ class TimeoutProtocol(StrictProtocol):
         does_not_read = self.flow.write_paused and now - self._unread_since > grace_s
         # Large responses require a token. Public ones can be read within seconds.
         reads_slowly = self._unread > 0 and now - self._behind_since > grace_s and self.token_id is None
-        is_waiting = self._phase != "answer" and not self.is_upload and not self.transport.is_closing()
+        is_waiting = self._phase != "response" and not self.is_upload and not self.transport.is_closing()
         return does_not_read or reads_slowly or is_waiting
 
     @property
@@ -125,14 +125,14 @@ class TimeoutProtocol(StrictProtocol):
     def on_message_begin(self) -> None:
         super().on_message_begin()
         self._in_head = True
-        if self._phase == "pause":
+        if self._phase == "idle":
             self._enter("head")
 
     def on_headers_complete(self) -> None:
         super().on_headers_complete()
         self.scope[ON_AUTHENTICATED] = self._on_authenticated  # type: ignore[typeddict-unknown-key]
         self._in_head = False
-        if self._phase != "answer":  # else it was sent ahead, and waits for the answer before it
+        if self._phase != "response":  # otherwise it is pipelined behind an unanswered request
             self._received = 0
             self._enter("body")
 
@@ -143,15 +143,19 @@ class TimeoutProtocol(StrictProtocol):
 
     def on_message_complete(self) -> None:
         super().on_message_complete()
-        self._enter("pause" if self.cycle.response_complete else "answer")
+        self._enter("idle" if self.cycle.response_complete else "response")
 
     def on_response_complete(self) -> None:
-        super().on_response_complete()
+        if self.pipeline or self._stopped_reading or self.transport.is_closing():
+            super().on_response_complete()
+        else:
+            # uvicorn would also start an idle timer for every request. The periodic check does that job.
+            self.flow.resume_reading()
         if not self.cycle.response_complete:  # the next pipelined request starts
             self._received = 0
-            self._enter("body" if self.cycle.more_body else "answer")
-        elif self._phase in {"answer", "body"}:
-            self._enter("pause" if self._phase == "answer" else "rest")
+            self._enter("body" if self.cycle.more_body else "response")
+        elif self._phase in {"response", "body"}:
+            self._enter("idle" if self._phase == "response" else "drain")
 
     @property
     def _requires_token(self) -> bool:
@@ -162,7 +166,7 @@ class TimeoutProtocol(StrictProtocol):
 
     def _enter(self, phase: _Phase) -> None:
         # Part of a pipelined request's headers may have arrived already.
-        self._phase, self._phase_started = "head" if phase == "pause" and self._in_head else phase, self.loop.time()
+        self._phase, self._phase_started = "head" if phase == "idle" and self._in_head else phase, self.loop.time()
         self._last_byte = self._phase_started
 
     def _evict_one(self) -> None:
@@ -204,11 +208,11 @@ class TimeoutProtocol(StrictProtocol):
                 return self.limits.head_s
             case "body":
                 return self.limits.body_s
-            case "rest":
+            case "drain":
                 return self.limits.drain_s
-            case "pause":
+            case "idle":
                 return self.limits.idle_s
-            case "answer":
+            case "response":
                 return float("inf")
 
     def _time_out(self) -> None:

@@ -13,12 +13,13 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.ids import UUID_TEXT
-from domain.wire.signatures import LC_SIGNATURE_PATTERN, BadSignature, check_lc_format
+from domain.wire.signatures import LC_SIGNATURE_PATTERN, BadSignature, check_lc_format, verify_lc
+from gateway.dependencies import Dependencies
 from gateway.http.bodies import ByteQuota, read_body
 from gateway.http.middleware import correlation_id, raw_headers
 from gateway.http.problems import Problem
 from gateway.openapi.description import JSON, NO_CONTENT, Operation, Parameter
-from gateway.webhooks.intake import WebhookIntake
+from gateway.webhooks.events import event_message, log_unknown_names, parse_event
 from gateway.webhooks.rejections import RejectionLog
 from models.admin.tokens import Scope
 
@@ -48,8 +49,9 @@ class LlamaParseWebhook:
         )
     }
 
-    def __init__(self, events: WebhookIntake, rejections: RejectionLog, quota: ByteQuota) -> None:
-        self._events, self._rejections, self._quota = events, rejections, quota
+    def __init__(self, dependencies: Dependencies, rejections: RejectionLog, quota: ByteQuota) -> None:
+        self._secret_keys, self._clock = dependencies.settings.secret_key_bytes, dependencies.host_clock
+        self._publisher, self._rejections, self._quota = dependencies.publisher, rejections, quota
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Receive a webhook from the provider.
@@ -58,7 +60,7 @@ class LlamaParseWebhook:
 
         Raises:
             Problem: 404, 413, 400.
-            BadSignature: 401, whatever is wrong with it.
+            BadSignature: 401, for any invalid signature.
             StoreUnavailable: 503; the provider repeats the event.
         """
         body = None
@@ -68,9 +70,12 @@ class LlamaParseWebhook:
             signatures = raw_headers(req, b"lc-signature")
             check_lc_format(signatures)
             body = await read_body(req, MAX_EVENT_BYTES, self._quota)
-            event = self._events.verify(job_id, signatures, body)
+            verify_lc(self._secret_keys, job_id, signatures, body)
+            event = parse_event(body)
         except (BadSignature, Problem) as error:
             self._rejections.record(req, getattr(error, "fault", error.reason), job_id=job_id, body=body)
             raise
-        await self._events.publish(job_id, event, body, correlation_id(req))
-        resp.status = falcon.HTTP_204
+        request_id = correlation_id(req)
+        await self._publisher.send(event_message(job_id, event, body, request_id, self._clock()))
+        log_unknown_names(event, job_id, request_id)
+        resp.status = 204

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import socket
 import threading
 from collections.abc import Iterator
@@ -14,7 +15,6 @@ from domain.config.servers import display_address
 from domain.settings import Settings
 from gateway.app import Dependencies, create_app
 from gateway.publishing.publisher import AmqpPublisher, Publisher
-from gateway.server.event_lane import lane_of
 from gateway.server.threaded import ServerThread
 from models.db.database import CLOCK_REFRESH_S, DatabaseClock, close_connection
 from models.db.startup import configure_budget, store_url, wait_for
@@ -22,6 +22,8 @@ from models.storage.store import Store
 from parsegate.runtime.supervisor import Component, RunningServer, running_thread
 
 POOL_THREADS: Final = 8
+GC_THRESHOLD: Final = 10_000
+"""Requests in flight exceed Python's default of 700 new objects, so the collector would keep scanning live ones."""
 
 
 @contextlib.contextmanager
@@ -32,6 +34,7 @@ def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[Ru
         StoreUnavailable: RabbitMQ did not become available in time.
         Misconfigured: RabbitMQ rejects the connection.
     """
+    gc.set_threshold(GC_THRESHOLD)
     configure_budget(settings, DatabaseClock()())
     url = settings.amqp_url_with_vhost()
     publisher = AmqpPublisher(url)
@@ -60,7 +63,6 @@ def serving(
             listening,
             before=publisher.start,
             after=publisher.stop,
-            lane=lane_of(dependencies),
             proxies=settings.trusted_proxies,
         )
         gateway.start()

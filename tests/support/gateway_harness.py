@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import socket
 import threading
@@ -31,7 +30,6 @@ from domain.wire.signatures import job_secret, lc_signature
 from gateway.app import Dependencies, create_app
 from gateway.dependencies import host_now
 from gateway.publishing.publisher import Publisher
-from gateway.server.event_lane import lane_of
 from gateway.server.threaded import ServerThread, bind
 from gateway.server.timeouts import ConnectionLimits
 from models.admin.tokens import Scope, create_token
@@ -71,13 +69,6 @@ class RecordingPublisher:
         if not self.ready:
             raise StoreUnavailable("RabbitMQ at secret-host is not connected")
         self.sent.append(message)
-
-    def begin(self, messages: Sequence[Message], then: Callable[[bool], None]) -> bool:
-        """Keep them, unless `ready` is False."""
-        if self.ready:
-            self.sent.extend(messages)
-            asyncio.get_running_loop().call_soon(then, True)
-        return self.ready
 
     async def nudge(self, message: Message) -> None:
         """Keep it."""
@@ -194,7 +185,6 @@ def running_gateway(
             before=made.start,
             after=made.stop,
             limits=patience,
-            lane=lane_of(dependencies),
         )
         server.start()
         try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import signal
 import socket
@@ -10,6 +11,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager, suppress
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from random import Random
@@ -513,7 +515,7 @@ def test_a_confirm_that_comes_after_the_end_hurts_nobody(amqp_url: str) -> None:
     async def test() -> None:
         session = await AmqpSession.open(amqp_parameters(amqp_url))
         said: list[Outcome] = []
-        session.publish(event(), event().encode(), said.append)
+        session.publish(event(), said.append)
         await session.close()
         assert said == [Outcome.LOST]
         for multiple in (False, True):
@@ -557,3 +559,20 @@ def test_embedded_event_without_the_database_is_not_safe() -> None:
 
         run(test)
     assert kept.nudged == []
+
+
+def test_an_unencodable_message_fails_its_whole_batch_and_the_publisher_recovers(fresh_amqp_url):
+    """Otherwise the delivery tags would shift, and a later confirm would be taken for an unsent message."""
+    last = event()
+
+    async def test():
+        asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
+        async with started(fresh_amqp_url, confirm_timeout_s=5.0) as publisher:
+            session, broken = publisher._session, replace(event(), labels={"tenant": "\ud800"})
+            failures = await asyncio.gather(refused(publisher.send(event())), refused(publisher.send(broken)))
+            assert all(Outcome.LOST.value in message for message, _ in failures)
+            await until(lambda: publisher.ready and publisher._session is not session)
+            await publisher.send(last)
+
+    run(test)
+    assert [json.loads(body)["message_id"] for _, body in take_all(fresh_amqp_url)] == [last.message_id]

@@ -26,27 +26,6 @@ from tests.integration.gateway.test_publisher import (
 )
 
 
-def test_messages_that_are_begun_together_are_safe_together(fresh_amqp_url: str) -> None:
-    """One word for all of them, when the last one is safe, or as soon as one is not."""
-    told: list[bool] = []
-
-    async def test() -> None:
-        async with started(fresh_amqp_url) as publisher:
-            await publisher.send(event())
-            assert publisher.begin([event(), event(), event()], told.append)
-            await until(lambda: bool(told))
-            assert told == [True]
-            with channel(fresh_amqp_url) as outside:
-                outside.queue_delete(QUEUE)
-            assert publisher.begin([event(), event()], told.append)
-            await until(lambda: len(told) > 1)
-            await publisher.send(event())
-            assert told == [True, False]
-
-    run(test)
-    assert len(take_all(fresh_amqp_url)) == 1
-
-
 def test_nothing_is_sent_over_a_connection_that_is_ending(amqp_url: str) -> None:
     """Such as pika ends when it hears no heartbeat. Those who were refused take no room."""
     last = event()
@@ -56,7 +35,6 @@ def test_nothing_is_sent_over_a_connection_that_is_ending(amqp_url: str) -> None
             session = publisher._session
             assert session is not None
             session._connection.close()
-            assert not publisher.begin([event()], print)
             for _ in range(2):
                 assert "closing" in (await refused(publisher.send(event())))[0]
             await until(lambda: publisher.ready and publisher._session is not session)

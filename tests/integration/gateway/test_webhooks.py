@@ -53,8 +53,7 @@ def post(gateway: Gateway, body: bytes, signatures: list[str], job_id: str = JOB
         return connection.answer()
 
 
-def test_an_event_is_answered_alike_whichever_way_it_goes(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    """What comes whole is answered before Falcon, a body in chunks by Falcon (`gateway.server.event_lane`)."""
+def test_chunked_and_plain_events_get_the_same_response(gateway: Gateway, publisher: RecordingPublisher) -> None:
     signed = {"LC-Signature": sign(JOB, BODY), "Correlation-Id": OTHER_JOB}
     lines = [
         f"POST /webhooks/llamaparse/{JOB} HTTP/1.1",

@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import structlog
 
-from domain.telemetry.logs import CorrelationIds, configure_logs
+from domain.telemetry.logs import RECORDS, configure_logs
 
 
 class Screen(io.StringIO):
@@ -51,9 +51,9 @@ def fail() -> None:
     raise ValueError(f"something of {len(token)} characters")
 
 
-def test_what_was_worked_on_together_has_a_line_each(screen: Screen) -> None:
+def test_records_logged_together_get_one_line_each(screen: Screen) -> None:
     ids = ["6f1ed002-ab5e-4f3a-9d2c-1f0f0a0b0c0d", "7f1ed002-ab5e-4f3a-9d2c-1f0f0a0b0c0d"]
-    structlog.get_logger("test").info("request", status=204, correlation_id=CorrelationIds(ids))
+    structlog.get_logger("test").info("request", status=204, **{RECORDS: [{"correlation_id": one} for one in ids]})
     if screen.isatty():
         assert all(one in screen.getvalue() for one in ids)
     else:

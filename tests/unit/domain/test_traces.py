@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 import time
 
+import falcon.asgi
+import falcon.testing
 import pytest
 from opentelemetry import trace
 from opentelemetry.sdk.trace import ReadableSpan, TracerProvider
@@ -68,14 +71,19 @@ def test_a_collector_without_the_extra_is_said(name: str, monkeypatch: pytest.Mo
 
 
 def test_each_request_is_a_span_but_for_those_of_machines(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Events that were taken in together have one each."""
     spans, provider = InMemorySpanExporter(), TracerProvider()
     provider.add_span_processor(SimpleSpanProcessor(spans))
     monkeypatch.setattr(trace, "get_tracer_provider", lambda: provider)
     monkeypatch.setattr(traces, "tracer", provider.get_tracer("tests"))
     log = RequestLog(lambda: 107.5, RequestTimes())
-    log.write_all("POST", "/webhooks/llamaparse/{job_id}", 204, 100.0, None, ["c-1", "c-2"])
-    log.write("GET", "/metrics", 200, 100.0, None, "c-3")
+
+    async def respond():
+        for route in ("/webhooks/llamaparse/{job_id}", "/webhooks/llamaparse/{job_id}", "/metrics"):
+            req, resp = falcon.testing.create_asgi_req(method="POST"), falcon.asgi.Response()
+            req.uri_template, req.context.started, resp.status = route, 100.0, 204
+            await log.process_response(req, resp, None, True)
+
+    asyncio.run(respond())
     first, second = spans.get_finished_spans()
     assert first.name == second.name == "POST /webhooks/llamaparse/{job_id}"
     assert first.attributes is not None
