@@ -40,7 +40,7 @@ class Environment:
     """What a transition needs besides the job.
 
     Events that publish need the installation's id, `instance`; `exchange` says whether there is an events exchange.
-    Events that reserve need `settings`. `deliver` is given the id of each new outbox delivery, which then is due only at
+    Events that reserve need `settings`. `deliver` gets the id of each new outbox delivery, which then is due only at
     `deliveries_due_at`; without it, the scheduler sends them.
     """
 

@@ -1,15 +1,13 @@
-"""A process stands still for minutes between what it read and what it writes; others go on with the job meanwhile."""
+"""A worker is paused for minutes between reading a job and writing to it, while other workers go on with the job."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
-from types import ModuleType
 from typing import NoReturn
-from uuid import UUID, uuid4
+from uuid import uuid4
 
 import pytest
 
@@ -19,9 +17,11 @@ from actors.steps.budget_check import check_budget
 from actors.steps.parse_locally import parse_locally
 from actors.steps.retry import retry_job
 from actors.steps.reuse import finish_reuse, reuse_result
-from actors.steps.send import start_parse, upload_file
+from actors.steps.send import start_parse
 from actors.steps.submit import MAX_FETCH_TRIES, fetch_source
+from actors.transitions import apply
 from domain.errors import OddAnswer, SourceUnavailable
+from domain.job import events
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.results import encode_pages
 from domain.job.states import AttemptState, JobState, Provenance
@@ -31,8 +31,12 @@ from domain.money.settlement import Bill
 from domain.wire.messages import STAGED_003, Event003Message, EventMessage
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
+from models import lifecycle
+from models.db.database import database
 from models.jobs import attempts, records
+from models.jobs import snapshot as snapshots
 from models.jobs.records import StoredFile
+from models.jobs.snapshot import Snapshot, get_snapshot
 from models.money import budgets, ledger_check
 from models.tables import Attempt, Document, Job
 from parsegate.demo.documents import SAMPLES, sample_path
@@ -51,31 +55,31 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
 
 
 @pytest.fixture
-def meanwhile(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[], object]], None]:
-    """Let others act at the last moment before this process owns its job."""
+def meanwhile():
+    """Let other workers act just before this one next locks a job, or applies an event outside a transaction."""
+    with pytest.MonkeyPatch.context() as patch:
 
-    def freeze(others: Callable[[], object]) -> None:
-        owning = records.lock_job
+        def pause_before(module, name, others):
+            original = getattr(module, name)
 
-        def late(job_id: UUID) -> AbstractContextManager[Job]:
-            monkeypatch.setattr(records, "lock_job", owning)
-            others()
-            return owning(job_id)
+            def paused(*args, **kwargs):
+                if not database.transaction_depth():
+                    patch.undo()
+                    pending.remove(others)
+                    others()
+                return original(*args, **kwargs)
 
-        monkeypatch.setattr(records, "lock_job", late)
+            patch.setattr(module, name, paused)
 
-    return freeze
+        def pause(others, *, only_lock=False):
+            pending.append(others)
+            pause_before(snapshots, "transaction", others)
+            if not only_lock:
+                pause_before(lifecycle, "apply", others)
 
-
-def read_before(monkeypatch: pytest.MonkeyPatch, module: ModuleType, name: str, row: object) -> None:
-    """The next one who reads has done so long ago, and goes on with what was there then."""
-    read = getattr(module, name)
-
-    def once(row_id: UUID) -> object:
-        monkeypatch.setattr(module, name, read)
-        return row
-
-    monkeypatch.setattr(module, name, once)
+        pending = []
+        yield pause
+        assert not pending, "the worker was never paused"
 
 
 def order(world: World) -> Job:
@@ -94,13 +98,8 @@ def reserved(world: World, job: Job) -> tuple[Job, Attempt]:
 
 
 def admitted_anew(world: World, attempt: Attempt) -> Attempt:
-    """The budget had no room any more for what was reserved; then it had, for the next attempt."""
-    now = world.now()
-    with records.lock_job(attempt.job_id) as job:
-        before, after = JobState.RESERVED, JobState.DEFERRED
-        assert arrange.step(job.job_id, before, after, who="another", why="no room", now=now, due_at=now)
-        assert arrange.never_made(attempt, AttemptState.OPEN, why="not sent", now=now)
-        arrange.requeue(job, now=now)
+    """The job gives up its attempt, goes back to the queue, and is admitted with another one."""
+    assert apply(world.services, attempt.job_id, events.ReservationMissing(attempt.attempt_id))
     check_budget(world.services, attempt.job_id)
     following = attempts.active_attempt(attempt.job_id)
     assert following is not None
@@ -115,31 +114,25 @@ def completed_once(world: World, job: Job, paid: int = 1) -> None:
     assert world.stats()["jobs_created"] == paid
 
 
-def test_who_would_parse_here_leaves_the_next_attempt_alone(
-    world: World, meanwhile: Callable[[Callable[[], object]], None]
-) -> None:
+def test_a_late_local_parse_leaves_the_next_attempt_alone(world: World, meanwhile) -> None:
     job, attempt = reserved(world, order(world))
     meanwhile(lambda: admitted_anew(world, attempt))
-    parse_locally(world.services, job, attempt, why="the provider is down")
+    parse_locally(world.services, get_snapshot(job.job_id), attempt, why="the provider is down")
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job)
 
 
-def test_who_would_give_a_copy_leaves_the_next_attempt_alone(
-    world: World, meanwhile: Callable[[Callable[[], object]], None]
-) -> None:
+def test_a_late_copy_leaves_the_next_attempt_alone(world: World, meanwhile) -> None:
     completed_once(world, order(world))
     job, attempt = reserved(world, order(world))
     assert attempt.provenance == Provenance.CACHED
     meanwhile(lambda: admitted_anew(world, attempt))
-    reuse_result(world.services, job, attempt)
+    reuse_result(world.services, get_snapshot(job.job_id), attempt)
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job)
 
 
-def test_what_was_too_dear_and_was_admitted_meanwhile_is_not_failed(
-    world: World, meanwhile: Callable[[Callable[[], object]], None]
-) -> None:
+def test_an_oversized_job_that_was_admitted_meanwhile_is_not_failed(world: World, meanwhile) -> None:
     job, zone = order(world), world.services.settings.budget_timezone
 
     def limit(amount: int) -> None:
@@ -156,9 +149,7 @@ def test_what_was_too_dear_and_was_admitted_meanwhile_is_not_failed(
     completed_once(world, job)
 
 
-def test_who_had_no_room_and_was_admitted_meanwhile_is_not_deferred(
-    world: World, meanwhile: Callable[[Callable[[], object]], None]
-) -> None:
+def test_a_refused_job_that_was_admitted_meanwhile_is_not_deferred(world: World, meanwhile) -> None:
     zone, price = world.services.settings.budget_timezone, world.run_until(order(world)).estimate
     world.run_until(world.order_sample(tier="fast"))
     assert price is not None
@@ -176,16 +167,14 @@ def test_who_had_no_room_and_was_admitted_meanwhile_is_not_deferred(
     job = world.order_file(path)
     while world.queue[0].actor_name != "check_budget":
         world.handle(world.queue.popleft())
-    meanwhile(raise_it)
+    meanwhile(raise_it, only_lock=True)
     check_budget(world.services, job.job_id)
     found = records.get_job(job.job_id)
     assert (found.state, found.message) == (JobState.RESERVED, None)
     completed_once(world, job, paid=3)
 
 
-def test_a_failure_of_an_earlier_attempt_does_not_fail_the_next_one(
-    world: World, meanwhile: Callable[[Callable[[], object]], None]
-) -> None:
+def test_a_failure_of_an_earlier_attempt_does_not_fail_the_next_one(world: World, meanwhile) -> None:
     """A signed 003 event says that the parse failed, and the provider that it may be sent again."""
     world.faults(job_stuck=1.0)
     job = world.run_until(order(world), JobState.PARSING)
@@ -193,7 +182,14 @@ def test_a_failure_of_an_earlier_attempt_does_not_fail_the_next_one(
     assert attempt is not None
     world.faults(job_stuck=0.0)
     meanwhile(
-        lambda: retry_job(world.services, job, attempt, AttemptState.FAILED, Bill(ZERO), why="it failed by itself")
+        lambda: retry_job(
+            world.services,
+            get_snapshot(job.job_id),
+            attempt,
+            AttemptState.FAILED,
+            Bill(ZERO),
+            why="it failed by itself",
+        )
     )
     said = {"job_id": job.job_id, "parse_job_id": attempt.provider_job_id, "status": "failed", "error": "TIMEOUT"}
     ingest_003(world.services, Event003Message.model_validate(said))
@@ -201,9 +197,7 @@ def test_a_failure_of_an_earlier_attempt_does_not_fail_the_next_one(
     completed_once(world, job, paid=2)
 
 
-def test_who_is_at_the_paid_call_leaves_the_next_attempt_alone(
-    world: World, meanwhile: Callable[[Callable[[], object]], None]
-) -> None:
+def test_a_late_create_call_leaves_the_next_attempt_alone(world: World, meanwhile) -> None:
     job, attempt = reserved(world, order(world))
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
@@ -231,7 +225,9 @@ def sent_again(world: World, job: Job, attempt: Attempt) -> Callable[[], object]
     def others() -> None:
         assert world.services.provider is not None
         world.services.provider.cancel_job(str(attempt.provider_job_id))
-        retry_job(world.services, job, attempt, AttemptState.CANCELLED, Bill(ZERO), why="cancelled there")
+        retry_job(
+            world.services, get_snapshot(job.job_id), attempt, AttemptState.CANCELLED, Bill(ZERO), why="cancelled there"
+        )
         world.faults(job_stuck=1.0)
         world.run_until(job, JobState.PARSING)
         world.faults(job_stuck=0.0)
@@ -239,8 +235,8 @@ def sent_again(world: World, job: Job, attempt: Attempt) -> Callable[[], object]
     return others
 
 
-def test_who_gives_up_gives_up_its_own_attempt(
-    world: World, meanwhile: Callable[[Callable[[], object]], None], monkeypatch: pytest.MonkeyPatch
+def test_giving_up_affects_only_the_attempt_that_was_read(
+    world: World, meanwhile, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """No result can be had of the first one; the second one is being parsed."""
     job, attempt = sent(world)
@@ -259,9 +255,7 @@ def test_who_gives_up_gives_up_its_own_attempt(
     assert records.get_job(job.job_id).state == JobState.PARSING
 
 
-def test_a_result_of_an_earlier_attempt_is_not_the_next_ones(
-    world: World, meanwhile: Callable[[Callable[[], object]], None]
-) -> None:
+def test_a_result_of_an_earlier_attempt_is_not_the_next_ones(world: World, meanwhile) -> None:
     """A signed 003 event brought it."""
     job, attempt = sent(world)
     path = STAGED_003.format(job_id=job.job_id, event_id=uuid4())
@@ -273,39 +267,28 @@ def test_a_result_of_an_earlier_attempt_is_not_the_next_ones(
     assert records.get_job(job.job_id).state == JobState.PARSING
 
 
-def test_who_finishes_a_copy_leaves_the_next_attempt_alone(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its source was deleted: the document is parsed after all, and its paid result is just being stored."""
+def test_finishing_a_copy_late_leaves_the_next_attempt_alone(world: World) -> None:
+    """Another worker found the source missing, so the document is being parsed after all."""
     completed_once(world, order(world))
     job, attempt = reserved(world, order(world))
-    now = world.now()
-    assert attempts.begin_ingest(attempt, JobState.RESERVED, who="another", why="a copy", now=now, due_at=now)
-    found = records.get_job(job.job_id)
+    started = events.IngestStarted(attempt.attempt_id, Provenance.CACHED, "another", "a copy", world.now())
+    old = apply(world.services, job.job_id, started).snapshot
     Job.update(work_key=None).execute()
-    with records.lock_job(job.job_id) as owned:
-        before, after = JobState.INGESTING, JobState.DEFERRED
-        assert arrange.never_made(attempt, AttemptState.OPEN, why="its source was deleted", now=now)
-        assert arrange.step(job.job_id, before, after, who="another", why="parsed after all", now=now, due_at=now)
-        arrange.requeue(owned, now=now, reused_from=None)
-    world.run_until(found, JobState.PARSING)
-    following = attempts.active_attempt(job.job_id)
-    assert following is not None
-    assert attempts.begin_ingest(following, JobState.PARSING, who="another", why="a result", now=now, due_at=now)
-    read_before(monkeypatch, records, "get_job", found)
-    read_before(monkeypatch, attempts, "attempt_under_way", attempt)
-    finish_reuse(world.services, job.job_id)
-    assert records.get_job(job.job_id).state == JobState.INGESTING
+    assert apply(world.services, old, events.CopyFailed(attempt.attempt_id, "its source was deleted"))
+    world.run_until(job, JobState.PARSING)
+    finish_reuse(world.services, old)
+    assert records.get_job(job.job_id).state == JobState.PARSING
     completed_once(world, job, paid=2)
 
 
-def test_who_uploads_late_leaves_what_was_sent_as_it_is(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_late_upload_does_not_change_a_sent_attempt(world: World) -> None:
+    """The worker is paused during its upload."""
     world.faults(job_stuck=1.0)
     job, attempt = reserved(world, order(world))
     world.run_until(job, JobState.PARSING)
     before = attempts.get_attempt(attempt.attempt_id)
-    assert before.file_id is not None
-    read_before(monkeypatch, records, "find_job", job)
-    read_before(monkeypatch, attempts, "attempt_under_way", attempt)
-    upload_file(world.services, job.job_id)
+    late = events.Uploaded(attempt.attempt_id, before.base_url, "dfl-late", None, world.now())
+    assert not apply(world.services, Snapshot(job, (attempt,)), late)
     assert attempts.get_attempt(attempt.attempt_id).file_id == before.file_id
 
 
@@ -320,7 +303,7 @@ def test_a_source_that_another_message_has_fetched_does_not_fail_the_job(
     Job.update(tries=MAX_FETCH_TRIES - 1).execute()
 
     def away(*source: object, **said: object) -> NoReturn:
-        records.record_content(job, content, due_at=world.now())
+        assert apply(world.services, job.job_id, events.FileStored(content.sha256, content.size))
         raise SourceUnavailable("it does not answer")
 
     monkeypatch.setattr("actors.steps.submit.read_source", away)
@@ -329,15 +312,14 @@ def test_a_source_that_another_message_has_fetched_does_not_fail_the_job(
     completed_once(world, job)
 
 
-def test_a_result_that_comes_while_the_answer_to_the_paid_call_is_taken_in_is_not_left_for_a_minute(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Who ingests has read the job before that, and its attempt after."""
-    job, _ = reserved(world, order(world))
-    before = records.get_job(job.job_id)
-    before.state = JobState.SUBMITTING
-    world.drain()
+def test_a_result_that_arrives_while_the_create_response_is_recorded_completes_the_job(world: World, meanwhile) -> None:
+    """The webhook's worker reads the job as `submitting`, and the sender records the provider job just after that."""
+    job = world.run_until(order(world), JobState.PARSING)
+    known = attempts.active_attempt(job.job_id)
     world.settle_simulator()
-    read_before(monkeypatch, records, "find_job", before)
-    world.handle_event(EventMessage(job_id=job.job_id))
+    Job.update(state=JobState.SUBMITTING).where(Job.job_id == job.job_id).execute()
+    arrange.set_attempt(known, state=AttemptState.SUBMITTING, provider_job_id=None, told_of=known.provider_job_id)
+    created = events.Created(known.attempt_id, known.provider_job_id, known.project_id, False, world.services.after(60))
+    meanwhile(lambda: apply(world.services, job.job_id, created))
+    world.handle_event(EventMessage(job_id=job.job_id, provider_job_id=known.provider_job_id))
     assert records.get_job(job.job_id).state == JobState.COMPLETED

@@ -279,11 +279,16 @@ def test_who_waits_for_exhausted_budgets_costs_others_nothing(make: Making, monk
 
     def remember(attempt: UUID, amount: Millicredits, keys: Any, **said: Any) -> Any:
         tried.extend(key.subject for key in keys if (key.scope, key.period) == (Scope.TENANT, Period.DAY))
-        return ledger.reserve(attempt, amount, keys, **said)
+        return reserve(attempt, amount, keys, **said)
 
-    rounds = list[Any]()
-    monkeypatch.setattr(admission_step, "reserve", remember)
-    monkeypatch.setattr(admission_step, "admit_waiting", rounds.append)
+    def count_full_passes(context, newcomer=None):
+        if newcomer is None:
+            rounds.append(context)
+        return admit_waiting(context, newcomer)
+
+    rounds, reserve = list[Any](), ledger.reserve
+    monkeypatch.setattr(ledger, "reserve", remember)
+    monkeypatch.setattr(admission_step, "admit_waiting", count_full_passes)
     text = world.folder / "letter.txt"
     text.write_text("Billed for less than it was held at.")
     for newcomer in (order(world, "another", tenant="globex"), world.order_file(text, tenant="globex")):
