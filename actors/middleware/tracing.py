@@ -10,7 +10,7 @@ from opentelemetry import context, trace
 from opentelemetry.trace import Span, SpanKind, Status, StatusCode
 from structlog.contextvars import get_contextvars
 
-from domain.telemetry.traces import begin_span
+from domain.telemetry.traces import begin_span, is_traced
 
 
 class _CurrentSpan(threading.local):
@@ -27,6 +27,8 @@ class Tracing(Middleware):
         self._current = _CurrentSpan()
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
+        if not is_traced():
+            return
         attributes = {
             "messaging.system": "rabbitmq",
             "messaging.operation.type": "process",

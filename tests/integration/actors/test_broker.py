@@ -428,3 +428,14 @@ def test_idle_connections_keep_their_heartbeat(fresh_amqp_url: str, monkeypatch:
         broker.send(job_message())
         assert handled.acquire(timeout=LIMIT_S)
     broker.close()
+
+
+def test_queue_depth_counts_waiting_messages(fresh_amqp_url: str, channel: Any) -> None:
+    broker = rabbit(fresh_amqp_url, never)
+    for _ in range(3):
+        broker.send(job_message())
+    assert (broker.queue_depth("budget-check"), broker.queue_depth("parse")) == (3, 0)
+    channel.queue_delete("parse")
+    with pytest.raises(StoreUnavailable):
+        broker.queue_depth("parse")
+    broker.close()

@@ -7,11 +7,21 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
+import psycopg
 import pytest
 
 from domain.errors import StoreUnavailable
 from models.admin.runtime_settings import find_setting, put_setting
-from models.db.database import CLOCK_REFRESH_S, DatabaseClock, close_connection, open_database, server_now, transaction
+from models.db.database import (
+    CLOCK_REFRESH_S,
+    DatabaseClock,
+    close_connection,
+    database,
+    open_database,
+    retry_on_reconnect,
+    server_now,
+    transaction,
+)
 from tests.support.database import KINDS, state_of
 
 AWAY = "postgresql://nobody:nothing@127.0.0.1:1/none"
@@ -83,3 +93,11 @@ def test_the_clock_follows_a_step_of_the_database_time(monkeypatch: pytest.Monke
     monkeypatch.setattr("models.db.database.server_now", lambda: stepped)
     clock.refresh()
     assert clock() == stepped
+
+
+def test_an_idempotent_write_survives_a_dropped_connection(tmp_path: Path) -> None:
+    with state_of("postgresql", tmp_path) as url:
+        (pid,) = database.execute_sql("SELECT pg_backend_pid()").fetchone()
+        with psycopg.connect(url) as other:
+            other.execute("SELECT pg_terminate_backend(%s, 5000)", [pid])
+        assert retry_on_reconnect(lambda: database.run_sql("SELECT pg_backend_pid()").fetchone()[0]) != pid

@@ -10,6 +10,7 @@ from dramatiq import Broker, Message, MessageProxy
 from dramatiq.brokers.stub import StubBroker
 from structlog.contextvars import bind_contextvars, clear_contextvars, get_contextvars
 
+from actors.broker import DeliveredMessage
 from actors.middleware.correlation import Correlation
 
 OF_THE_JOB: Final = {"correlation_id": "c-1", "tenant": "acme"}
@@ -68,4 +69,13 @@ def test_nothing_stays_bound() -> None:
         bound(correlation, job_id="j")
         forget(BROKER, message())
         assert get_contextvars() == {}
+    clear_contextvars()
+
+
+@pytest.mark.parametrize(("actor", "tenant"), [("start_parse", "from header"), ("submit_document", "acme")])
+def test_headers_replace_the_lookup_except_on_a_submission(actor: str, tenant: str) -> None:
+    headers = {"correlation_id": "c-2", "tenant": "from header"}
+    delivered = DeliveredMessage(Message("parse", actor, (), {"job_id": "j"}, {}), None, 0, headers)
+    Correlation(of_the_job).before_process_message(BROKER, delivered)
+    assert get_contextvars()["tenant"] == tenant
     clear_contextvars()
