@@ -9,13 +9,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import BinaryIO, Final, cast
+from urllib.parse import urlencode
 
 import httpx
 from opentelemetry.trace import SpanKind, Status, StatusCode
 
 from domain.errors import BadSetting, ParsegateError, StoreUnavailable
 from domain.telemetry.traces import tracer
-from llamaparse.egress.transport import DeadlineTransport, no_cookies
+from llamaparse.egress.transport import DeadlineTransport
 from llamaparse.responses import (
     JsonResponse,
     RawResponse,
@@ -154,32 +155,23 @@ class Session:
         self.key_id = sha256(api_key.encode()).hexdigest()[:12]
         self._timeout = httpx.Timeout(
             connect=timeouts.connect_s, read=timeouts.read_s, write=timeouts.write_s, pool=timeouts.pool_s
-        )
-        self._http = self._client(transport or DeadlineTransport())
+        ).as_dict()
+        self._headers = {
+            "Authorization": f"Bearer {api_key}",
+            "Accept": "application/json",
+            "Accept-Encoding": "gzip",
+            "User-Agent": "parsegate",
+        }
+        # Transports without an `httpx.Client`: cookies, redirects and proxies are unwanted, and a client costs CPU.
+        self._transport = transport or DeadlineTransport()
         # A paid call gets a new connection. If the server is just closing an idle one, the attempt ends up in doubt.
         # And after a response with a wrong length, a reused one could deliver another request's response.
-        self._paid_http = self._client(transport or DeadlineTransport(max_keepalive_connections=0))
-
-    def _client(self, transport: httpx.BaseTransport) -> httpx.Client:
-        return httpx.Client(
-            base_url=self.base_url,
-            transport=transport,
-            headers={
-                "Authorization": f"Bearer {self._key}",
-                "Accept": "application/json",
-                "Accept-Encoding": "gzip",
-                "User-Agent": "parsegate",
-            },
-            timeout=self._timeout,
-            cookies=no_cookies(),
-            follow_redirects=False,
-            trust_env=False,
-        )
+        self._paid_transport = transport or DeadlineTransport(max_keepalive_connections=0)
 
     def close(self) -> None:
         """Close all connections."""
-        self._http.close()
-        self._paid_http.close()
+        self._transport.close()
+        self._paid_transport.close()
 
     def request_json(self, call: Call) -> JsonResponse:
         """Send the call once and return its JSON object. Raises the errors of `llamaparse.responses`."""
@@ -206,29 +198,25 @@ class Session:
     def _try_send(self, call: Call, policy: ResponsePolicy) -> RawResponse | ParsegateError:
         try:
             raw = self._transfer(call, policy)
-        except (httpx.TransportError, httpx.InvalidURL) as error:  # InvalidURL: a redirect's location
+        except (httpx.TransportError, httpx.InvalidURL) as error:  # InvalidURL: too long
             return policy.transport_error(error)
         except StoreUnavailable as error:
             return policy.transport_error(error) if call.paid else error
         return status_error(raw, policy) or raw
 
     def _transfer(self, call: Call, policy: ResponsePolicy) -> RawResponse:
-        http = self._paid_http if call.paid else self._http
-        files = None
-        if call.document is not None:
-            document = call.document
-            files = {"file": (document.filename, cast(BinaryIO, document), document.content_type)}
-        request = http.build_request(
+        document, query = call.document, urlencode(call.params, doseq=True)
+        file = None if document is None else (document.filename, cast(BinaryIO, document), document.content_type)
+        request = httpx.Request(
             call.method,
-            call.path,
-            params=dict(call.params) or None,
+            f"{self.base_url}{call.path}?{query}".removesuffix("?"),
             content=call.body,
-            headers=None if call.body is None else {"Content-Type": "application/json"},
-            data=dict(call.form) or None,
-            files=files,
-            extensions={"deadline_s": call.deadline_s, "until": call.until},
+            headers=self._headers if call.body is None else self._headers | {"Content-Type": "application/json"},
+            data=call.form or None,
+            files=None if file is None else {"file": file},
+            extensions={"timeout": self._timeout, "deadline_s": call.deadline_s, "until": call.until},
         )
-        response = http.send(request, stream=True)
+        response = (self._paid_transport if call.paid else self._transport).handle_request(request)
         try:
             return read_response(response, call.limit_bytes, policy)
         finally:

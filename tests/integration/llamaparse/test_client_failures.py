@@ -68,16 +68,9 @@ def speak_no_http(conversation: Conversation) -> None:
     conversation.send(b"SSH-2.0-OpenSSH_9.2\r\n\r\n")
 
 
-def redirect_nowhere(conversation: Conversation) -> None:
-    """httpx fails on this location, though it is not to follow it."""
-    conversation.read()
-    conversation.send(reply(302, headers={"Location": "http:foo"}))
-
-
 @pytest.mark.parametrize(
     "script",
     [
-        redirect_nowhere,
         reset_after_the_request,
         close_after_the_request,
         close_at_once,
@@ -200,6 +193,7 @@ ODD = {
     "no gzip": reply(200, JOB, headers={"Content-Encoding": "gzip"}),
     "half a gzip": reply(200, gzip.compress(json.dumps(JOB).encode())[:-9], headers={"Content-Encoding": "gzip"}),
     "a redirect": reply(302, HTML, "text/html", headers={"Location": "http://127.0.0.1:1/"}),
+    "a redirect to an invalid location": reply(302, headers={"Location": "http:foo"}),
     "a kept redirect": reply(307, HTML, "text/html", headers={"Location": "/elsewhere"}),
     "not modified": b"HTTP/1.1 304 Not Modified\r\n\r\n",
     "a proxy's 404": reply(404, HTML, "text/html"),
