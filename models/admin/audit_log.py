@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
+from collections.abc import Sequence
+from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final, NamedTuple
-from uuid import UUID
+from typing import Any, Final
 
-from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
 from models.service_tables import Change
 
@@ -45,44 +43,6 @@ def record_change(
     """
     with transaction():
         Change.insert(at=now, who=who[:200], what=what, subject=subject[:500], before=before, after=after).execute()
-
-
-def is_recorded(what: ChangeKind, subject: str) -> bool:
-    with reading():
-        return bool(Change.select().where(Change.what == what, Change.subject == subject).limit(1).exists())
-
-
-class DuplicateFilter(NamedTuple):
-    """Matches orphans of any document that have this fingerprint and were recorded after `since`."""
-
-    fingerprint: str
-    since: datetime
-
-
-def find_orphans(document_id: UUID, duplicates: DuplicateFilter | None = None) -> Mapping[str, Mapping[str, str]]:
-    """Return the recorded orphans of a document and of its `duplicates`, oldest first.
-
-    Maps each provider job id to its tags, its `status` and the `base_url` where it was seen.
-    """
-    fingerprint, since = duplicates or (document_id, datetime.fromtimestamp(0, UTC))
-    with reading():
-        return dict(_ORPHANS.rows(f"%{document_id}%", f"%{fingerprint}%", since))
-
-
-_AFTER_TEXT: Final[Any] = Change.after.cast("TEXT")
-_ORPHANS: Final[Prepared[tuple[str, Mapping[str, str]]]] = Prepared(
-    # LIKE is fast enough: orphans are rare, and mostly follow a restore.
-    lambda document, fingerprint, since: (
-        Change.select(Change.subject, Change.after)
-        .where(
-            Change.what == ChangeKind.ORPHAN_JOB,
-            (_AFTER_TEXT**document) | (_AFTER_TEXT**fingerprint) & (Change.at >= since),
-        )
-        .order_by(Change.change_id)
-        .tuples()
-    ),
-    *(Change.subject, Change.subject, Change.at),
-)
 
 
 def list_changes(limit: int, *, what: ChangeKind | None = None, before: int | None = None) -> Sequence[Change]:

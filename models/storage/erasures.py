@@ -6,7 +6,7 @@ cannot submit it again.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -17,12 +17,13 @@ from peewee import fn
 
 from domain.job.states import FINAL
 from domain.job.submission import archive_path, pages_path, parsed_path
-from models.admin.audit_log import ChangeKind, find_orphans, record_change
+from models.admin.audit_log import ChangeKind, record_change
 from models.db.database import is_postgres, reading, transaction
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
 from models.jobs.records import lock_document, message_columns
 from models.outbox.deliveries import EVENTS
+from models.recovery.orphans import find_orphans
 from models.storage.store import Store
 from models.tables import Delivery, Document, ErasedThing, Erasure, History, Job, JobWebhook
 
@@ -221,25 +222,16 @@ def remaining_at_provider(document_id: UUID) -> Sequence[ProviderResource]:
 
 def _orphan_resources(document_id: UUID) -> Iterator[ProviderResource]:
     """Yield the resources of attempts that a database restore lost."""
-    orphans = find_orphans(document_id)
-    job_ids = {str(job_id) for job_id in _job_ids(document_id)} if orphans else set()
-    for provider_job_id, metadata in orphans.items():
-        if _is_adopted(metadata):
-            continue  # erased with the document that adopted it
+    for provider_job_id, orphan in find_orphans(document_id).items():
         # The document id is not enough: a lost document's id may have been reused.
-        if metadata.get("parsegate_job") in job_ids and metadata.get("base_url"):
-            yield ProviderResource(ResourceKind.PROVIDER_JOB, metadata["base_url"], provider_job_id)
-            if metadata.get("parsegate_attempt"):
-                yield ProviderResource(
-                    ResourceKind.PROVIDER_FILE, metadata["base_url"], metadata["parsegate_attempt"], by_external_id=True
-                )
-
-
-def _is_adopted(metadata: Mapping[str, str]) -> bool:
-    try:
-        return bool(attempts.by_ids([UUID(metadata.get("parsegate_attempt", ""))]))
-    except ValueError:
-        return False
+        if not orphan.base_url or orphan.job_id not in _job_ids(document_id):
+            continue
+        if orphan.attempt_id is not None and attempts.by_ids([orphan.attempt_id]):
+            continue  # erased with the document that adopted it
+        yield ProviderResource(ResourceKind.PROVIDER_JOB, orphan.base_url, provider_job_id)
+        if orphan.attempt_id is not None:
+            external_id = str(orphan.attempt_id)
+            yield ProviderResource(ResourceKind.PROVIDER_FILE, orphan.base_url, external_id, by_external_id=True)
 
 
 def has_unsettled_attempts(document_id: UUID) -> bool:

@@ -20,7 +20,7 @@ from uuid import uuid4
 
 import structlog
 
-from actors.recovery import search_lease
+from actors.recovery import search
 from domain.errors import ParsegateError
 from domain.settings import Settings, read_settings
 from domain.wire.messages import Message
@@ -348,7 +348,7 @@ def run_history(seed: int, *, keep_log: bool = False) -> Ended:
     (folder / "sources").mkdir()
     broken: str | None = None
     # A few documents make no long list: in every other history searches take turns all the same.
-    with _chance(seed), mock.patch.object(search_lease, "LONG_LIST", 1 if seed % 2 else search_lease.LONG_LIST):
+    with _chance(seed), mock.patch.object(search, "LONG_LIST", 1 if seed % 2 else search.LONG_LIST):
         history = History(seed, folder, keep_log=keep_log)
         try:
             history.run()

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 from uuid import uuid4
 
+from actors.context import Context
 from actors.recovery.orphans import job_fingerprint
 from actors.scheduler.loop import BATCH_POLL_THRESHOLD, schedule_reconciliation
 from domain.wire.messages import EventMessage
@@ -52,10 +53,16 @@ def made_there(world: World, job: Job, **said: str) -> ProviderJob:
     return provider.create_job(request).job
 
 
+def request_scan(context: Context) -> None:
+    """Let the scheduler enqueue a scan if one is due, having checked its queues as every sweep does."""
+    context.backlog.sample(context.clock())
+    schedule_reconciliation(context)
+
+
 def look(world: World) -> None:
     """The hour is over, and the clock has the list compared."""
     world.ahead += SCAN_INTERVAL + timedelta(seconds=1)
-    schedule_reconciliation(world.services)
+    request_scan(world.services)
     assert [message.actor_name for message in world.queue] == ["reconcile"]
     world.drain()
 
@@ -63,16 +70,18 @@ def look(world: World) -> None:
 def restore(world: World) -> None:
     """This is an older copy, and a process starts on it."""
     mark_restored(world.now())
-    world.services.restored.invalidate()
+    world.services.flags.invalidate()
+    world.services.restored.invalidate()  # BRIDGE
 
 
 def search(world: World) -> None:
     """The doubt time is over, and the clock has the list compared."""
     world.ahead += timedelta(seconds=world.services.settings.doubt_seconds + 1)
-    schedule_reconciliation(world.services)
+    request_scan(world.services)
     world.drain()
     assert read_restored() is None
-    world.services.restored.invalidate()
+    world.services.flags.invalidate()
+    world.services.restored.invalidate()  # BRIDGE
 
 
 def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage]:

@@ -13,7 +13,7 @@ import pytest
 
 from actors.recovery.in_doubt import search_in_doubt
 from actors.recovery.reconcile import reconcile
-from actors.scheduler.loop import BATCH_POLL_THRESHOLD, schedule_reconciliation, sweep
+from actors.scheduler.loop import BATCH_POLL_THRESHOLD, sweep
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
 from llamaparse.client import LlamaParseClient
@@ -23,7 +23,7 @@ from models.jobs import records
 from models.jobs.schedule import wake_all
 from models.recovery.checkpoint import SCAN_INTERVAL, read_restored
 from models.tables import Attempt, Drift
-from tests.support.orphan_jobs import letters, look, made_there, restore, search, states
+from tests.support.orphan_jobs import letters, look, made_there, request_scan, restore, search, states
 from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, answering, nothing, once
 from tests.support.world import KEY, World
 
@@ -62,7 +62,7 @@ def test_the_hourly_look_may_find_who_is_in_doubt_before_his_own_search(world: W
     world.faults(create_answer_lost=0)
     world.ahead += SCAN_INTERVAL
     sweep(world.services)
-    schedule_reconciliation(world.services)
+    request_scan(world.services)
     assert [message.actor_name for message in world.queue] == ["search_in_doubt", "reconcile"]
     world.handle(world.queue.pop())
     assert records.get_job(job.job_id).state == JobState.PARSING
@@ -119,7 +119,7 @@ def test_a_restored_copy_waits_for_the_address_where_it_has_paid(world: World) -
     restore(world)
     with using(world, world.simulator.base_url):
         world.ahead += timedelta(minutes=5)
-        schedule_reconciliation(world.services)
+        request_scan(world.services)
         world.drain()
         assert read_restored() is not None
     search(world)

@@ -13,11 +13,12 @@ from zoneinfo import ZoneInfo
 import httpx
 import pytest
 
-from actors.scheduler.loop import BATCH_POLL_THRESHOLD, schedule_reconciliation, sweep
+from actors.scheduler.loop import BATCH_POLL_THRESHOLD, sweep
 from domain.errors import ProviderUnavailable
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator
 from models.admin.audit_log import ChangeKind, list_changes
@@ -27,7 +28,7 @@ from models.money import budgets, ledger_check
 from models.recovery.checkpoint import SCAN_INTERVAL, mark_restored, read_restored
 from models.tables import Attempt, Drift, Job
 from tests.support.database import KINDS, state_of
-from tests.support.orphan_jobs import letters, look, made_there, restore, search, states
+from tests.support.orphan_jobs import letters, look, made_there, request_scan, restore, search, states
 from tests.support.world import World, world_of
 
 MANY = 12
@@ -173,7 +174,7 @@ def test_a_job_that_nobody_knows_is_stopped_and_put_on_record_once(world: World)
 
 
 def test_strays_are_found_wherever_they_stand_in_a_long_list(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("actors.recovery.reconcile.LOOKUP_BATCH", 3)
+    monkeypatch.setattr("actors.recovery.orphans.LOOKUP_BATCH", 3)
     world.faults(job_stuck=1)
     for _ in range(4):
         made_there(world, *letters(world, 1))
@@ -302,7 +303,7 @@ def test_a_restored_copy_pays_nothing_before_it_has_looked(world: World, state: 
     world.drain()
     found = records.get_job(job.job_id)
     assert (found.state, "restored" in (found.message or "")) == (JobState.RESERVED, True)
-    schedule_reconciliation(world.services)
+    request_scan(world.services)
     assert not world.queue, "a slow request of the last processes could still land"
     search(world)
     assert attempts.active_attempt(job.job_id).provider_job_id == made.id  # type: ignore[union-attr]
@@ -340,13 +341,13 @@ def test_the_list_of_another_project_ends_no_search_after_a_restore(world: World
         world.services = replace(right, provider=other)
         made_there(world, paid)
         for _ in range(2):
-            schedule_reconciliation(world.services)
+            request_scan(world.services)
             world.drain()
             assert read_restored() is not None
             world.ahead += timedelta(minutes=5)
     world.services = right
     world.ahead += timedelta(minutes=5)
-    schedule_reconciliation(right)
+    request_scan(right)
     world.drain()
     assert read_restored() is None
 
@@ -431,19 +432,19 @@ def test_no_listing_begins_beside_one_that_takes_long(
         world.ahead += SCAN_INTERVAL
     world.faults(create_500_before=1)
     letters(world, doubtful)
-    iterate, reading, beside = LlamaParseClient.iterate_jobs, list[int](), list[int]()
+    iterate, reading, beside = LlamaParseProvider.iter_jobs, list[int](), list[int]()
 
-    def slowly(client: LlamaParseClient, **said: Any) -> Iterator[Any]:
+    def slowly(provider: LlamaParseProvider, *period: Any) -> Iterator[Any]:
         beside.append(len(reading))
         reading.append(1)
-        for made in iterate(client, **said):
+        for made in iterate(provider, *period):
             if len(reading) == 1:
-                schedule_reconciliation(world.services)
+                request_scan(world.services)
                 pass_time(world, 20)
             yield made
         reading.pop()
 
-    monkeypatch.setattr(LlamaParseClient, "iterate_jobs", slowly)
-    schedule_reconciliation(world.services)
+    monkeypatch.setattr(LlamaParseProvider, "iter_jobs", slowly)
+    request_scan(world.services)
     pass_time(world, 2)
     assert set(beside) == {0}

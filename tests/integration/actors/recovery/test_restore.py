@@ -16,22 +16,24 @@ import pytest
 from psycopg import sql
 
 from actors.recovery.salvage import MAX_FAILED_FETCHES
-from actors.scheduler.loop import schedule_reconciliation, sweep
+from actors.scheduler.loop import sweep
 from actors.steps.send import start_parse
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import JobStatus, ParseResult
 from llamaparse.simulator import RunningSimulator
-from models.admin.audit_log import ChangeKind, find_orphans, list_changes
+from models.admin.audit_log import ChangeKind, list_changes
 from models.db.database import close_connection, open_database
 from models.jobs.redo import create_retry
 from models.money import ledger_check
 from models.recovery.checkpoint import mark_restored, read_restored, unmark_restored
+from models.recovery.orphans import find_orphans
 from models.storage.erasures import open_erasure
 from models.tables import Attempt, Document, Job, Result
 from tests.conftest import fresh_database, server_url
 from tests.support.database import KINDS, state_of
+from tests.support.orphan_jobs import request_scan
 from tests.support.samples.documents import make_documents
 from tests.support.world import World, world_of
 
@@ -92,7 +94,7 @@ def go_on(world: World) -> None:
         world.ahead += timedelta(seconds=3)
         world.settle_simulator()
         sweep(world.services)
-        schedule_reconciliation(world.services)
+        request_scan(world.services)
     unfinished = [(job.state, job.message) for job in Job.select().where(Job.state.not_in(list(FINAL)))]
     raise AssertionError(unfinished)
 
@@ -137,7 +139,8 @@ def put_back(world: World, copy: str) -> None:
     shutil.move(world.folder / "store-copy", world.folder / "store")
     world.queue.clear()
     mark_restored(world.now())
-    world.services.restored.invalidate()
+    world.services.flags.invalidate()
+    world.services.restored.invalidate()  # BRIDGE
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -191,7 +194,7 @@ def test_a_deletion_reaches_what_was_paid_since(
             world.drain()
             assert len(provider.list_jobs().items) == 1
             assert bool(provider.list_files(external_file_id=upload).items) is (next_step != "start_parse")
-            schedule_reconciliation(world.services)
+            request_scan(world.services)
             world.drain()
             for _ in ("its cost", "its removal"):
                 world.ahead += HOUR
@@ -221,7 +224,7 @@ def losing(
             retry(world)
         put_back(world, copy)
         world.ahead += HOUR
-        schedule_reconciliation(world.services)
+        request_scan(world.services)
         world.drain()
         assert read_restored() is None
         assert len(find_orphans(document_id)) == tries

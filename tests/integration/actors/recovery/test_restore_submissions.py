@@ -13,7 +13,6 @@ from uuid import uuid4
 import pytest
 
 from actors.recovery.dead_letters import fail_dead_submission
-from actors.scheduler.loop import schedule_reconciliation
 from actors.steps.erase import erase_document
 from actors.steps.submit import fetch_source
 from domain.errors import OrderConflict
@@ -32,6 +31,7 @@ from models.tables import Job
 from tests.integration.actors.recovery.test_restore import HOUR, copy_of, go_on, order, put_back, retry
 from tests.support.database import KINDS, state_of
 from tests.support.money import pdf
+from tests.support.orphan_jobs import request_scan
 from tests.support.provider.proxy import PARSE, Exchange, Hands, nothing, standing_in
 from tests.support.world import World, world_of
 
@@ -72,10 +72,11 @@ def copies(
 def compare(world: World, after: timedelta = HOUR) -> None:
     """The provider's list is compared before anything else is done."""
     world.ahead += after
-    schedule_reconciliation(world.services)
+    request_scan(world.services)
     world.drain()
     assert read_restored() is None
-    world.services.restored.invalidate()
+    world.services.flags.invalidate()
+    world.services.restored.invalidate()  # BRIDGE
 
 
 @pytest.mark.parametrize("is_fetched", [True, False])

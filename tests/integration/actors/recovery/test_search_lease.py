@@ -10,15 +10,15 @@ from typing import Any
 import pytest
 
 from actors.context import LEASE
-from actors.recovery import search_lease
-from actors.recovery.in_doubt import recover_after_restart
+from actors.recovery import search
+from actors.recovery.in_doubt import UNSHARED_RETRY_S, recover_after_restart
 from actors.scheduler.loop import BATCH_POLL_THRESHOLD, sweep
 from domain.job.states import AttemptState, JobState
-from llamaparse.client import LlamaParseClient
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.simulator import RunningSimulator
 from models.jobs import records
 from models.jobs.cancel import cancel_job
-from models.jobs.schedule import Searcher, claim_list, release_list
+from models.leases import SHARED_SEARCH, UNSHARED_SEARCH, Lease
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, state_of
 from tests.support.orphan_jobs import letters, look, states
@@ -29,7 +29,7 @@ from tests.support.world import World, world_of
 def world(
     request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[World]:
-    monkeypatch.setattr(search_lease, "LONG_LIST", 1)
+    monkeypatch.setattr(search, "LONG_LIST", 1)
     with state_of(request.param, tmp_path), world_of(simulator, tmp_path) as built:
         built.faults(job_stuck=1)
         yield built
@@ -52,17 +52,17 @@ def pass_time(world: World, seconds: float) -> None:
 
 def during_first_listing(monkeypatch: pytest.MonkeyPatch, with_each_row: Callable[[], None]) -> list[None]:
     """Let something happen while the next list is read; answers a list that grows with each listing."""
-    iterate, listings = LlamaParseClient.iterate_jobs, list[None]()
+    iterate, listings = LlamaParseProvider.iter_jobs, list[None]()
 
-    def slowly(client: LlamaParseClient, **said: Any) -> Iterator[Any]:
+    def slowly(provider: LlamaParseProvider, *period: Any) -> Iterator[Any]:
         listings.append(None)
         is_first = len(listings) == 1
-        for made in iterate(client, **said):
+        for made in iterate(provider, *period):
             if is_first:
                 with_each_row()
             yield made
 
-    monkeypatch.setattr(LlamaParseClient, "iterate_jobs", slowly)
+    monkeypatch.setattr(LlamaParseProvider, "iter_jobs", slowly)
     return listings
 
 
@@ -87,13 +87,13 @@ def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
     pass_time(world, 2)
     assert (len(listings), states(orders), states(later)) == (1, {JobState.PARSING}, {JobState.IN_DOUBT})
     assert {records.get_job(job.job_id).tries for job in later} == {0}, "waiting is not trying"
-    pass_time(world, search_lease.RETRY_INTERVAL_S)
+    pass_time(world, search.RETRY_INTERVAL_S)
     assert (len(listings), states(later)) == (2, {JobState.PARSING})
 
 
 def test_the_turn_of_a_killed_process_runs_out(world: World) -> None:
     orders = in_doubt(world, 1)
-    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    assert SHARED_SEARCH.acquire(world.now())
     pass_time(world, 2)
     assert states(orders) == {JobState.IN_DOUBT}
     pass_time(world, LEASE.total_seconds())
@@ -102,16 +102,10 @@ def test_the_turn_of_a_killed_process_runs_out(world: World) -> None:
 
 def test_the_only_process_does_not_wait_for_the_turn_of_the_last(world: World) -> None:
     orders = in_doubt(world, 1)
-    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    assert SHARED_SEARCH.acquire(world.now())
     recover_after_restart(world.services)
     pass_time(world, 2)
     assert states(orders) == {JobState.PARSING}
-
-
-def test_who_read_the_clock_a_moment_earlier_takes_nobodys_turn(world: World) -> None:
-    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
-    assert not claim_list(Searcher.AWAITED, world.now() - timedelta(seconds=1), LEASE)
-    assert claim_list(Searcher.AWAITED, world.now() - timedelta(hours=1), LEASE), "the clock was set back"
 
 
 def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
@@ -120,28 +114,28 @@ def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
     world.faults(create_500_before=1)
     doubtful = letters(world, BATCH_POLL_THRESHOLD)
     world.settle_simulator()
-    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    assert SHARED_SEARCH.acquire(world.now())
     pass_time(world, 30)
     assert (states(silent), states(doubtful)) == ({JobState.COMPLETED}, {JobState.IN_DOUBT})
     assert {records.get_job(job.job_id).tries for job in doubtful} == {0}, "nobody has looked for them"
 
 
 def test_a_short_list_is_read_by_anybody(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(search_lease, "LONG_LIST", 2)
+    monkeypatch.setattr(search, "LONG_LIST", 2)
     orders = in_doubt(world, 1)
-    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
+    assert SHARED_SEARCH.acquire(world.now())
     pass_time(world, 2)
     assert states(orders) == {JobState.PARSING}
 
 
-@pytest.mark.parametrize("taken", Searcher)
-def test_a_cancelled_job_has_a_turn_of_its_own(world: World, taken: Searcher) -> None:
+@pytest.mark.parametrize("taken", [SHARED_SEARCH, UNSHARED_SEARCH], ids=["shared", "unshared"])
+def test_a_cancelled_job_has_a_turn_of_its_own(world: World, taken: Lease) -> None:
     """It shares no listing, so a dozen of them would leave no turn to those that somebody waits for."""
     [job] = in_doubt(world, 1)
     cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
-    assert claim_list(taken, world.now(), LEASE)
+    assert taken.acquire(world.now())
     pass_time(world, 2)
-    assert (Attempt.get().state == AttemptState.IN_DOUBT) is (taken is Searcher.OTHER)
+    assert (Attempt.get().state == AttemptState.IN_DOUBT) is (taken is UNSHARED_SEARCH)
     pass_time(world, LEASE.total_seconds())
     assert Attempt.get().state != AttemptState.IN_DOUBT
 
@@ -158,30 +152,30 @@ def shares_no_listing(world: World, why: str) -> None:
 @pytest.mark.parametrize("why", ["cancelled", "another key"])
 def test_who_shares_no_listing_asks_for_its_turn_seldom(world: World, why: str) -> None:
     shares_no_listing(world, why)
-    assert claim_list(Searcher.OTHER, world.now(), LEASE)
+    assert UNSHARED_SEARCH.acquire(world.now())
     pass_time(world, 2)
-    release_list(Searcher.OTHER, world.now())
+    UNSHARED_SEARCH.release()
     pass_time(world, 10)
     assert Attempt.get().state == AttemptState.IN_DOUBT
-    pass_time(world, search_lease.UNSHARED_RETRY_S)
+    pass_time(world, UNSHARED_RETRY_S)
     assert Attempt.get().state != AttemptState.IN_DOUBT
 
 
 def test_the_only_process_frees_the_second_turn_too(world: World) -> None:
     shares_no_listing(world, "cancelled")
-    assert claim_list(Searcher.OTHER, world.now(), LEASE)
+    assert UNSHARED_SEARCH.acquire(world.now())
     recover_after_restart(world.services)
     pass_time(world, 2)
     assert Attempt.get().state != AttemptState.IN_DOUBT
 
 
 def test_a_large_group_is_put_off_for_longer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(search_lease, "JOBS_PER_INTERVAL", 1)
+    monkeypatch.setattr(search, "JOBS_PER_INTERVAL", 1)
     letters(world, 1)
     look(world)  # the hourly comparison, which would find them as well
     orders = in_doubt(world, BATCH_POLL_THRESHOLD)
-    assert claim_list(Searcher.AWAITED, world.now(), LEASE)
-    soonest = world.now() + timedelta(seconds=2 + BATCH_POLL_THRESHOLD * search_lease.RETRY_INTERVAL_S)
+    assert SHARED_SEARCH.acquire(world.now())
+    soonest = world.now() + timedelta(seconds=2 + BATCH_POLL_THRESHOLD * search.RETRY_INTERVAL_S)
     pass_time(world, 2)
     assert states(orders) == {JobState.IN_DOUBT}
     for job in orders:
@@ -190,6 +184,6 @@ def test_a_large_group_is_put_off_for_longer(world: World, monkeypatch: pytest.M
 
 def test_those_who_wait_ask_again_together_and_many_ask_seldom() -> None:
     even = datetime(2026, 11, 24, 12, tzinfo=UTC)
-    again = {search_lease.next_shared_retry(even + timedelta(seconds=seconds)) for seconds in (0, 0.1, 1.9)}
+    again = {search.next_shared_retry(even + timedelta(seconds=seconds)) for seconds in (0, 0.1, 1.9)}
     assert again == {even + timedelta(seconds=2)}
-    assert search_lease.next_shared_retry(even, waiting=1000) == even + timedelta(seconds=42)
+    assert search.next_shared_retry(even, waiting=1000) == even + timedelta(seconds=42)

@@ -12,13 +12,15 @@ import pytest
 from actors.recovery.in_doubt import recover_after_restart, search_in_doubt
 from actors.results.ingest_003 import ingest_003
 from actors.scheduler.loop import sweep
+from models.lifecycle import Environment, apply
+from datetime import UTC, datetime
+from domain.job.events import Hinted
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.policy import Route
 from domain.wire.messages import Event003Message, EventMessage, Message
 from gateway.publishing.publisher import EmbeddedPublisher
 from models.jobs import attempts, records
 from models.ratelimit.limiter import Granted, Scheduled
-from models.recovery.webhook_hints import record_hint
 from models.tables import Job
 from tests.support.gateway_harness import worker_threads
 from tests.support.orphan_jobs import letters, made_and_never_listed
@@ -38,7 +40,7 @@ def check_paid_once(world: World, job: Job) -> None:
 
 def keep(event: EventMessage) -> None:
     """What is left of an event that was put off."""
-    record_hint(attempts.for_job(event.job_id), event.provider_job_id)
+    apply(event.job_id, Hinted(event.provider_job_id), Environment(datetime.now(UTC)))
 
 
 def with_webhooks(world: World) -> None:

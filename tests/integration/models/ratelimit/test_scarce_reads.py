@@ -10,11 +10,12 @@ import pytest
 
 from actors.middleware.rate_limit import RateLimit
 from actors.scheduler.loop import sweep
+from actors.transitions import apply
+from domain.job.events import Hinted
 from domain.job.states import AttemptState
 from domain.wire.messages import EventMessage
 from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts, records
-from models.recovery.webhook_hints import record_hint
 from tests.support.database import state_of
 from tests.support.orphan_jobs import letters
 from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing
@@ -33,7 +34,7 @@ def test_a_question_after_listings_waits_for_its_slot_as_their_pages_do(
 
         world.faults(create_500_before=1)
         (job,) = letters(world, 1)
-        record_hint(attempts.for_job(job.job_id), "pjb-nobodys")
+        apply(world.services, job.job_id, Hinted("pjb-nobodys"))
         world.ahead += timedelta(minutes=20)
         with working(world) as worker:
             [middleware] = [found for found in worker.broker.middleware if isinstance(found, RateLimit)]
