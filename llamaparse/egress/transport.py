@@ -17,7 +17,7 @@ import ssl
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from http.cookiejar import CookieJar, DefaultCookiePolicy
+from http.cookiejar import CookieJar
 from typing import Final
 
 import httpcore
@@ -315,9 +315,14 @@ class DeadlineTransport(httpx.BaseTransport):
         self._pool.close()
 
 
+class _NoCookies(CookieJar):
+    def extract_cookies(self, response: object, request: object) -> None:
+        pass
+
+
 def no_cookies() -> CookieJar:
     """Return a jar that accepts no cookies, so that calls stay independent."""
-    return CookieJar(DefaultCookiePolicy(allowed_domains=[]))
+    return _NoCookies()
 
 
 def guarded_client(
