@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from uuid import uuid4
 
 import pytest
@@ -12,14 +12,13 @@ import pytest
 from actors.recovery.in_doubt import recover_after_restart, search_in_doubt
 from actors.results.ingest_003 import ingest_003
 from actors.scheduler.loop import sweep
-from models.lifecycle import Environment, apply
-from datetime import UTC, datetime
 from domain.job.events import Hinted
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.policy import Route
 from domain.wire.messages import Event003Message, EventMessage, Message
 from gateway.publishing.publisher import EmbeddedPublisher
 from models.jobs import attempts, records
+from models.lifecycle import Environment, apply
 from models.ratelimit.limiter import Granted, Scheduled
 from models.tables import Job
 from tests.support.gateway_harness import worker_threads
