@@ -131,7 +131,7 @@ def test_a_job_that_hangs_and_can_not_be_cancelled_is_not_sent_again(world: Worl
     def refuse(provider_job_id: str) -> NoReturn:
         raise CallRefused("it can't be cancelled", status=409)
 
-    object.__setattr__(provider, "cancel_job", refuse)
+    object.__setattr__(provider, "cancel", refuse)
     pass_time(world, 60)
     job = records.get_job(job.job_id)
     assert (job.state, job.reason, world.stats()["jobs_created"]) == (JobState.FAILED, "stuck", 1)

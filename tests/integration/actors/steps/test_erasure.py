@@ -117,7 +117,7 @@ def test_everything_of_a_document_is_removed_and_recorded(world: World) -> None:
 def upload_again(world: World, attempt: Attempt) -> None:
     """As a process does that ends before it has put the answer on record."""
     assert world.services.provider is not None
-    world.services.provider.upload_file(BytesIO(b"%PDF-"), "a.pdf", external_file_id=str(attempt.attempt_id))
+    world.services.provider.client.upload_file(BytesIO(b"%PDF-"), "a.pdf", external_file_id=str(attempt.attempt_id))
 
 
 def test_what_a_process_left_behind_that_ended_on_its_way_is_removed(world: World) -> None:
@@ -148,7 +148,7 @@ def test_a_list_that_shows_everybodys_files_costs_nobody_else_a_file(world: Worl
         answer = httpx.get(f"{world.simulator.base_url}/api/v1/beta/files", headers={"Authorization": f"Bearer {KEY}"})
         return FilePage.model_validate(answer.raise_for_status().json())
 
-    provider.list_files = unfiltered  # type: ignore[method-assign]
+    provider.client.list_files = unfiltered  # type: ignore[method-assign]
     deleted(world, job)
     goes_on(world)
     assert erasure_of(job).finished_at is not None
@@ -211,7 +211,7 @@ def test_an_upload_that_ends_after_the_deletion_is_removed_too(world: World) -> 
     job = world.order_sample()
     provider = world.services.provider
     assert provider is not None
-    upload = provider.upload_file
+    upload = provider.client.upload_file
 
     def slow(*given: Any, **said: Any) -> Any:
         answer = upload(*given, **said)
@@ -220,7 +220,7 @@ def test_an_upload_that_ends_after_the_deletion_is_removed_too(world: World) -> 
         assert "upload" in str(erasure_of(job).last_error)
         return answer
 
-    provider.upload_file = slow  # type: ignore[method-assign]
+    provider.client.upload_file = slow  # type: ignore[method-assign]
     world.drain()
     goes_on(world)
     assert ("provider_file", Removal.REMOVED) in {(what, how) for (what, _), how in removed(job).items()}
@@ -283,7 +283,7 @@ def test_what_is_gone_already_is_recorded_as_absent(world: World) -> None:
     assert attempt.provider_job_id is not None
     assert attempt.file_id is not None
     provider.delete_job(attempt.provider_job_id)
-    provider.delete_file(attempt.file_id)
+    provider.client.delete_file(attempt.file_id)
     world.services.store.delete(job.document.raw_path)
     deleted(world, job)
     goes_on(world)
@@ -371,7 +371,7 @@ def test_what_comes_while_the_last_thing_is_removed_is_removed_too(world: World)
     cancel_job(job.job_id, who="me", now=world.now(), instance="i", exchange=False)
     provider = world.services.provider
     assert provider is not None
-    delete, came = provider.delete_file, list[str]()
+    delete, came = provider.client.delete_file, list[str]()
 
     def late(file_id: str) -> None:
         delete(file_id)
@@ -382,7 +382,7 @@ def test_what_comes_while_the_last_thing_is_removed_is_removed_too(world: World)
             assert arrange.happen(job.job_id, uploaded, world.now()).snapshot.attempt is None
             erasures.reopen_erasure(job.document_id, world.now())
 
-    provider.delete_file = late  # type: ignore[method-assign]
+    provider.client.delete_file = late  # type: ignore[method-assign]
     deleted(world, job)
     goes_on(world)
     assert erasure_of(job).finished_at is not None
