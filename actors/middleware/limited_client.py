@@ -2,24 +2,19 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from http import HTTPStatus
-from typing import Any, BinaryIO, Final
+from typing import Final
 from uuid import UUID, uuid4
 
 from dramatiq.middleware import SkipMessage
 
 from actors.context import log
-from domain.errors import CallRefused, CredentialRefused, ParsegateError, ProviderBusy, StoreUnavailable, Transient
+from domain.errors import CredentialRefused, ParsegateError, ProviderBusy, StoreUnavailable, Transient
 from domain.ratelimit.policy import Outcome, Route
-from llamaparse.client import LlamaParseClient
 from llamaparse.provider import Forbidden
-from llamaparse.result_body import FullResult
-from llamaparse.schemas import Created, Deleted, File, FilePage, JobPage, ParseRequest, ParseResult, Versions
 from models.ratelimit.limiter import Granted, RateLimiter
 
 SHORT_WAIT_S: Final = 0.25
@@ -193,81 +188,3 @@ def classify_error(error: ParsegateError | None) -> Outcome:
 
 def _missing_permit(route: Route) -> NoPermit:
     return NoPermit(f"The {route} request was not sent because it has no rate-limit permit.", retry_after_s=1.0)
-
-
-# BRIDGE: until the adapter is wired with `limited_call` as its gate.
-class LimitedClient(LlamaParseClient):
-    """Makes the calls that are paced only with a slot, and tells the limiter how they ended."""
-
-    sleep: Callable[[float], None] = staticmethod(time.sleep)
-
-    def upload_file(self, content: BinaryIO, filename: str, **kwargs: Any) -> File:
-        """See `LlamaParseClient.upload_file`."""
-        with _call(Route.UPLOAD, self):
-            return super().upload_file(content, filename, **kwargs)
-
-    def create_job(self, request: ParseRequest, *, until: float | None = None) -> Created:
-        """See `LlamaParseClient.create_job`."""
-        with _call(Route.CREATE, self):
-            return super().create_job(request, until=until)
-
-    def upload_and_create(self, content: BinaryIO, filename: str, request: ParseRequest, **kwargs: Any) -> Created:
-        """See `LlamaParseClient.upload_and_create`."""
-        with _call(Route.CREATE, self):
-            return super().upload_and_create(content, filename, request, **kwargs)
-
-    def get_job(self, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
-        """See `LlamaParseClient.get_job`."""
-        with _call(Route.READ, self):
-            return super().get_job(job_id, expand)
-
-    def get_result(self, job_id: str, expand: Sequence[str]) -> FullResult:
-        """See `LlamaParseClient.get_result`."""
-        with _call(Route.READ, self):
-            return super().get_result(job_id, expand)
-
-    def get_file(self, file_id: str) -> File:
-        """See `LlamaParseClient.get_file`."""
-        with _call(Route.READ, self):
-            return super().get_file(file_id)
-
-    def list_files(self, **kwargs: Any) -> FilePage:
-        """See `LlamaParseClient.list_files`."""
-        with _call(Route.READ, self):
-            return super().list_files(**kwargs)
-
-    def delete_job(self, job_id: str) -> Deleted:
-        """See `LlamaParseClient.delete_job`."""
-        with _call(Route.READ, self):
-            return super().delete_job(job_id)
-
-    def delete_file(self, file_id: str) -> None:
-        """See `LlamaParseClient.delete_file`."""
-        with _call(Route.READ, self):
-            super().delete_file(file_id)
-
-    def versions(self) -> Versions:
-        """See `LlamaParseClient.versions`."""
-        with _call(Route.READ, self):
-            return super().versions()
-
-    def list_jobs(self, **kwargs: Any) -> JobPage:
-        """See `LlamaParseClient.list_jobs`."""
-        with _call(Route.READ, self, is_listing=True):
-            return super().list_jobs(**kwargs)
-
-
-@contextmanager
-def _call(route: Route, client: LimitedClient, *, is_listing: bool = False) -> Iterator[None]:
-    try:
-        with limited_call(route, is_listing, key_id=client.key_id):
-            try:
-                yield
-            except CredentialRefused as error:
-                if error.status != HTTPStatus.FORBIDDEN or is_listing:
-                    raise
-                raise Forbidden(str(error), status=error.status) from None
-    except Forbidden:
-        with suppress(CallRefused):
-            client.list_jobs(page_size=1)
-        raise

@@ -85,8 +85,8 @@ def try_grant(
     values: dict[str, Any] = {
         "route": quota.route.value,
         "revision": quota.revision,
-        "holder": Slot.holder.db_value(holder),
-        "job_id": Slot.job_id.db_value(job_id),
+        "holder": holder.hex,
+        "job_id": None if job_id is None else job_id.hex,
     }
     durations = {"grace": GRACE, "spacing": MAX_SPACING, "slow": slow, "min_interval": min_interval}
     rates = {f"window{number}": rate for number, rate in enumerate(quota.windows)}

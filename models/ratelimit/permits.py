@@ -78,7 +78,7 @@ class StoredCalls:
 
     @cached_property
     def typical_duration(self) -> timedelta:
-        latest = Slot.select(Slot.used_at, Slot.done_at).where(Slot.done_at.is_null(False))
+        latest: Any = Slot.select(Slot.used_at, Slot.done_at).where(Slot.done_at.is_null(False))
         latest = latest if self._route is None else latest.where(Slot.route == self._route)
         durations = [done_at - used_at for used_at, done_at in latest.order_by(Slot.done_at.desc()).limit(5).tuples()]
         if not durations:

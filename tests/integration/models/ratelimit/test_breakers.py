@@ -24,6 +24,7 @@ from llamaparse.router import Engine
 from llamaparse.simulator import RunningSimulator
 from models.admin.runtime_settings import clear_exhausted
 from models.jobs import attempts, records
+from models.jobs.snapshot import get_snapshot
 from models.money import ledger
 from models.money.budgets import get_balance
 from models.ratelimit.breakers import list_breakers
@@ -379,7 +380,7 @@ def test_what_was_parsed_here_meanwhile_is_left_alone(worker: Worker) -> None:
     while worker.world.queue[0].actor_name != "start_parse":
         worker.drain_one()
     attempt = Attempt.get(Attempt.job == job.job_id)
-    stale = records.get_job(job.job_id)
+    stale = get_snapshot(job.job_id)
     now = worker.world.now()
     arrange.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="here", now=now, due_at=now)
     Attempt.update(provenance=Provenance.MOCK, estimate=0).execute()
