@@ -41,7 +41,9 @@ def made_there(world: World, job: Job, **said: str) -> ProviderJob:
     assert provider is not None
     attempt = attempts.active_attempt(job.job_id)
     with world.services.store.open(job.document.raw_path) as content:
-        file = provider.upload_file(content, "stray.txt", content_type="text/plain", external_file_id=str(uuid4()))
+        file = provider.client.upload_file(
+            content, "stray.txt", content_type="text/plain", external_file_id=str(uuid4())
+        )
     metadata = {
         "parsegate_instance": world.services.instance,
         "parsegate_job": str(job.job_id),
@@ -50,7 +52,7 @@ def made_there(world: World, job: Job, **said: str) -> ProviderJob:
         "parsegate_order": job_fingerprint(job) or "",
     }
     request = ParseRequest(tier=job.tier, version="latest", file_id=file.id, user_metadata=metadata | said)
-    return provider.create_job(request).job
+    return provider.client.create_job(request).job
 
 
 def request_scan(context: Context) -> None:
@@ -96,6 +98,6 @@ def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage
     world.faults(create_500_after=0)
     world.settle_simulator()
     assert world.services.provider is not None
-    (made,) = world.services.provider.list_jobs().items
+    (made,) = world.services.provider.client.list_jobs().items
     hands.tell = hide
     return job, EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made.id)

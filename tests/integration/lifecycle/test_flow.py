@@ -257,7 +257,7 @@ def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world:
     assert provider is not None
     own = next(
         made.id
-        for made in provider.iterate_jobs()
+        for made in provider.client.iterate_jobs()
         if (made.user_metadata or {}).get("parsegate_job") == str(job.job_id)
     )
     ingest(world, job.job_id, own)

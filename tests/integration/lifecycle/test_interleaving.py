@@ -213,7 +213,7 @@ def test_a_result_that_two_ask_for_at_once_is_taken_in_once(world: World, hands:
     job = world.run_until(world.order_sample(), JobState.IN_DOUBT if is_in_doubt else JobState.PARSING)
     world.settle_simulator()
     assert world.services.provider is not None
-    (made,) = world.services.provider.iterate_jobs()
+    (made,) = world.services.provider.client.iterate_jobs()
     at_once(world, hands, job, EventMessage(job_id=job.job_id, provider_job_id=made.id))
     assert records.get_job(job.job_id).state == JobState.COMPLETED
     assert History.select().where(History.after == JobState.COMPLETED, History.attempt_id.is_null()).count() == 1
@@ -244,7 +244,7 @@ def test_a_job_that_two_find_gone_fails_once(world: World, hands: Hands) -> None
     job = world.run_until(world.order_sample(), JobState.PARSING)
     world.settle_simulator()
     assert world.services.provider is not None
-    world.services.provider.delete_job(str(Attempt.get().provider_job_id))
+    world.services.provider.client.delete_job(str(Attempt.get().provider_job_id))
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
     at_once(world, hands, job, EventMessage(job_id=job.job_id))
     assert (records.get_job(job.job_id).reason, states(job)) == ("gone_at_provider", [AttemptState.CANCELLED])

@@ -224,7 +224,7 @@ def sent_again(world: World, job: Job, attempt: Attempt) -> Callable[[], object]
 
     def others() -> None:
         assert world.services.provider is not None
-        world.services.provider.cancel_job(str(attempt.provider_job_id))
+        world.services.provider.client.cancel_job(str(attempt.provider_job_id))
         retry_job(
             world.services, get_snapshot(job.job_id), attempt, AttemptState.CANCELLED, Bill(ZERO), why="cancelled there"
         )

@@ -13,6 +13,7 @@ from actors.steps.retry_limit import MAX_CALLS
 from actors.steps.send import start_parse, upload_file
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.wire.messages import EventMessage
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
 from models.admin import rejected_webhooks
 from models.jobs import records
@@ -48,7 +49,7 @@ def test_without_a_key_nothing_is_sent_and_the_job_says_what_is_missing(world: W
 def test_what_was_uploaded_at_another_address_is_uploaded_again_and_paid_where_it_is_now(world: World) -> None:
     job, right = until(world, "start_parse", world.order_sample()), world.services
     with LlamaParseClient(world.simulator.base_url, KEY) as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(right, provider=LlamaParseProvider(other))
         start_parse(world.services, job.job_id)
         assert [message.actor_name for message in world.queue] == ["upload_file"]
         assert world.run_until(job).state == JobState.COMPLETED

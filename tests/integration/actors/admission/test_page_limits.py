@@ -10,8 +10,9 @@ from uuid import uuid4
 import pytest
 
 from actors.results.truncation import is_truncated
-from actors.steps.create_request import build_parse_request
+from actors.steps.create_request import build_request
 from domain.money.amounts import Millicredits
+from llamaparse.adapter import to_parse_request
 from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts
 from models.tables import Attempt, Document, Job
@@ -64,7 +65,7 @@ def test_the_provider_is_told_what_was_held(
     world: World, pages: int, options: dict[str, Any], most: int | None, target: str | None
 ) -> None:
     job = Job(job_id=uuid4(), document=Document(), pages=pages, tier="fast", options=options)
-    request = build_parse_request(world.services, job, Attempt(attempt_id=uuid4(), file_id="dfl-1"))
+    request = to_parse_request(build_request(world.services, job, Attempt(attempt_id=uuid4(), file_id="dfl-1")))
     assert (request.max_pages, request.target_pages) == (most, target)
 
 

@@ -16,6 +16,7 @@ from actors.recovery.reconcile import reconcile
 from actors.scheduler.loop import BATCH_POLL_THRESHOLD, sweep
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import SimulatorSettings, serve
 from models.admin.audit_log import ChangeKind, list_changes
@@ -48,7 +49,7 @@ def using(world: World, base_url: str | None, key: str = KEY) -> Iterator[None]:
         yield
     else:
         with LlamaParseClient(base_url, key) as other:
-            world.services = replace(right, provider=other)
+            world.services = replace(right, provider=LlamaParseProvider(other))
             yield
     world.services = right
 

@@ -169,8 +169,8 @@ def test_a_job_that_nobody_knows_is_stopped_and_put_on_record_once(world: World)
     (change,) = list_changes(10, what=ChangeKind.ORPHAN_JOB)
     assert (change.subject, change.who) == (stray.id, "reconciler")
     assert world.services.provider is not None
-    assert world.services.provider.get_job(stray.id).job.status.value == "CANCELLED"
-    assert world.services.provider.get_job(foreign.id).job.status.value == "PENDING"
+    assert world.services.provider.client.get_job(stray.id).job.status.value == "CANCELLED"
+    assert world.services.provider.client.get_job(foreign.id).job.status.value == "PENDING"
 
 
 def test_strays_are_found_wherever_they_stand_in_a_long_list(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -207,7 +207,7 @@ def test_a_second_job_of_an_attempt_is_a_drift(world: World) -> None:
     assert (drift.kind, stray.id in str(drift.explanation)) == ("surplus", True)
     assert records.get_job(job.job_id).state == JobState.PARSING
     assert world.services.provider is not None
-    assert world.services.provider.get_job(stray.id).job.status.value == "CANCELLED"
+    assert world.services.provider.client.get_job(stray.id).job.status.value == "CANCELLED"
 
 
 @pytest.mark.parametrize("is_known", [True, False], ids=["a second one of an attempt", "nobody's"])
@@ -226,9 +226,9 @@ def test_what_could_not_be_stopped_is_stopped_the_next_time(
     with monkeypatch.context() as patched:
         patched.setattr(LlamaParseClient, "cancel_job", unreachable)
         look(world)
-    assert not provider.get_job(stray.id).job.status.is_final
+    assert not provider.client.get_job(stray.id).job.status.is_final
     look(world)
-    assert provider.get_job(stray.id).job.status.value == "CANCELLED"
+    assert provider.client.get_job(stray.id).job.status.value == "CANCELLED"
     assert Drift.select().count() + len(list_changes(10, what=ChangeKind.ORPHAN_JOB)) == 1
 
 
@@ -338,7 +338,7 @@ def test_the_list_of_another_project_ends_no_search_after_a_restore(world: World
     right = world.services
     world.ahead += timedelta(seconds=right.settings.doubt_seconds + 1)
     with LlamaParseClient(world.simulator.base_url, "llx-another-project") as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(right, provider=LlamaParseProvider(other))
         made_there(world, paid)
         for _ in range(2):
             request_scan(world.services)

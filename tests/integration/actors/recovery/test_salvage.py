@@ -14,6 +14,7 @@ from actors.scheduler.loop import sweep
 from actors.steps.send import start_parse
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.wire.messages import EventMessage
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
 from models.jobs import attempts, records
 from models.jobs.redo import create_retry
@@ -51,7 +52,7 @@ def test_of_two_that_are_about_to_pay_one_does_at_most(world: World, hands: Hand
     job, paid = cancelled_too_late(world)
     if is_gone:
         assert world.services.provider is not None
-        world.services.provider.delete_job(paid)
+        world.services.provider.client.delete_job(paid)
     hands.ask = once("GET", PARSE, lambda: start_parse(world.services, job.job_id))
     start_parse(world.services, job.job_id)
     ended = world.run_until(job)
@@ -157,7 +158,7 @@ def test_what_was_paid_at_another_address_is_not_asked_for_here(world: World) ->
     job, _ = cancelled_too_late(world)
     right = world.services
     with LlamaParseClient(world.simulator.base_url, KEY) as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(right, provider=LlamaParseProvider(other))
         ended = world.run_until(job)
     world.services = right
     assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)
@@ -181,6 +182,6 @@ def test_while_an_earlier_job_for_a_document_goes_on_nothing_is_paid(world: Worl
     assert world.stats()["jobs_created"] == 2
     hands.ask = nothing
     assert world.services.provider is not None
-    world.services.provider.cancel_job(stray.id)
+    world.services.provider.client.cancel_job(stray.id)
     assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3)
     assert Attempt.select().where(Attempt.provider_job_id == stray.id).count() == 0

@@ -232,8 +232,8 @@ def test_what_is_in_doubt_for_days_is_looked_for_a_day_at_a_time(world: World, m
     assert provider is not None
     before = {name: getattr(attempt, name) - timedelta(days=3) for name in ("submitted_at", "provider_date")}
     arrange.set_attempt(attempt, **before)
-    while provider.list_jobs().next_page_token is None:
-        provider.create_job(ParseRequest(tier="fast", version="latest", file_id=attempt.file_id))
+    while provider.client.list_jobs().next_page_token is None:
+        provider.client.create_job(ParseRequest(tier="fast", version="latest", file_id=attempt.file_id))
     for number, made in enumerate(world.simulator.simulator.jobs):
         made.created_at -= timedelta(days=2 * (number % 2))
     monkeypatch.setattr("llamaparse.client.MAX_LIST_PAGES", 1)

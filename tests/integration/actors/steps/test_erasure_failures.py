@@ -12,6 +12,7 @@ import pytest
 from actors.scheduler.loop import sweep
 from actors.steps.erase import GIVE_UP_AFTER, erase_document
 from domain.wire.messages import Message
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
 from models.service_tables import Pace
 from models.storage import erasures
@@ -100,7 +101,7 @@ def test_an_upload_that_is_gone_when_it_is_to_be_removed_holds_up_no_other_one(
     """Somebody else may have removed it since the list was made; what is refused is tried again."""
     job, ours = parsed(world), str(Attempt.get().attempt_id)
     assert world.services.provider is not None
-    world.services.provider.upload_file(BytesIO(b"%PDF-"), "a.pdf", external_file_id=ours)
+    world.services.provider.client.upload_file(BytesIO(b"%PDF-"), "a.pdf", external_file_id=ours)
     listed = [{"id": "dfl-first", "external_file_id": ours}]
 
     def first(each: Exchange) -> None:
@@ -120,7 +121,7 @@ def test_an_upload_that_is_gone_when_it_is_to_be_removed_holds_up_no_other_one(
 def test_what_lies_at_another_address_waits_for_it_and_is_given_up_in_the_end(world: World) -> None:
     job, right = parsed(world), world.services
     with LlamaParseClient(world.simulator.base_url, KEY) as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(right, provider=LlamaParseProvider(other))
         delete(world, job)
         assert right.provider.base_url in waits_for(job)
         assert set(outcomes(job).values()) == set()
