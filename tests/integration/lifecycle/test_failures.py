@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -29,6 +30,7 @@ from domain.money.settlement import Bill
 from domain.settings import read_settings
 from domain.wire.messages import EventMessage
 from domain.wire.signatures import callback_secret
+from llamaparse.adapter import LlamaParseProvider
 from llamaparse.adapter_result import to_parsed_document
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import ParseResult
@@ -142,7 +144,7 @@ def test_a_job_that_is_gone_at_the_provider_fails_and_its_cost_is_assumed(world:
     job = world.run_until(world.order_sample(), JobState.PARSING)
     world.settle_simulator()
     assert world.services.provider is not None
-    (made,) = world.services.provider.iterate_jobs()
+    (made,) = world.services.provider.client.iterate_jobs()
     httpx.delete(
         f"{world.simulator.base_url}/api/v2/parse/{made.id}", headers={"Authorization": f"Bearer {KEY}"}
     ).raise_for_status()
@@ -195,7 +197,7 @@ def test_a_list_of_another_project_proves_nothing(world: World) -> None:
     job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
     right = world.services
-    with LlamaParseClient(world.simulator.base_url, "llx-another-project") as other:
+    with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, "llx-another-project"))) as other:
         world.services = replace(right, provider=other)
         pass_time(world, 20)
         held = records.get_job(job.job_id)
@@ -211,7 +213,7 @@ def test_a_list_at_another_address_proves_nothing(world: World) -> None:
     job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
     right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
-    with LlamaParseClient(elsewhere.base_url, KEY) as other:
+    with closing(LlamaParseProvider(LlamaParseClient(elsewhere.base_url, KEY))) as other:
         world.services = replace(right, provider=other)
         pass_time(world, 20)
         assert httpx.get(f"{elsewhere.base_url}/_sim/stats").json()["jobs_created"] == 0
@@ -228,7 +230,7 @@ def test_an_address_that_is_put_back_gives_what_was_paid_for(world: World) -> No
     world.settle_simulator()
     world.queue.clear()
     right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
-    with LlamaParseClient(elsewhere.base_url, KEY) as other:
+    with closing(LlamaParseProvider(LlamaParseClient(elsewhere.base_url, KEY))) as other:
         world.services = replace(right, provider=other)
         pass_time(world, 20)
     elsewhere.stop()
@@ -242,7 +244,7 @@ def test_who_cancels_what_went_to_another_address_gets_the_hold_back_in_the_end(
     job = world.run_until(world.order_sample(), JobState.PARSING)
     world.queue.clear()
     right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
-    with LlamaParseClient(elsewhere.base_url, KEY) as other:
+    with closing(LlamaParseProvider(LlamaParseClient(elsewhere.base_url, KEY))) as other:
         world.services = replace(right, provider=other)
         cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
         pass_time(world, 30)
@@ -256,7 +258,7 @@ def test_a_file_that_is_gone_at_the_provider_is_uploaded_again(world: World) -> 
     while world.queue and world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     assert world.services.provider is not None
-    world.services.provider.delete_file(str(Attempt.get().file_id))
+    world.services.provider.client.delete_file(str(Attempt.get().file_id))
     Attempt.update(tries=10).execute()  # whatever else was in the way before
     assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
     assert world.stats()["uploads"] == 2

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -48,8 +49,8 @@ def test_without_a_key_nothing_is_sent_and_the_job_says_what_is_missing(world: W
 
 def test_what_was_uploaded_at_another_address_is_uploaded_again_and_paid_where_it_is_now(world: World) -> None:
     job, right = until(world, "start_parse", world.order_sample()), world.services
-    with LlamaParseClient(world.simulator.base_url, KEY) as other:
-        world.services = replace(right, provider=LlamaParseProvider(other))
+    with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, KEY))) as other:
+        world.services = replace(right, provider=other)
         start_parse(world.services, job.job_id)
         assert [message.actor_name for message in world.queue] == ["upload_file"]
         assert world.run_until(job).state == JobState.COMPLETED

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -48,8 +48,8 @@ def using(world: World, base_url: str | None, key: str = KEY) -> Iterator[None]:
         world.services = replace(right, provider=None)
         yield
     else:
-        with LlamaParseClient(base_url, key) as other:
-            world.services = replace(right, provider=LlamaParseProvider(other))
+        with closing(LlamaParseProvider(LlamaParseClient(base_url, key))) as other:
+            world.services = replace(right, provider=other)
             yield
     world.services = right
 

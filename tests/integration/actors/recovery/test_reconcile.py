@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -337,8 +338,8 @@ def test_the_list_of_another_project_ends_no_search_after_a_restore(world: World
     restore(world)
     right = world.services
     world.ahead += timedelta(seconds=right.settings.doubt_seconds + 1)
-    with LlamaParseClient(world.simulator.base_url, "llx-another-project") as other:
-        world.services = replace(right, provider=LlamaParseProvider(other))
+    with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, "llx-another-project"))) as other:
+        world.services = replace(right, provider=other)
         made_there(world, paid)
         for _ in range(2):
             request_scan(world.services)

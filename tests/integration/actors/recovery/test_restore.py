@@ -192,16 +192,16 @@ def test_a_deletion_reaches_what_was_paid_since(
             world.ahead += HOUR
             sweep(world.services)
             world.drain()
-            assert len(provider.list_jobs().items) == 1
-            assert bool(provider.list_files(external_file_id=upload).items) is (next_step != "start_parse")
+            assert len(provider.client.list_jobs().items) == 1
+            assert bool(provider.client.list_files(external_file_id=upload).items) is (next_step != "start_parse")
             request_scan(world.services)
             world.drain()
             for _ in ("its cost", "its removal"):
                 world.ahead += HOUR
                 sweep(world.services)
                 world.drain()
-            assert not provider.list_jobs().items
-            assert not provider.list_files(external_file_id=upload).items
+            assert not provider.client.list_jobs().items
+            assert not provider.client.list_files(external_file_id=upload).items
             close_connection()
 
 
@@ -291,13 +291,13 @@ def test_deleting_another_document_under_the_same_id_leaves_the_lost_one(lost: t
     sweep(world.services)
     world.drain()
     assert world.services.provider is not None
-    assert [job.id for job in world.services.provider.list_jobs().items] == list(find_orphans(document_id))
+    assert [job.id for job in world.services.provider.client.list_jobs().items] == list(find_orphans(document_id))
 
 
 def test_what_is_gone_at_the_provider_is_paid_again(lost: tuple[World, UUID]) -> None:
     world, document_id = lost
     assert world.services.provider is not None
-    world.services.provider.delete_job(*find_orphans(document_id))
+    world.services.provider.client.delete_job(*find_orphans(document_id))
     order(world, document_id)
     go_on(world)
     assert Job.get().state == JobState.COMPLETED

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
 from uuid import uuid4
@@ -157,8 +158,8 @@ def test_an_event_that_names_a_neighbours_job_gives_nobody_its_text(world: World
 def test_what_was_paid_at_another_address_is_not_asked_for_here(world: World) -> None:
     job, _ = cancelled_too_late(world)
     right = world.services
-    with LlamaParseClient(world.simulator.base_url, KEY) as other:
-        world.services = replace(right, provider=LlamaParseProvider(other))
+    with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, KEY))) as other:
+        world.services = replace(right, provider=other)
         ended = world.run_until(job)
     world.services = right
     assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)

@@ -282,7 +282,7 @@ def test_what_is_gone_already_is_recorded_as_absent(world: World) -> None:
     assert provider is not None
     assert attempt.provider_job_id is not None
     assert attempt.file_id is not None
-    provider.delete_job(attempt.provider_job_id)
+    provider.client.delete_job(attempt.provider_job_id)
     provider.client.delete_file(attempt.file_id)
     world.services.store.delete(job.document.raw_path)
     deleted(world, job)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
 from io import BytesIO
@@ -120,8 +121,8 @@ def test_an_upload_that_is_gone_when_it_is_to_be_removed_holds_up_no_other_one(
 
 def test_what_lies_at_another_address_waits_for_it_and_is_given_up_in_the_end(world: World) -> None:
     job, right = parsed(world), world.services
-    with LlamaParseClient(world.simulator.base_url, KEY) as other:
-        world.services = replace(right, provider=LlamaParseProvider(other))
+    with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, KEY))) as other:
+        world.services = replace(right, provider=other)
         delete(world, job)
         assert right.provider.base_url in waits_for(job)
         assert set(outcomes(job).values()) == set()
