@@ -18,6 +18,7 @@ from domain.wire.messages import Message
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import parse_json_body, read_json_body
 from gateway.http.bulkhead import Bulkhead
+from gateway.http.problems import Problem
 from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import run_in
 from gateway.publishing.publisher import Publisher
@@ -30,7 +31,9 @@ MAX_INLINE_BYTES: Final = 4 * 1024
 """Requests up to this size are cheap enough to parse on the event loop."""
 PARSE_WAIT_S: Final = 5.0
 """How long a large request waits, in memory, for the same token's other requests to be parsed."""
-_READING_BUSY: Final = "Other requests with this token are still being read. Try again shortly."
+_READING_BUSY: Final = Problem(
+    503, "reading_busy", "Other requests with this token are still being read. Try again shortly."
+)
 
 T = TypeVar("T")
 
@@ -67,7 +70,7 @@ class Dependencies:
     # One process more than a tenant may use. It starts only when a second tenant needs it.
     parsers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_CHILDREN + 1))
     times: RequestTimes = field(default_factory=RequestTimes)
-    reading: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, reason="reading_busy", detail=_READING_BUSY))
+    reading: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, busy=_READING_BUSY))
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

@@ -17,33 +17,33 @@ class Bulkhead:
 
     Args:
         per_key: one limit for each key that callers pass, such as a tenant and then a token.
-        reason, detail: of the 503 `Problem` for a caller that gets no permit.
+        busy: the error for a caller that gets no permit. A copy is raised, with `Retry-After`.
     """
 
-    def __init__(self, total: int, *per_key: int, reason: str, detail: str) -> None:
-        self._limits, self._reason, self._detail = (total, *per_key), reason, detail
+    def __init__(self, total: int, *per_key: int, busy: Problem) -> None:
+        self._limits, self._busy = (total, *per_key), busy
         self._held = Counter[Keys]()
         """Permits by key prefix. The empty prefix counts all of them."""
         self._waiting: dict[asyncio.Event, Keys] = {}
 
     @classmethod
-    def per_caller(cls, total: int, per_token: int, *, reason: str, detail: str) -> Bulkhead:
+    def per_caller(cls, total: int, per_token: int, *, busy: Problem) -> Bulkhead:
         """Return a bulkhead keyed by tenant and token id. One tenant may use three quarters of the total."""
-        return cls(total, total * 3 // 4, per_token, reason=reason, detail=detail)
+        return cls(total, total * 3 // 4, per_token, busy=busy)
 
     def check(self, *keys: Hashable) -> None:
-        """Raise the 503 `Problem` if no permit is free for these keys."""
+        """Raise `busy` if no permit is free for these keys."""
         if not self._has_room(keys):
-            raise self._busy()
+            raise self._rejection()
 
     @asynccontextmanager
     async def permit(self, *keys: Hashable, wait_s: float = 0) -> AsyncIterator[None]:
-        """Hold a permit during the block. Raise the 503 `Problem` if none is granted within `wait_s`."""
+        """Hold a permit during the block. Raise `busy` if none is granted within `wait_s`."""
         try:
             async with asyncio.timeout(wait_s):
                 await self.acquire(*keys)
         except TimeoutError:
-            raise self._busy() from None
+            raise self._rejection() from None
         try:
             yield
         finally:
@@ -75,8 +75,9 @@ class Bulkhead:
     def _has_room(self, keys: Keys) -> bool:
         return all(self._held[prefix] < limit for prefix, limit in zip(_prefixes(keys), self._limits, strict=True))
 
-    def _busy(self) -> Problem:
-        return Problem(503, self._reason, self._detail, headers={"Retry-After": str(RETRY_AFTER_S)})
+    def _rejection(self) -> Problem:
+        busy = self._busy
+        return Problem(busy.status_code, busy.reason, busy.detail, headers={"Retry-After": str(RETRY_AFTER_S)})
 
 
 def _prefixes(keys: Keys) -> list[Keys]:

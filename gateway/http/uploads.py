@@ -21,6 +21,7 @@ from gateway.http.bodies import declared_length, in_chunks
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.forms import MAX_FIELD_BYTES, Fields, file_missing, read_form
 from gateway.http.middleware import recheck_token
+from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS
 from models.jobs.records import StoredFile
@@ -73,8 +74,8 @@ class UploadReceiver:
     ) -> None:
         self._store, self._pool, self._max_bytes, self._fields = store, pool, max_bytes, fields
         self._max_parts = max_parts
-        detail = "Too many uploads are in progress. Try again later."
-        self._bulkhead = Bulkhead.per_caller(MAX_CONCURRENT, MAX_PER_TOKEN, reason="too_many_uploads", detail=detail)
+        busy = Problem(503, "too_many_uploads", "Too many uploads are in progress. Try again later.")
+        self._bulkhead = Bulkhead.per_caller(MAX_CONCURRENT, MAX_PER_TOKEN, busy=busy)
 
     @asynccontextmanager
     async def receive(self, req: falcon.asgi.Request) -> AsyncIterator[Upload]:

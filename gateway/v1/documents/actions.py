@@ -46,8 +46,8 @@ class JobCancel:
         If the provider has started parsing, its job is cancelled too and settled at the amount billed.
 
         Raises:
-            NotFound: there is none that the token may see.
-            OrderConflict: 409, it has ended otherwise.
+            NotFound: the token cannot see such a job.
+            OrderConflict: 409, the job has already ended.
         """
         job = await run_in(self._pool, self.cancel, job_id, bearer_of(req))
         resp.media = job_view(job, self._settings, await run_in(self._pool, completeness_of, job))
@@ -78,7 +78,7 @@ class JobRetry:
         job.
 
         Raises:
-            NotFound: there is none that the token may see.
+            NotFound: the token cannot see such a job.
             OrderConflict: 409, there is nothing to retry, or not yet.
         """
         job = await self.retry(job_id, bearer_of(req))

@@ -135,7 +135,7 @@ class Batches:
         Raises:
             Problem: 400, 403, 415.
             OrderRefused: 413, 422.
-            OrderConflict: 409, the id or a document was ordered before; 422 where a key was sent.
+            OrderConflict: 409, the id or a document was submitted before; 422 where a key was sent.
             StoreUnavailable: 503.
         """
         body = await self._read_json(req, MAX_JSON, USAGE)
@@ -177,7 +177,7 @@ class BatchItem:
         Returns the number of documents in each state, and their cost.
 
         Raises:
-            NotFound: there is none that the token may see.
+            NotFound: the token cannot see such a batch.
         """
         resp.media = await run_in(self._pool, lambda: self._view.serialize(visible_batch(batch_id, bearer_of(req))))
 
@@ -200,7 +200,7 @@ class BatchCancel:
         Cancels every unfinished job and returns the batch.
 
         Raises:
-            NotFound: there is none that the token may see.
+            NotFound: the token cannot see such a batch.
         """
         resp.media = await run_in(self._pool, self._cancel, batch_id, bearer_of(req))
 

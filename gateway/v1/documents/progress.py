@@ -77,10 +77,10 @@ class JobEvents:
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._settings = dependencies.pool, dependencies.settings
         self._monotonic, self._clock = dependencies.monotonic, dependencies.clock
-        detail = "Too many event streams are open. Poll the job instead, or try again later."
-        self._streams = Bulkhead.per_caller(
-            MAX_STREAMS, MAX_STREAMS_PER_TOKEN, reason="too_many_streams", detail=detail
+        busy = Problem(
+            503, "too_many_streams", "Too many event streams are open. Poll the job instead, or try again later."
         )
+        self._streams = Bulkhead.per_caller(MAX_STREAMS, MAX_STREAMS_PER_TOKEN, busy=busy)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Stream a job's state changes.

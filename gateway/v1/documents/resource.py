@@ -257,7 +257,7 @@ class DocumentJob:
         Includes the job's history and, if it has not started, its queue position and expected start time.
 
         Raises:
-            NotFound: there is none that the token may see.
+            NotFound: the token cannot see such a job.
             Problem: 410, it was deleted.
         """
         resp.media = await run_in(self._pool, self._view, job_id, bearer_of(req))
@@ -268,8 +268,8 @@ class DocumentJob:
         Deletes the document and all of its jobs, cancelling unfinished ones. Returns the deletion record.
 
         Raises:
-            NotFound: there is none that the token may see.
-            StoreUnavailable: 503; what is left is removed later all the same.
+            NotFound: the token cannot see such a job.
+            StoreUnavailable: 503; the remaining files are removed later.
         """
         resp.media = await self._eraser.delete(req, job_id)
 

@@ -21,6 +21,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.forms import Fields, file_missing, read_form
 from gateway.http.middleware import recheck_token
+from gateway.http.problems import Problem
 from gateway.http.spool import Spool
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
@@ -135,11 +136,18 @@ class PageCounter:
     ) -> None:
         self._pool, self._spool, self._parsers = pool, Spool(pool, max_bytes), parsers
         self._wait_s, self._form_s = wait_s, form_s
-        advice = "Try again later, or send page counts instead of files."
-        detail = f"Too many documents are being counted. {advice}"
-        self._counts = Bulkhead(MAX_COUNTS_PER_TENANT + 1, MAX_COUNTS_PER_TENANT, reason="counting_busy", detail=detail)
-        detail = f"Too many quotes are in progress. {advice}"
-        self._forms = Bulkhead.per_caller(MAX_CONCURRENT, MAX_PER_TOKEN, reason="too_many_quotes", detail=detail)
+        busy = Problem(
+            503,
+            "counting_busy",
+            "Too many documents are being counted. Try again later, or send page counts instead of files.",
+        )
+        self._counts = Bulkhead(MAX_COUNTS_PER_TENANT + 1, MAX_COUNTS_PER_TENANT, busy=busy)
+        busy = Problem(
+            503,
+            "too_many_quotes",
+            "Too many quotes are in progress. Try again later, or send page counts instead of files.",
+        )
+        self._forms = Bulkhead.per_caller(MAX_CONCURRENT, MAX_PER_TOKEN, busy=busy)
 
     async def count(self, req: falcon.asgi.Request) -> CountedForm:
         """Read the request's form and count the pages of each file.

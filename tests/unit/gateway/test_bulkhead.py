@@ -10,6 +10,8 @@ import pytest
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.problems import Problem
 
+BUSY = Problem(503, "too_many", "Wait.")
+
 
 async def settled() -> None:
     """Everybody who can go on has."""
@@ -19,7 +21,7 @@ async def settled() -> None:
 
 def test_the_tenant_with_the_fewest_permits_is_served_next() -> None:
     async def run() -> list[str]:
-        bulkhead, came = Bulkhead(3, 2, reason="busy", detail="Wait."), list[str]()
+        bulkhead, came = Bulkhead(3, 2, busy=BUSY), list[str]()
 
         async def come(tenant: str) -> None:
             await bulkhead.acquire(tenant)
@@ -43,7 +45,7 @@ def test_who_waits_no_more_leaves_its_turn_to_the_next() -> None:
     """Also at the very moment at which it comes."""
 
     async def run() -> None:
-        bulkhead = Bulkhead(2, 1, reason="busy", detail="Wait.")
+        bulkhead = Bulkhead(2, 1, busy=BUSY)
         await bulkhead.acquire("a")
         impatient = [asyncio.create_task(bulkhead.acquire("a")) for _ in range(2)]
         await settled()
@@ -57,7 +59,7 @@ def test_who_waits_no_more_leaves_its_turn_to_the_next() -> None:
 
 
 def test_tokens_and_tenants_leave_permits_for_others():
-    bulkhead = Bulkhead.per_caller(16, 8, reason="too_many", detail="Wait.")
+    bulkhead = Bulkhead.per_caller(16, 8, busy=BUSY)
 
     async def take_all(held, *keys):
         for count in range(100):
