@@ -12,7 +12,7 @@ import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import asdict, replace
+from dataclasses import fields, replace
 from hashlib import sha256
 from typing import IO, Any, Final, cast
 from uuid import UUID
@@ -174,7 +174,7 @@ class ArchiveWriter:
 
     def write_manifest(self) -> None:
         """Add the manifest, after everything else."""
-        artifacts = [asdict(artifact) for artifact in self.artifacts]
+        artifacts = [{key.name: getattr(artifact, key.name) for key in fields(Artifact)} for artifact in self.artifacts]
         manifest = {"version": FORMAT_VERSION, "parts": self._parts, "files": self._files, "artifacts": artifacts}
         self._zip.writestr(MANIFEST, json.dumps(manifest))
 
@@ -189,18 +189,22 @@ class ArchiveWriter:
 
 
 class _Sink:
-    """A store's writer as the unseekable file that `zipfile` writes to."""
+    """A store's writer as the unseekable file that `zipfile` writes to. Its many small writes are batched."""
 
     def __init__(self, writer: Writer) -> None:
         self.writer: Writer | None = writer
+        self._buffer = bytearray()
 
     def write(self, chunk: bytes) -> int:
-        if self.writer is not None:
-            self.writer.write(chunk)
+        self._buffer += chunk
+        if len(self._buffer) >= CHUNK_BYTES:
+            self.flush()
         return len(chunk)
 
     def flush(self) -> None:
-        pass
+        batch, self._buffer = bytes(self._buffer), bytearray()
+        if self.writer is not None:
+            self.writer.write(batch)
 
 
 @contextmanager
@@ -213,6 +217,7 @@ def write_archive(writer: Writer) -> Iterator[ArchiveWriter]:
         yield archive_writer
         archive_writer.write_manifest()
         archive.close()
+        sink.flush()
     finally:
         # After an error, closing must not write again: the store may be what failed.
         sink.writer = None
