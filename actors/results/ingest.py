@@ -41,9 +41,9 @@ def ingest_result(context: Context, event: EventMessage) -> None:
         record_ignored_event(context, snapshot, event)
     if attempt is not None:
         if attempt.provenance == Provenance.MOCK:
-            finish_local_parse(context, job.job_id)
+            finish_local_parse(context, snapshot)
         elif attempt.provenance == Provenance.CACHED:
-            finish_reuse(context, job.job_id)
+            finish_reuse(context, snapshot)
         else:
             poll = Poll(context, snapshot, attempt)
             _poll_provider(poll, event)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from typing import Any, Final
-from uuid import UUID
 
 from actors.context import Context
 from actors.steps.finish import complete_job
@@ -15,7 +14,7 @@ from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
 from models.jobs import records
-from models.jobs.snapshot import Snapshot, get_snapshot
+from models.jobs.snapshot import Snapshot
 from models.tables import Attempt, Job
 
 PARSE_LEASE_S: Final = 600.0
@@ -31,9 +30,8 @@ def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why
         finish_local_parse(context, started.snapshot)
 
 
-def finish_local_parse(context: Context, snapshot: Snapshot | UUID) -> None:
+def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
     """Parse an `ingesting` job locally and store the result. Idempotent."""
-    snapshot = get_snapshot(snapshot) if isinstance(snapshot, UUID) else snapshot
     job, attempt = snapshot.job, snapshot.attempt
     if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.MOCK:
         return

@@ -39,5 +39,5 @@ def _record_exhaustion(context: Context, error: CreditsExhausted) -> Exhausted:
             data = {"budget": "account", "until": format_utc(account.until), "why": account.message}
             context.events.publish(EventType.EXHAUSTED, "account", data, now)
             log.error("provider account has no credits left", until=str(account.until), error=account.message)
-    context.account.invalidate()
+    context.flags.invalidate()
     return account

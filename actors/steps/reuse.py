@@ -7,7 +7,6 @@ from contextlib import ExitStack
 from dataclasses import replace
 from hashlib import sha256
 from typing import Final
-from uuid import UUID
 
 from actors.context import LEASE, Context, log
 from actors.results.fetch import with_archive
@@ -26,7 +25,7 @@ from domain.money.settlement import Bill
 from models.db.database import reading, transaction
 from models.jobs import duplicates, records
 from models.jobs.duplicates import Duplicates
-from models.jobs.snapshot import Snapshot, get_snapshot
+from models.jobs.snapshot import Snapshot
 from models.storage.result_archive import open_archive
 from models.storage.store import staged_path
 from models.tables import Attempt, Job, Result
@@ -59,12 +58,6 @@ def lock_duplicates(context: Context, job: Job) -> Duplicates:
     return find_duplicates(context, job)
 
 
-def find_result(context: Context, job: Job) -> Job | None:
-    """Find a job whose result `job` can reuse."""
-    result_id = find_duplicates(context, job).result_id
-    return None if result_id is None else records.find_job(result_id)
-
-
 def completed_work_keys(context: Context, waiting: Sequence[Job]) -> set[str]:
     """The work keys among `waiting` that may have a reusable result."""
     seconds, keys = context.settings.reuse_seconds, [job.work_key for job in waiting if job.work_key is not None]
@@ -84,9 +77,8 @@ def reuse_result(context: Context, snapshot: Snapshot, attempt: Attempt) -> None
         finish_reuse(context, started.snapshot)
 
 
-def finish_reuse(context: Context, snapshot: Snapshot | UUID) -> None:
+def finish_reuse(context: Context, snapshot: Snapshot) -> None:
     """Copy the result for an `ingesting` job. Idempotent."""
-    snapshot = get_snapshot(snapshot) if isinstance(snapshot, UUID) else snapshot
     job, attempt = snapshot.job, snapshot.attempt
     if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.CACHED:
         return

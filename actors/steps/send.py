@@ -91,7 +91,7 @@ def start_parse(context: Context, job_id: UUID) -> None:
     if not _is_uploaded(attempt, provider):
         context.enqueue("upload_file", job_id=job_id)
         return
-    if context.restored() is not None:
+    if context.flags().is_frozen:
         records.postpone(job, context.after(RESTORED_WAIT_S), message=RESTORED_MESSAGE, counts=False)
         return
     take_permit(attempt.attempt_id, job_id)
@@ -199,7 +199,7 @@ def _create_job(
     try:
         provider_job = provider.create(request, until=until)
     except AnswerLost as error:
-        mark_in_doubt(context, snapshot.job.job_id, attempt.attempt_id, why=str(error))
+        mark_in_doubt(context, snapshot, attempt.attempt_id, why=str(error))
     except (CallRefused, OrderRefused) as error:
         if attempts.count_reopenings(attempt, FILE_GONE) < MAX_REUPLOADS.get(type(error), 0):
             # Upload it again, which is free.
@@ -223,12 +223,10 @@ def _record_created(
     if origin is Origin.UNRELATED:
         # The response belongs to another request, so it is unknown whether this one created a job.
         why = f"the provider returned an unrelated job, {provider_job.id}"
-        mark_in_doubt(context, snapshot.job.job_id, attempt.attempt_id, why=why)
+        mark_in_doubt(context, snapshot, attempt.attempt_id, why=why)
         return
-    bound = bind_provider_job(
-        context, snapshot.job.job_id, attempt.attempt_id, provider_job, borrowed=origin is Origin.BORROWED
-    )
-    if not bound and origin is Origin.CREATED and attempts.get_attempt(attempt.attempt_id).state == AttemptState.OPEN:
+    bound = bind_provider_job(context, snapshot, attempt.attempt_id, provider_job, borrowed=origin is Origin.BORROWED)
+    if origin is Origin.CREATED and bound.snapshot.get(attempt.attempt_id).state == AttemptState.OPEN:
         # The database failed over to a replica that lacks the claim.
         handle_orphan(context, replace(provider_job, tags=request.tags))
 

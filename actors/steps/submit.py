@@ -18,6 +18,7 @@ from domain.job.submission import Submission
 from domain.wire.dead_letters import DEAD_SUBMISSION
 from models.db.database import transaction
 from models.jobs import records
+from models.jobs.correlation import remember_labels
 from models.jobs.redo import create_retry
 from models.jobs.snapshot import Snapshot, find_snapshot, get_snapshot
 from models.storage.store import staged_path
@@ -48,7 +49,7 @@ def submit_document(context: Context, submission: Submission) -> None:
         job = create_retry(job, who=SUBMITTER, token=job.token, now=now, due_at=now + LEASE)
         snapshot = get_snapshot(job.job_id)
     # Use the job's correlation id: a submission may have none, or be repeated with another.
-    bind_contextvars(job_id=str(job.job_id), correlation_id=str(job.correlation_id), tenant=job.tenant)
+    bind_contextvars(job_id=str(job.job_id), **remember_labels(job))
     if not accepted.created:
         log.info("duplicate submission", job_id=str(job.job_id), document_id=str(submission.document_id))
     _fetch_and_continue(context, snapshot)

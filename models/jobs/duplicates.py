@@ -13,7 +13,6 @@ from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from domain.settings import Settings
 from models.db.compiled_queries import Prepared
 from models.db.database import database, is_postgres, reading
-from models.jobs.records import WAITING, message_columns
 from models.tables import Attempt, Document, Job
 
 NO_ID: Final = UUID(int=0)
@@ -142,51 +141,10 @@ def lock_work_key(job: Job) -> None:
         database.run_sql("SELECT pg_advisory_xact_lock(%s)", (int(job.work_key[:15], 16),))
 
 
-def wait_for_duplicate(job: Job, leader_id: UUID, due_at: datetime) -> None:
-    """Take a waiting job out of the admission queue until its leader ends. Call it during admission."""
-    message = "Waiting for another job with the same document and options."
-    if Job.get_by_id(leader_id).tenant == job.tenant:
-        message = f"{message} To start this job instead, cancel job {leader_id}."
-    changes = {"turn": None, "twin_of": leader_id, "due_at": due_at, **message_columns(message)}
-    Job.update(**changes).where(Job.job_id == job.job_id, Job.state.in_(WAITING)).execute()
-
-
 def disable_reuse(job_id: UUID | None) -> None:
     """Exclude a job's result from reuse. Call it in a transaction."""
     if job_id is not None:
         Job.update(work_key=None).where(Job.job_id == job_id).execute()
-
-
-def _in_progress(work_key: Any, job_id: Any, since: Any) -> Any:
-    # A job that may be paid for leads until it ends. An unsent job leads only while it makes progress.
-    leads = Job.state.in_(LEADING) & ((Job.state != JobState.RESERVED) | (Job.updated_at >= since))
-    # A local result is of no use to a job that wants the provider's.
-    mocked = Attempt.select(Attempt.attempt_id).where(
-        Attempt.job == Job.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)), Attempt.provenance == Provenance.MOCK
-    )
-    query = Job.select(Job.job_id).where(Job.work_key == work_key, Job.job_id != job_id, leads)
-    return query.where(~fn.EXISTS(mocked)).limit(1)
-
-
-def _leader(work_key: Any, job_id: Any, since: Any) -> Any:
-    query = _in_progress(work_key, job_id, since)
-    return query.for_update("FOR SHARE") if is_postgres() else query
-
-
-_LEADER: Final[Prepared[Job]] = Prepared(_leader, Job.work_key, Job.job_id, Job.updated_at)
-
-
-def find_leader(job: Job, since: datetime) -> UUID | None:
-    """Find the job that is doing the same work. Call it during admission.
-
-    On PostgreSQL the leader is locked until the transaction ends, so that it sees this job when it wakes its
-    duplicates. An unsent job that has made no progress after `since` does not lead.
-    """
-    if job.work_key is None:
-        return None
-    with reading():
-        found = _LEADER.first(job.work_key, job.job_id, since)
-    return None if found is None else found.job_id
 
 
 def find_duplicate(work_key: str, settings: Settings, now: datetime) -> UUID | None:
