@@ -193,14 +193,6 @@ def create_once(model: type[_Model], **values: Any) -> _Model | None:
     return row if is_added else None
 
 
-def create_many(model: type[Base], rows: Sequence[Mapping[str, Any]]) -> None:
-    """Insert a few rows that have the same keys, in one statement. It is compiled once per number of rows."""
-    if rows:
-        data = [model(**row).__data__ for row in rows]
-        names = tuple(data[0])
-        _insert_query(model, names, len(rows), or_ignore=False).rows(*(row[name] for row in data for name in names))
-
-
 def padded(ids: Sequence[Any]) -> list[Any]:
     """Pad an IN list to a power of two by repeating its last id, so that a few compiled queries serve every length."""
     return [*ids, *[ids[-1]] * ((1 << (len(ids) - 1).bit_length()) - len(ids))]
@@ -208,7 +200,7 @@ def padded(ids: Sequence[Any]) -> list[Any]:
 
 def _insert(model: type[_Model], values: Mapping[str, Any], *, or_ignore: bool) -> tuple[_Model, bool]:
     row: Any = model(**values)
-    added = _insert_query(model, tuple(row.__data__), 1, or_ignore=or_ignore).rows(*row.__data__.values())
+    added = _insert_query(model, tuple(row.__data__), or_ignore=or_ignore).rows(*row.__data__.values())
     if added and row._meta.auto_increment:
         [(row._pk,)] = added
     row._dirty.clear()
@@ -216,15 +208,14 @@ def _insert(model: type[_Model], values: Mapping[str, Any], *, or_ignore: bool) 
 
 
 @cache
-def _insert_query(model: Any, names: tuple[str, ...], count: int, *, or_ignore: bool) -> Prepared[Any]:
+def _insert_query(model: Any, names: tuple[str, ...], *, or_ignore: bool) -> Prepared[Any]:
     fields = [model._meta.fields[name] for name in names]
 
     def build(*placeholders: Any) -> Any:
-        rows = [placeholders[start : start + len(names)] for start in range(0, len(placeholders), len(names))]
-        query = model.insert_many(rows, fields)
+        query = model.insert(dict(zip(fields, placeholders, strict=True)))
         return (query.on_conflict_ignore() if or_ignore else query).returning(*model._meta.get_primary_keys()).tuples()
 
-    return Prepared(build, *fields * count)
+    return Prepared(build, *fields)
 
 
 class _Placeholder:

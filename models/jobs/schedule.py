@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
-from enum import StrEnum
+from datetime import datetime, timedelta
 from functools import cache
 from typing import Any, Final
 from uuid import UUID
@@ -15,7 +14,6 @@ from peewee import Case, IntegerField, Select, fn
 from domain.job.states import AttemptState, JobState
 from models.db.compiled_queries import Prepared, PreparedUpdate, padded
 from models.db.database import database, is_postgres, reading, transaction
-from models.service_tables import Setting
 from models.tables import Attempt, Delivery, Document, Drift, Erasure, Job
 
 _TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure)
@@ -24,18 +22,6 @@ _IS_WAITING: Final[Any] = Job.turn.is_null(False)
 _IS_NOT_WAITING: Final[Any] = Job.turn.is_null()
 _IS_POLLED: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING]) & _IS_NOT_WAITING
 """The job's next step is to poll the provider."""
-_WAITING_ENQUEUED: Final = "waiting_nudged"
-_POLLING_ENQUEUED: Final = "asking_nudged"
-_ROUND_CLAIMED: Final = "round_claimed"
-_NEVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
-
-
-class Searcher(StrEnum):
-    """The kinds of long search of the provider's job list. Each has its own lease, so neither starves the other."""
-
-    AWAITED = "list_claimed"
-    OTHER = "list_claimed_for_others"
-    """Attempts of finished jobs, and attempts sent with another API key."""
 
 
 @dataclass(frozen=True)
@@ -96,11 +82,6 @@ def next_waiting_due() -> datetime | None:
     return first
 
 
-def release_waiting_message(now: datetime) -> None:
-    """Record that the message arrived, so that the next one may be sent."""
-    _release_lease(_WAITING_ENQUEUED, now)
-
-
 def has_due_polls(now: datetime, minimum: int) -> bool:
     """True if at least `minimum` jobs are due for polling."""
     with reading():
@@ -111,74 +92,6 @@ def claim_polls(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
     """Claim up to `limit` jobs that are due for polling; see `claim_due`."""
     with transaction():
         return _claim(Job, until, _DUE_POLLS.rows(now, limit))
-
-
-def release_poll_message(now: datetime) -> None:
-    """Record that the message arrived, so that the next one may be sent."""
-    _release_lease(_POLLING_ENQUEUED, now)
-
-
-def claim_round(now: datetime, lease: timedelta) -> bool:
-    """Take the reconciliation lease. False if another worker holds it."""
-    return _claim_lease(_ROUND_CLAIMED, now, lease)
-
-
-def renew_round(now: datetime) -> None:
-    """Renew the reconciliation lease."""
-    _renew(_ROUND_CLAIMED, now)
-
-
-def release_round(now: datetime) -> None:
-    """Release the reconciliation lease."""
-    _release_lease(_ROUND_CLAIMED, now)
-
-
-def claim_list(searcher: Searcher, now: datetime, lease: timedelta) -> bool:
-    """Take the lease for a long search of the provider's job list. False if another worker holds it."""
-    # Many workers ask at once, and the winner may have read the clock after this one did.
-    return _claim_lease(searcher.value, now, lease, ahead=lease)
-
-
-def renew_list(searcher: Searcher, now: datetime) -> None:
-    """Renew the search lease."""
-    _renew(searcher.value, now)
-
-
-def release_list(searcher: Searcher, now: datetime) -> None:
-    """Release the search lease."""
-    _release_lease(searcher.value, now)
-
-
-def _renew(name: str, now: datetime) -> None:
-    with transaction():
-        Setting.update(changed_at=now).where(Setting.name == name).execute()
-
-
-def _claim_lease(name: str, now: datetime, lease: timedelta, ahead: timedelta = timedelta()) -> bool:
-    """Take a lease that is older than `lease`, or further in the future than `ahead` (the clock was set back)."""
-    with transaction():
-        if not _FIND_LEASE.rows(name):
-            Setting.insert(name=name, value={}, changed_at=_NEVER, changed_by="clock").on_conflict_ignore().execute()
-        return bool(_TAKE_LEASE.run(now, name, now - lease, now + ahead))
-
-
-_FIND_LEASE: Final[Prepared[Setting]] = Prepared(
-    lambda name: Setting.select(Setting.name).where(Setting.name == name), Setting.name
-)
-_TAKE_LEASE: Final[Prepared[Any]] = Prepared(
-    lambda now, name, before, after: Setting.update(changed_at=now).where(
-        Setting.name == name, (Setting.changed_at <= before) | (Setting.changed_at > after)
-    ),
-    *(Setting.changed_at, Setting.name, Setting.changed_at, Setting.changed_at),
-)
-_RELEASE_LEASE: Final = PreparedUpdate(
-    Setting, lambda name, now: (Setting.name == name) & (Setting.changed_at <= now), Setting.name, Setting.changed_at
-)
-
-
-def _release_lease(name: str, now: datetime) -> None:
-    with transaction():
-        _RELEASE_LEASE.run({"changed_at": _NEVER}, name, now)
 
 
 def _claim(table: Any, until: datetime, rows: Sequence[tuple[Any]]) -> list[Any]:
