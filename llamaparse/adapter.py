@@ -30,17 +30,7 @@ from llamaparse.adapter_result import LlamaParseResult
 from llamaparse.client import LlamaParseClient, follow_pages
 from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.expansions import COST, Expansions, ResultRequest
-from llamaparse.provider import (
-    Forbidden,
-    Gate,
-    JobRequest,
-    JobStatus,
-    Missing,
-    ProviderJob,
-    Tags,
-    Unsearchable,
-    Upload,
-)
+from llamaparse.provider import Forbidden, Gate, JobRequest, JobStatus, Missing, ProviderJob, Tags, Unsearchable, Upload
 from llamaparse.result_body import FullResult
 from llamaparse.schemas import Job, JobPage, ParseRequest, ParseResult, WebhookConfiguration
 
@@ -75,21 +65,6 @@ class LlamaParseProvider:
         self._gate = gate
         self._expansions = Expansions()
         self._downloader = client.downloader(AddressGuard(private_hosts))
-
-    def __getattr__(self, name: str) -> Any:  # BRIDGE
-        if name == "iterate_jobs":
-            return lambda **filters: follow_pages(partial(self._list, **filters))
-        if name == "list_jobs":
-            return self._list
-        method = getattr(self.client, name)
-        if name == "cancel_job" or not callable(method):
-            return method
-
-        def gated(*args: Any, **kwargs: Any) -> Any:
-            with self._request({"upload_file": Route.UPLOAD, "create_job": Route.CREATE}.get(name, Route.READ)):
-                return method(*args, **kwargs)
-
-        return gated
 
     def close(self) -> None:
         self._downloader.close()

@@ -7,10 +7,9 @@ are scheduled in the database instead. `llamaparse.responses` maps responses to 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
-from types import TracebackType
 from typing import Any, BinaryIO, Final, Self
 from urllib.parse import quote
 
@@ -23,17 +22,7 @@ from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.provider import JobStatus
 from llamaparse.responses import JsonResponse
 from llamaparse.result_body import FullResult, read_full_result
-from llamaparse.schemas import (
-    Created,
-    Deleted,
-    File,
-    FilePage,
-    Job,
-    JobPage,
-    ParseRequest,
-    ParseResult,
-    Versions,
-)
+from llamaparse.schemas import Created, Deleted, File, FilePage, Job, JobPage, ParseRequest, ParseResult, Versions
 from llamaparse.session import Call, Session, Timeouts, UploadStream
 
 __all__ = ["LlamaParseClient", "Timeouts"]
@@ -99,30 +88,12 @@ class LlamaParseClient:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
+    def __exit__(self, *exc_info: object) -> None:
         self.close()
 
     def close(self) -> None:
         """Close all connections."""
         self._session.close()
-        if "_bridge" in self.__dict__:  # BRIDGE
-            self._bridge._downloader.close()
-
-    def __getattr__(self, name: str) -> Any:  # BRIDGE
-        from llamaparse.adapter import LlamaParseProvider  # noqa: PLC0415
-
-        if name == "client":
-            return self
-        if name.startswith("_") or name not in vars(LlamaParseProvider):
-            raise AttributeError(name)
-        if "_bridge" not in self.__dict__:
-            self._bridge = LlamaParseProvider(self, private_hosts=self.__dict__.get("private_hosts", ()))
-        if self.__dict__.get("_hosts", ()) != (hosts := self.__dict__.get("private_hosts", ())):
-            self._hosts = hosts
-            self._bridge._downloader = self.downloader(AddressGuard(hosts))
-        return getattr(self._bridge, name)
 
     # Files
 
@@ -140,15 +111,8 @@ class LlamaParseClient:
             StoreUnavailable: `content` could not be read, or its length changed during the upload.
         """
         form = {"purpose": "parse"} | ({} if external_file_id is None else {"external_file_id": external_file_id})
-        call = Call(
-            method="POST",
-            path=FILES,
-            form=form,
-            document=UploadStream(content, filename, content_type),
-            deadline_s=self._timeouts.upload_deadline_s,
-            limit_bytes=self._max_answer_bytes,
-        )
-        response = self._session.request_json(call)
+        document, deadline_s = UploadStream(content, filename, content_type), self._timeouts.upload_deadline_s
+        response = self._request("POST", FILES, form=form, document=document, deadline_s=deadline_s)
         return response.parse(File, server_date=response.raw.server_date)
 
     def get_file(self, file_id: str) -> File:
@@ -167,7 +131,7 @@ class LlamaParseClient:
 
     def delete_file(self, file_id: str) -> None:
         """Delete an uploaded file."""
-        self._session.send(self._free_call("DELETE", f"{FILES}/{_path_segment(file_id, 'file')}"))
+        self._session.send(self._call("DELETE", f"{FILES}/{_path_segment(file_id, 'file')}"))
 
     # Jobs
 
@@ -183,17 +147,8 @@ class LlamaParseClient:
         """
         if (request.file_id is None) == (request.source_url is None):
             raise OrderRefused("a job needs either a file_id or a source_url")
-        call = Call(
-            method="POST",
-            path=PARSE,
-            body=_encode_request(request),
-            paid=True,
-            secrets=_secrets(request),
-            deadline_s=self._timeouts.deadline_s,
-            until=until,
-            limit_bytes=self._max_answer_bytes,
-        )
-        response = self._session.request_json(call)
+        body = _encode_request(request)
+        response = self._request("POST", PARSE, body=body, paid=True, secrets=_secrets(request), until=until)
         return Created(response.parse(Job), response.raw.server_date)
 
     def upload_and_create(
@@ -209,42 +164,27 @@ class LlamaParseClient:
         """
         if request.file_id is not None or request.source_url is not None:
             raise OrderRefused("a job with an uploaded file must not have a file_id or source_url")
-        call = Call(
-            method="POST",
-            path=f"{PARSE}/upload",
+        response = self._request(
+            "POST",
+            f"{PARSE}/upload",
             form={"configuration": _encode_request(request).decode()},
             document=UploadStream(content, filename, content_type),
             paid=True,
             secrets=_secrets(request),
             deadline_s=self._timeouts.upload_deadline_s,
-            limit_bytes=self._max_answer_bytes,
         )
-        response = self._session.request_json(call)
         return Created(response.parse(Job), response.raw.server_date)
 
     def get_job(self, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
         """Fetch a job with expansions such as ``markdown``, ``text``, ``items``, ``metadata`` or ``usage``."""
-        call = Call(
-            method="GET",
-            path=f"{PARSE}/{_path_segment(job_id, 'job')}",
-            params={"expand": list(expand)} if expand else {},
-            deadline_s=self._timeouts.result_deadline_s,
-            limit_bytes=self._max_result_bytes,
-        )
-        response = self._session.request_json(call)
+        response = self._session.request_json(self._result_call(job_id, expand, self._max_result_bytes))
         result = response.parse(ParseResult, raw=response.data, server_date=response.raw.server_date)
         _check_id(result.job.id, job_id, response)
         return result
 
     def get_result(self, job_id: str, expand: Sequence[str]) -> FullResult:
         """Like `get_job`, for storing a result: its parts are kept as the JSON text that the provider sent."""
-        call = Call(
-            method="GET",
-            path=f"{PARSE}/{_path_segment(job_id, 'job')}",
-            params={"expand": list(expand)},
-            deadline_s=self._timeouts.result_deadline_s,
-            limit_bytes=FULL_RESULT_FACTOR * self._max_result_bytes,
-        )
+        call = self._result_call(job_id, expand, FULL_RESULT_FACTOR * self._max_result_bytes)
         result, response = read_full_result(self._session.send(call), self._session.policy(call))
         _check_id(result.job.id, job_id, response)
         return result
@@ -285,7 +225,10 @@ class LlamaParseClient:
         page_size: int | None = None,
     ) -> Iterator[Job]:
         """Yield every job of the list; see `follow_pages`."""
-        period = {"created_on_or_after": created_on_or_after, "created_on_or_before": created_on_or_before}
+        period: dict[str, Any] = {
+            "created_on_or_after": created_on_or_after,
+            "created_on_or_before": created_on_or_before,
+        }
         return follow_pages(partial(self.list_jobs, **period, status=status, job_ids=job_ids, page_size=page_size))
 
     def cancel_job(self, job_id: str) -> Job:
@@ -306,25 +249,20 @@ class LlamaParseClient:
         """The versions of each tier."""
         return self._request("GET", f"{PARSE}/versions").parse(Versions)
 
-    def _free_call(self, method: str, path: str, params: Mapping[str, str | Sequence[str]] | None = None) -> Call:
-        return Call(
-            method=method,
-            path=path,
-            params=params or {},
-            deadline_s=self._timeouts.deadline_s,
-            limit_bytes=self._max_answer_bytes,
-        )
+    def _call(self, method: str, path: str, **fields: Any) -> Call:
+        limits: dict[str, Any] = {"deadline_s": self._timeouts.deadline_s, "limit_bytes": self._max_answer_bytes}
+        return Call(method=method, path=path, **limits | fields)
 
-    def _request(self, method: str, path: str, params: Mapping[str, str | Sequence[str]] | None = None) -> JsonResponse:
-        return self._session.request_json(self._free_call(method, path, params))
+    def _result_call(self, job_id: str, expand: Sequence[str], limit_bytes: int) -> Call:
+        path, deadline_s = f"{PARSE}/{_path_segment(job_id, 'job')}", self._timeouts.result_deadline_s
+        return self._call("GET", path, params={"expand": list(expand)}, deadline_s=deadline_s, limit_bytes=limit_bytes)
+
+    def _request(self, method: str, path: str, **fields: Any) -> JsonResponse:
+        return self._session.request_json(self._call(method, path, **fields))
 
 
 def follow_pages(fetch_page: Callable[..., JobPage]) -> Iterator[Job]:
-    """Yield the jobs of all pages. It raises instead of ending early: a partial list does not prove a job's absence.
-
-    Raises:
-        OddAnswer: a page token was repeated, or the list does not end.
-    """
+    """Yield the jobs of all pages. Raises `OddAnswer` if they do not end: a partial list proves no job's absence."""
     token: str | None = None
     seen: set[str] = set()
     for _ in range(MAX_LIST_PAGES):
@@ -340,11 +278,7 @@ def follow_pages(fetch_page: Callable[..., JobPage]) -> Iterator[Job]:
 
 
 def _path_segment(opaque_id: str, kind: str) -> str:
-    """Quote an id as one path segment.
-
-    Raises:
-        NotFound: the id is impossible. An empty one would address the list, and dots the parent path.
-    """
+    """Quote an id as one path segment. An empty one would address the list, and dots the parent path."""
     if opaque_id.strip(".") and len(opaque_id) <= MAX_ID_LENGTH:
         try:
             return quote(opaque_id, safe="")
@@ -354,11 +288,6 @@ def _path_segment(opaque_id: str, kind: str) -> str:
 
 
 def _encode_request(request: ParseRequest) -> bytes:
-    """Serialize the request's body.
-
-    Raises:
-        OrderRefused: an option is not valid JSON, such as NaN or a circular reference.
-    """
     try:
         return json.dumps(request.body(), allow_nan=False).encode()
     except (TypeError, ValueError, RecursionError) as error:

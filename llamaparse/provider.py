@@ -136,12 +136,6 @@ class ProviderJob:
     cached: bool = False
     error: ParsegateError | None = None
 
-    @property
-    def user_metadata(self) -> Mapping[str, str]:  # BRIDGE
-        from llamaparse.adapter import encode_tags  # noqa: PLC0415
-
-        return {key: value for key, value in encode_tags(self.tags).items() if value}
-
 
 @dataclass(frozen=True, slots=True)
 class Download:

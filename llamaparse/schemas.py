@@ -23,9 +23,7 @@ from pydantic import (
     model_validator,
 )
 
-from domain.errors import (
-    OrderRefused,
-)
+from domain.errors import OrderRefused
 from domain.money.amounts import Millicredits, from_credits
 from domain.wire.strict_json import check_text
 from llamaparse.provider import JobStatus
@@ -132,12 +130,6 @@ class Job(ResponseModel):
     def millicredits(self) -> Millicredits | None:
         """The billed cost, or None while it is unknown."""
         return None if self.usage is None else self.usage.millicredits
-
-    @property
-    def tags(self):  # type: ignore[no-untyped-def]  # BRIDGE
-        from llamaparse.adapter import decode_tags  # noqa: PLC0415
-
-        return decode_tags(self.user_metadata or {})
 
 
 class MarkdownPage(ResponseModel):

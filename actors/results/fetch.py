@@ -12,21 +12,13 @@ from actors.context import LEASE, Context, log
 from actors.results.linked_files import stage_archive
 from domain.errors import ProviderBusy
 from domain.job.documents import ParsedDocument, StagedArchive
-from llamaparse.provider import DownloadFailed, Provider, ProviderResult
+from llamaparse.provider import DownloadFailed, ProviderResult
 from models.jobs import attempts, records
 from models.tables import Attempt, Job
 
 MAX_DOWNLOAD_FAILURES: Final = 5
 """Failed downloads postpone a result this many times, about a minute in all. Then it is stored without those files."""
 FIRST_RENEWAL: Final = timedelta(seconds=1)
-
-
-def fetch_result(provider: Provider, job: Job, provider_job_id: str) -> ProviderResult:  # BRIDGE
-    return provider.fetch_result(provider_job_id, job.tier, job.options)
-
-
-def to_parsed_document(result: ProviderResult, tier: str) -> ParsedDocument:  # BRIDGE
-    return result.document()
 
 
 @contextmanager

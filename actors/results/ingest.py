@@ -5,7 +5,6 @@ from __future__ import annotations
 from actors.admission.admit import admit_after
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job
-from actors.results.deadlines import schedule_poll  # noqa: F401  # BRIDGE
 from actors.results.fetch import collect_result
 from actors.results.late_events import record_ignored_event, record_rejected_event, was_sent
 from actors.results.no_result import Poll
@@ -22,7 +21,7 @@ from domain.money.pricing import has_mixed_prices
 from domain.wire.messages import MAX_EVENT_FIELD_CHARS, EventMessage
 from llamaparse.provider import JobStatus, ProviderJob, ProviderResult
 from models.jobs import attempts
-from models.jobs.snapshot import find_snapshot, get_snapshot
+from models.jobs.snapshot import find_snapshot
 
 
 def ingest_result(context: Context, event: EventMessage) -> None:
@@ -114,8 +113,7 @@ def _bind(poll: Poll, provider_job: ProviderJob, event: EventMessage) -> Poll | 
         bounded = event.model_copy(update={"provider_job_id": provider_job.id[:MAX_EVENT_FIELD_CHARS]})
         record_rejected_event(context, bounded, "not_this_attempts_job")
         return None
-    bind_provider_job(context, job_id, attempt_id, provider_job)
-    snapshot = get_snapshot(job_id)
+    snapshot = bind_provider_job(context, poll.snapshot, attempt_id, provider_job).snapshot
     attempt = snapshot.get(attempt_id)
     is_bound = attempt.state == AttemptState.SENT and attempt.provider_job_id == provider_job.id
     return Poll(context, snapshot, attempt) if is_bound else None

@@ -13,7 +13,6 @@ from enum import Enum, auto
 from typing import Final
 
 from actors.context import Context
-from llamaparse.adapter import to_provider_job
 from llamaparse.provider import ProviderJob
 from models.jobs import attempts, records
 from models.tables import Attempt
@@ -35,8 +34,6 @@ class Origin(Enum):
 
 def classify_created(context: Context, attempt: Attempt, provider_job: ProviderJob) -> Origin:
     """Classify the job that the provider returned from an attempt's create call."""
-    if hasattr(provider_job, "job"):  # BRIDGE
-        provider_job = to_provider_job(provider_job.job, server_date=provider_job.server_date)
     tags, creator = provider_job.tags, attempts.creator_of(provider_job.id, besides=attempt)
     if creator is None and tags.match(context.instance, attempt.attempt_id):
         return Origin.CREATED

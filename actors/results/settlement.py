@@ -29,7 +29,6 @@ STOP_POLLING_AFTER: Final = timedelta(days=30)
 
 def read_bill(provider_job: ProviderJob, *, parsed_pages: int | None = None, price_varies: bool = False) -> Bill:
     """Extract the billing facts from a provider job."""
-    provider_job = getattr(provider_job, "job", provider_job)  # BRIDGE
     error = provider_job.error
     return Bill(
         provider_job.cost,
@@ -76,10 +75,6 @@ def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPendin
     if bill.cached and bill.reported == ZERO:
         why = "cached result"
     return Cost(settled.amount, why, settled.assumed, settled.drift, bill.reported)
-
-
-def settle_or_wait(context: Context, attempt: Attempt, bill: Bill) -> None:  # BRIDGE
-    apply(context, attempt.job_id, CostReported(attempt.attempt_id, cost_of(context, attempt, bill)))
 
 
 def settle_late(context: Context, snapshot: Snapshot) -> None:
@@ -137,6 +132,4 @@ def _fetch_cost(context: Context, attempt: Attempt) -> ProviderJob | None:
 def provider_for(context: Context, attempt: Attempt) -> Provider | None:
     """The configured provider, if the attempt was sent to it."""
     provider = context.provider
-    if provider is not None:  # BRIDGE
-        vars(provider)["private_hosts"] = context.settings.private_hosts
     return provider if provider is not None and provider.base_url == attempt.base_url else None

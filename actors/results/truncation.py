@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from domain.job.page_ranges import requested_pages
-from models.jobs import queue, records
+from models.jobs import records
 from models.tables import Attempt, Job
 
 
@@ -38,10 +38,3 @@ def is_cut_too_short(job: Job, earlier: Attempt, parsed_pages: int) -> bool:
 def inherited_page_limit(job: Job, earlier: Attempt) -> int | None:
     """The page limit that a job takes over with an earlier attempt's result; None if it keeps its own."""
     return _page_limit(earlier) if job.pages_guessed else None
-
-
-# BRIDGE
-def adopt_page_limit(earlier: Attempt, job: Job) -> None:
-    """Give a job the page limit of the earlier result that it takes over. Call it inside the job's transaction."""
-    if job.pages_guessed and (limit := _page_limit(earlier)) is not None:
-        queue.set_page_limit(job, limit)

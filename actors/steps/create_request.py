@@ -5,9 +5,7 @@ from __future__ import annotations
 from actors.context import Context
 from actors.recovery.orphans import job_fingerprint
 from domain.wire.signatures import EVENT_ROUTE, job_secret
-from llamaparse.adapter import to_parse_request
 from llamaparse.provider import JobRequest, Tags
-from llamaparse.schemas import ParseRequest
 from models.tables import Attempt, Job
 
 
@@ -29,8 +27,3 @@ def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache:
         webhook_secret=secret,
         bypass_cache=bypass_cache,
     )
-
-
-def build_parse_request(context: Context, job: Job, attempt: Attempt) -> ParseRequest:  # BRIDGE
-    uploaded = Attempt(attempt_id=attempt.attempt_id, page_limit=attempt.page_limit, file_id=attempt.file_id or "")
-    return to_parse_request(build_request(context, job, uploaded))

@@ -19,7 +19,8 @@ from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.pricing import Terms
 from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.client import LlamaParseClient
-from llamaparse.schemas import Job, JobStatus, WebhookConfiguration
+from llamaparse.provider import JobStatus
+from llamaparse.schemas import Job, WebhookConfiguration
 from models.admin.rejected_webhooks import rejections_for_job
 from parsegate.doctor import live_probes
 from parsegate.doctor.checks import Finding

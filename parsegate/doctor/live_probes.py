@@ -11,8 +11,8 @@ from domain.errors import CallRefused, failure_reason
 from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.pricing import Terms
 from llamaparse.egress.address_guard import AddressGuard
-from llamaparse.provider import DownloadFailed
-from llamaparse.schemas import Job, JobStatus
+from llamaparse.provider import DownloadFailed, JobStatus
+from llamaparse.schemas import Job
 from parsegate.doctor.live_session import Observation, Sample, Session, UnexpectedBehaviour
 from parsegate.doctor.sample_xlsx import XLSX_TYPE, build_xlsx
 

@@ -10,7 +10,8 @@ from actors.context import Context
 from actors.recovery.orphans import job_fingerprint
 from actors.scheduler.loop import BATCH_POLL_THRESHOLD, schedule_reconciliation
 from domain.wire.messages import EventMessage
-from llamaparse.schemas import Job as ProviderJob
+from llamaparse.adapter import to_provider_job
+from llamaparse.provider import ProviderJob
 from llamaparse.schemas import ParseRequest
 from models.jobs import attempts, records
 from models.recovery.checkpoint import SCAN_INTERVAL, mark_restored, read_restored
@@ -52,7 +53,7 @@ def made_there(world: World, job: Job, **said: str) -> ProviderJob:
         "parsegate_order": job_fingerprint(job) or "",
     }
     request = ParseRequest(tier=job.tier, version="latest", file_id=file.id, user_metadata=metadata | said)
-    return provider.client.create_job(request).job
+    return to_provider_job(provider.client.create_job(request).job)
 
 
 def request_scan(context: Context) -> None:
