@@ -17,7 +17,7 @@ from gateway.http.uploads import Upload
 from gateway.v1.money.page_counts import PageCounter
 from gateway.v1.money.quote import check_fits
 from models.admin.runtime_settings import effective_mode
-from models.jobs.duplicates import find_duplicate
+from models.jobs.duplicates import find_duplicates
 from models.money.headroom import free_without_headroom
 
 
@@ -66,7 +66,7 @@ class BudgetPrecheck:
             submission.options,
             submission.tenant,
         )
-        return key is not None and find_duplicate(key, self._settings, self._clock()) is not None
+        return find_duplicates(key, self._settings, self._clock()).job_id is not None
 
     def _rejection_reason(self, submission: Submission, pages: PageCount | None, token: str) -> str | None:
         now = self._clock()

@@ -17,10 +17,14 @@ import structlog
 from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
+from domain.job.events import Hinted
 from domain.wire.messages import Message
 from gateway.http.threads import run_in
 from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameters, resolve
-from models.recovery.webhook_hints import persist_event
+from models.db.database import transaction
+from models.jobs.schedule import wake
+from models.jobs.snapshot import find_snapshot
+from models.lifecycle import Environment, apply
 
 SEND_TIMEOUT_S: Final = 8.0
 """A webhook is durable or has failed within this time, because the provider does not wait long."""
@@ -324,8 +328,17 @@ class EmbeddedPublisher:
         """Commit the event's provider job id and make its job due soon, then enqueue the message."""
         job_id, provider_job_id = UUID(str(message.kwargs["job_id"])), message.kwargs.get("provider_job_id")
         async with send_deadline():
-            await run_in(self._pool, lambda: persist_event(job_id, provider_job_id, self._clock() + HEAD_START))
+            await run_in(self._pool, self._persist, job_id, provider_job_id)
         self._enqueue(message)
 
     async def nudge(self, message: Message) -> None:
         self._enqueue(message)
+
+    def _persist(self, job_id: UUID, provider_job_id: str | None) -> None:
+        # The provider sends each webhook once. If the create response was lost and the job list lags, the webhook is
+        # the only evidence of the provider's job, so its id must survive the loss of the message.
+        due_at = self._clock() + HEAD_START
+        with transaction():
+            wake(job_id, due_at)
+            if (snapshot := find_snapshot(job_id)) is not None:
+                apply(snapshot, Hinted(provider_job_id), Environment(due_at))

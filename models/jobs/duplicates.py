@@ -145,8 +145,3 @@ def disable_reuse(job_id: UUID | None) -> None:
     """Exclude a job's result from reuse. Call it in a transaction."""
     if job_id is not None:
         Job.update(work_key=None).where(Job.job_id == job_id).execute()
-
-
-def find_duplicate(work_key: str, settings: Settings, now: datetime) -> UUID | None:
-    """Find a job that has produced or is producing a result for this work."""
-    return find_duplicates(work_key, settings, now).job_id

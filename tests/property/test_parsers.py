@@ -27,7 +27,6 @@ from domain.wire.signatures import job_secret, lc_signature
 from domain.wire.webhook_003 import Malformed003, parse_003
 from gateway.http.bodies import ByteQuota
 from gateway.http.problems import Problem, add_error_handlers
-from gateway.webhooks.intake import WebhookIntake
 from gateway.webhooks.llamaparse import MAX_EVENT_BYTES, LlamaParseWebhook
 from llamaparse.adapter import to_provider_job
 from llamaparse.responses import JsonResponse, RawResponse, ResponsePolicy, json_object, status_error
@@ -187,7 +186,11 @@ class Entrance:
         add_error_handlers(self.app, refetch=Mock())
         none = Mock()
         webhook = LlamaParseWebhook(
-            WebhookIntake([KEY], Mock(send=send), lambda: datetime.now(UTC)), none, ByteQuota(MAX_EVENT_BYTES)
+            Mock(
+                settings=Mock(secret_key_bytes=[KEY]), publisher=Mock(send=send), host_clock=lambda: datetime.now(UTC)
+            ),
+            none,
+            ByteQuota(MAX_EVENT_BYTES),
         )
         self.app.add_route("/{job_id}", webhook)
 
