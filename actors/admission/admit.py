@@ -14,16 +14,16 @@ from uuid import UUID
 
 from actors.admission.admission_pass import REJECTED_BY_POLICY, AdmissionPass, Shortage, budget_keys
 from actors.admission.budget_alerts import report_exhausted
-from actors.admission.page_plans import is_spreadsheet, min_reservation, plan_of
+from actors.admission.page_plans import min_reservation, plan_of
 from actors.admission.reservations import defer, follow_duplicate, reserve_with_headroom
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
 from actors.steps.reuse import completed_work_keys, find_duplicates
 from actors.transitions import apply
-from domain.errors import OrderRefused, ParsegateError
+from domain.errors import OrderRefused
 from domain.job import events
 from domain.job.states import JobState, Provenance
-from domain.money.amounts import Millicredits, format_credits_with_unit, format_usd, to_usd
+from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
 from domain.money.budgets import BudgetKey
 from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
@@ -34,8 +34,8 @@ from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import NoBudget, Outcome
 from models.money.budgets import find_balances
 from models.money.headroom import free_without_headroom
-from models.money.ledger import Refusal, reserve
-from models.tables import Attempt, Job
+from models.money.ledger import Refusal
+from models.tables import Job
 
 MAX_UNSENT: Final = 100
 """The most jobs that may be admitted and not yet sent: enough to use the provider's rate limit, few enough that an
@@ -278,49 +278,3 @@ def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit:
         f"The job costs {cost}. That exceeds {budget}. Raise the budget, {smaller} or choose a cheaper tier.",
         reason="over_a_whole_window",
     )
-
-
-class NoRoom(ParsegateError):
-    """Rolls back what was begun for a document that does not fit."""
-
-    def __init__(self, refusal: Refusal) -> None:
-        super().__init__(refusal.key.description)
-        self.refusal = refusal
-
-
-def price_now(context: Context, job: Job) -> Millicredits:
-    """What a job's current page limit costs today: the price may have changed while it waited."""
-    return plan_of(context, job).amount(job.pages or 1)
-
-
-def page_price(job: Job, amount: Millicredits, pages: int | None = None) -> Millicredits | None:
-    """What a page costs if `pages`, by default the job's limit, cost `amount`.
-
-    None for a spreadsheet: it is not billed by the page, so its bill is only compared with its reservation.
-    """
-    return None if is_spreadsheet(job) else Millicredits(amount // (pages or job.pages or 1))
-
-
-def reserve_estimate(context: Context, attempt: Attempt, job: Job, pages: int | None = None) -> None:
-    """Reserve an attempt's estimate in every budget of its job. Call it in a transaction.
-
-    Args:
-        pages: the page limit that it pays for; by default the job's.
-
-    Raises:
-        NoRoom: a budget refused; the transaction must be rolled back.
-    """
-    now, pages = context.clock(), pages or job.pages
-    refusal = reserve(
-        attempt.attempt_id,
-        Millicredits(attempt.estimate),
-        budget_keys(job),
-        now=now,
-        zone=context.settings.budget_timezone,
-        why=f"{job.tier}, pages: {pages}",
-        usd_per_credit=context.settings.prices_at(now).usd_per_credit,
-    )
-    if refusal is not None:
-        raise NoRoom(refusal)
-    if job.page_count is not None:
-        attempts.set_attempt(attempt, page_limit=pages)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from peewee import JSONField
 
-from models.db.database import Base, database, is_postgres, transaction, writing
+from models.db.database import Base, database, is_postgres, retry_on_reconnect, transaction
 
 
 class Write(NamedTuple):
@@ -34,13 +34,16 @@ def insert(model: type[Base], *rows: Mapping[str, Any]) -> Write:
 
 
 def write_batch(writes: Sequence[Write]) -> bool:
-    """Run writes atomically and in order. If the first one matches no row, run none of the others and return False."""
+    """Run writes atomically and in order. If the first one matches no row, run none of the others and return False.
+
+    Outside a transaction the batch is repeated if the connection was dropped, so the first write must not match twice.
+    """
     if not is_postgres():
         with transaction():
             return all(database.run_sql(*write).rowcount for write in writes)
     parameters = [parameter for write in writes for parameter in write.parameters]
-    with writing():
-        return database.run_sql(_chained(tuple(write.sql for write in writes)), parameters).fetchone() is not None
+    sql = _chained(tuple(write.sql for write in writes))
+    return retry_on_reconnect(lambda: database.run_sql(sql, parameters).fetchone() is not None)
 
 
 @cache

@@ -57,52 +57,11 @@ def admission_lock() -> Iterator[None]:
         yield
 
 
-def enqueue(
-    job: Job,
-    *,
-    pages: int,
-    pages_guessed: bool,
-    estimate: Millicredits,
-    work_key: str | None,
-    due_at: datetime,
-    page_count: dict[str, Any] | None = None,
-) -> bool:
-    """Let a priced job wait to be admitted, behind its tenant's others; False if it waits already, or has moved on."""
-    with transaction():
-        changes = {
-            "pages": pages,
-            "pages_guessed": pages_guessed,
-            "page_count": page_count,
-            "estimate": estimate,
-            "work_key": work_key,
-            "twin_of": None,
-            "turn": take_turn(job),
-            "due_at": due_at,
-        }
-        moved = _WITHOUT_TURN.run(changes, job.job_id)
-    return bool(moved)
-
-
-_WITHOUT_TURN: Final = PreparedUpdate(
-    Job, lambda job_id: (Job.job_id == job_id) & Job.state.in_(WAITING) & Job.turn.is_null(), Job.job_id
-)
-
-
 def set_estimate(job: Job, estimate: Millicredits) -> None:
     """Update a waiting job's estimate if its price has changed. Call it in a transaction."""
     if estimate != job.estimate:
         Job.update(estimate=estimate).where(Job.job_id == job.job_id, Job.turn.is_null(False)).execute()
         job.estimate = estimate
-
-
-def set_page_limit(job: Job, pages: int) -> None:
-    """Change the page limit that a job's result is judged by. Call it in its transaction."""
-    Job.update(pages=pages).where(Job.job_id == job.job_id).execute()
-
-
-def requeue(job: Job, **changes: Any) -> None:
-    """Put a job that had been admitted before at the front of its priority. Call it in its transaction."""
-    Job.update(turn=front_turn(job), **changes).where(Job.job_id == job.job_id).execute()
 
 
 def front_turn(job: Job) -> int:
@@ -360,11 +319,6 @@ def _first_refused_by(budgets: int) -> Prepared[Job]:
     # Without ORDER BY, PostgreSQL scans finished jobs until it finds a waiting one.
     first = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.waits_for).limit(1)
     return Prepared(lambda *names: first.where(Job.waits_for.in_(names)), *[Job.waits_for] * budgets)
-
-
-def count_unsent() -> int:
-    """See `Backlog`."""
-    return backlog().unsent
 
 
 def queue_position(job: Job) -> int:

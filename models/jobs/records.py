@@ -1,17 +1,14 @@
-"""Job records: lookups, locks and state changes."""
+"""Job records: submission, lookups and postponement. `models.lifecycle` changes their state."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-from domain.errors import NotFound, OrderConflict, ParsegateError
-from domain.job.states import FINAL, JobState, can_transition
-from domain.job.states import WAITING as WAITING
+from domain.errors import NotFound, OrderConflict
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
 from models.db.compiled_queries import Prepared, PreparedUpdate, create_once
@@ -110,13 +107,9 @@ def _existing_job(submission: Submission, fingerprint: str) -> Snapshot:
 _BY_ID: Final[Prepared[Job]] = Prepared(
     lambda job_id: Job.select(Job, Document).join(Document).where(Job.job_id == job_id), Job.job_id
 )
-_LOCK: Final[Prepared[Any]] = Prepared(
-    lambda job_id: Job.select(Job.job_id).where(Job.job_id == job_id).for_update().tuples(), Job.job_id
-)
 _IN_STATE: Final = PreparedUpdate(
     Job, lambda job_id, state: (Job.job_id == job_id) & (Job.state == state), Job.job_id, Job.state
 )
-_TWINS: Final = PreparedUpdate(Job, lambda job_id: Job.twin_of == job_id, Job.twin_of)
 
 
 def find_job(job_id: UUID) -> Job | None:
@@ -126,11 +119,7 @@ def find_job(job_id: UUID) -> Job | None:
 
 
 def get_job(job_id: UUID) -> Job:
-    """The job with its document.
-
-    Raises:
-        NotFound: there is no such job.
-    """
+    """The job with its document. Raises `NotFound`."""
     job = find_job(job_id)
     if job is None:
         raise NotFound(f"Job {job_id} not found.")
@@ -170,23 +159,6 @@ def _lock_document(document_id: Any) -> Any:
 
 
 _LOCKED_DOCUMENT: Final[Prepared[Document]] = Prepared(_lock_document, Document.document_id)
-_WITHOUT_BYTES: Final = PreparedUpdate(
-    Document,
-    lambda document_id: (Document.document_id == document_id) & Document.raw_sha256.is_null(),
-    Document.document_id,
-)
-
-
-@contextmanager
-def lock_job(job_id: UUID) -> Iterator[Job]:
-    """Open a transaction that holds the job's row lock, which guards everything that belongs to the job.
-
-    The lock order is job, attempt, budget windows. Raises `NotFound` if there is no such job.
-    """
-    with transaction():
-        if is_postgres():
-            _LOCK.rows(job_id)
-        yield get_job(job_id)
 
 
 def message_columns(message: str | None, code: str | None = None) -> dict[str, str | None]:
@@ -194,119 +166,18 @@ def message_columns(message: str | None, code: str | None = None) -> dict[str, s
     return {"message": message, "message_code": code}
 
 
-def record_content(job: Job, content: StoredFile, *, due_at: datetime) -> None:
-    """The document's bytes are in our store now."""
-    with transaction():
-        bump_version(job.job_id)
-        _WITHOUT_BYTES.run({"raw_sha256": content.sha256, "raw_bytes": content.size}, job.document_id)
-        _IN_STATE.run({"due_at": due_at, "tries": 0, **message_columns(None)}, job.job_id, JobState.RECEIVED)
+def postpone(job: Job, due_at: datetime, *, message: str | None = None, counts: bool = True) -> None:
+    """Make a job due at `due_at`, if it is still in the same state, and optionally say why it waits.
 
-
-def step(
-    job_id: UUID,
-    before: JobState,
-    after: JobState,
-    *,
-    who: str,
-    why: str,
-    now: datetime,
-    due_at: datetime | None,
-    **changes: Any,
-) -> bool:
-    """Take a job from `before` to `after`, if it is still there. Call it inside a transaction with what belongs to it.
-
-    Args:
-        due_at: when the job must be looked at again; None if and only if `after` is final.
-        changes: other columns to set.
-
-    Returns:
-        False if somebody else was faster: then nothing was changed, and the caller has nothing more to do.
+    `counts` is False if the job only waits. Otherwise `tries` is incremented, which lengthens the next backoff.
     """
-    if not can_transition(before, after):
-        raise ValueError(f"A job cannot go from {before} to {after}.")
-    if (due_at is None) != (after in FINAL):
-        raise ValueError(f"State {after} is incompatible with due_at={due_at}.")
-    finished = now if after in FINAL else None
-    if after not in WAITING:
-        changes |= {"turn": None, "waits_for": None, "twin_of": None}
-    if "message" in changes:
-        changes |= message_columns(changes["message"])
-    with transaction():
-        changes |= {"state": after, "due_at": due_at, "updated_at": now, "finished_at": finished, "tries": 0}
-        moved = _IN_STATE.run(changes, job_id, before)
-        if moved:
-            record(job_id, before, after, who=who, why=why, at=now)
-            if after in FINAL or after in WAITING:
-                # Whoever waits for the same work to be done is due: it is done, or somebody else must do it.
-                _TWINS.run({"due_at": now, "twin_of": None}, job_id)
-    return bool(moved)
-
-
-def fail(job: Job, error: ParsegateError, *, who: str, now: datetime) -> bool:
-    """End a job as failed, with the error's reason and sentence. Its attempt, and so its money, is not touched.
-
-    Returns:
-        False if it has ended already, cancelled perhaps.
-    """
-    if job.state in FINAL:
-        return False
-    return step(
-        job.job_id,
-        JobState(job.state),
-        JobState.FAILED,
-        who=who,
-        why=str(error),
-        now=now,
-        due_at=None,
-        reason=error.reason,
-        message=str(error),
-    )
-
-
-def postpone(job: Job, due_at: datetime, *, message: str | None = None, counts: bool = True, **changes: Any) -> None:
-    """Look at a job again at `due_at`, its state unchanged, and say why it waits.
-
-    Args:
-        counts: False if this is waiting, not trying again; the waits between tries grow with `tries`.
-        changes: other columns to set.
-    """
-    changes["due_at"] = due_at
+    columns: dict[str, Any] = {"due_at": due_at}
     if message is not None:
-        changes |= message_columns(message)
+        columns |= message_columns(message)
     if counts:
-        changes["tries"] = job.tries + 1
+        columns["tries"] = job.tries + 1
     with writing():
-        _IN_STATE.run(changes, job.job_id, job.state)
-
-
-def bump_version(job_id: UUID) -> None:
-    """Invalidate snapshots after a write that bypasses `models.lifecycle`."""
-    Job.update(version=Job.version + 1).where(Job.job_id == job_id).execute()
-
-
-def record(
-    job_id: UUID,
-    before: str | None,
-    after: str,
-    *,
-    who: str,
-    why: str,
-    at: datetime,
-    attempt_id: UUID | None = None,
-    code: str | None = None,
-) -> None:
-    """Add a transition to the history."""
-    bump_version(job_id)
-    _RECORD.run(job_id, attempt_id, before, after, who, why[:1000], code, at)
-
-
-_RECORD: Final[Prepared[Any]] = Prepared(
-    lambda job_id, attempt_id, before, after, who, why, code, at: History.insert(
-        job_id=job_id, attempt_id=attempt_id, before=before, after=after, who=who, why=why, code=code, at=at
-    ),
-    *(History.job_id, History.attempt_id, History.before, History.after),
-    *(History.who, History.why, History.code, History.at),
-)
+        _IN_STATE.run(columns, job.job_id, job.state)
 
 
 def history(job_id: UUID, after: int = 0) -> Sequence[History]:

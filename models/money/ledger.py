@@ -184,11 +184,6 @@ def is_current(reservation: LedgerEntry, amount: Millicredits, now: datetime, zo
     return bool(reservation.window_name == window.name and reservation.amount == amount)
 
 
-def is_reserved(attempt_id: UUID) -> bool:
-    """True while an attempt has a reservation that is neither settled nor released."""
-    return bool(open_reservations(attempt_id))
-
-
 _OF_ATTEMPT: Final[Prepared[LedgerEntry]] = Prepared(
     lambda attempt_id: LedgerEntry.select().where(LedgerEntry.attempt == attempt_id).order_by(LedgerEntry.entry_id),
     LedgerEntry.attempt,

@@ -12,6 +12,7 @@ from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.errors import OrderConflict, OrderRefused
+from domain.job.events import CostCorrected
 from domain.money.amounts import MILLI, Millicredits
 from domain.money.budgets import MAX_CREDITS
 from domain.money.settlement import DriftKind
@@ -24,10 +25,9 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, json_response
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
-from models.jobs import attempts, records
-from models.jobs.queue import wake_next
+from models.jobs.snapshot import locked
+from models.lifecycle import Environment, apply
 from models.money import drifts
-from models.outbox.service_events import ServiceEvents
 from models.tables import Drift
 
 MAX_BODY: Final = 16 * 1024
@@ -163,16 +163,12 @@ class DriftService:
             OrderConflict: the cost is confirmed and cannot be corrected.
         """
         drift, now = drifts.get_drift(drift_id), self._clock()
-        with records.lock_job(drift.attempt.job_id):
+        environment = Environment(now, instance_id(now), self._has_exchange)
+        with locked(drift.attempt.job_id) as snapshot:
             if note.billed is not None:
-                attempt = attempts.get_attempt(drift.attempt_id)
                 why, again = f"{bearer.name}: {note.explanation}", drifts.is_manually_explained(drift)
-                if not attempts.correct(attempt, note.billed, now=now, why=why, again=again):
+                if not apply(snapshot, CostCorrected(drift.attempt_id, note.billed, why, again), environment):
                     raise OrderConflict("This cost is confirmed. Only an assumed cost can be corrected.")
-                wake_next(now)  # a lower cost frees budget
-                if note.billed > attempt.estimate:
-                    events = ServiceEvents(instance_id(now), exchange=self._has_exchange)
-                    events.report_drift(attempt, DriftKind.OVER_RESERVATION, note.billed, now=now)
             drifts.explain(drift, note.explanation, now=now, by=bearer.name)
         return drifts.get_drift(drift_id)
 
