@@ -34,10 +34,11 @@ from gateway.server.threaded import ServerThread, bind
 from gateway.server.timeouts import ConnectionLimits
 from models.admin.tokens import Scope, create_token
 from models.db.database import close_connection, server_now, transaction
-from models.jobs.records import get_job, step
+from models.jobs.records import get_job
 from models.ratelimit.limiter import Granted, RateLimiter
 from models.storage.store import Store
 from models.tables import Job
+from tests.support.arrange import step
 from tests.support.samples.parsers import shared_parsers
 
 SECRET_KEY: Final = "0f" * 32
