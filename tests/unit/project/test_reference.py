@@ -28,7 +28,9 @@ def test_the_reference_is_what_the_code_says() -> None:
 
 
 def test_every_reason_of_a_rejected_webhook_is_explained() -> None:
-    kept = re.findall(r'keep_event\(.+, "(\w+)"\)', "".join(map(Path.read_text, (ROOT / "actors").rglob("*.py"))))
+    kept = re.findall(
+        r'record_rejected_event\(.+, "(\w+)"\)', "".join(map(Path.read_text, (ROOT / "actors").rglob("*.py")))
+    )
     faults = re.findall(r'"(signature_\w+)"', (ROOT / "domain" / "wire" / "signatures.py").read_text())
     assert len({*kept, *faults}) > 8
     assert {*kept, *faults} <= set(WEBHOOKS)
