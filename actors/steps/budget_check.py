@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import asdict
 from typing import Final
-from uuid import UUID
 
 from actors.admission.admit import admit_waiting
 from actors.admission.waiting import admit_priced, review
@@ -21,7 +20,6 @@ from domain.money.page_limits import plan_pages
 from domain.money.pricing import pricing_terms
 from models.jobs import records
 from models.jobs.schedule import claim_waiting
-from models.jobs.snapshot import find_snapshot
 from models.leases import ADMISSION_ENQUEUED
 from models.tables import Job
 
@@ -33,15 +31,14 @@ WAITING_BATCH: Final = 200
 """How many waiting jobs one message rechecks."""
 
 
-def check_budget(context: Context, job_id: UUID) -> None:
+def check_budget(context: Context, snapshot: Snapshot) -> None:
     """Price a new job and admit or queue it, or review a job that is already queued."""
-    snapshot = find_snapshot(job_id)
-    if snapshot is None or snapshot.job.state not in WAITING:
-        return
     job = snapshot.job
+    if job.state not in WAITING:
+        return
     if job.document.raw_sha256 is None:
         if job.state == JobState.DEFERRED:  # requeued without its document; see `events.Retried`
-            context.enqueue("fetch_source", job_id=job_id)
+            context.enqueue("fetch_source", job_id=job.job_id)
         return
     if job.turn is not None:
         review(context, job)

@@ -16,9 +16,10 @@ from actors.admission.admit import admit_after, admit_if_waiting
 from actors.admission.reservations import begin_submission, follow_duplicate
 from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
-from actors.recovery.in_doubt import MAX_CREATE_CALL_S, bind_provider_job, mark_in_doubt
+from actors.recovery.in_doubt import bind_provider_job, mark_in_doubt
 from actors.recovery.orphans import handle_orphan
 from actors.recovery.salvage import salvage_paid_result
+from actors.recovery.search import MAX_CREATE_CALL_S
 from actors.results.ownership import Origin, classify_created
 from actors.steps.create_request import build_request
 from actors.steps.parse_locally import parse_locally
@@ -47,7 +48,7 @@ from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, Provid
 from llamaparse.router import Engine
 from models.jobs import attempts, records
 from models.jobs.attempts import FILE_GONE
-from models.jobs.snapshot import Snapshot, find_snapshot, locked
+from models.jobs.snapshot import Snapshot, locked
 from models.storage import erasures
 from models.tables import Attempt, Job
 
@@ -67,34 +68,33 @@ MISCONFIGURED_WAIT_S: Final = 60.0
 """The retry delay while the API key is rejected or a setting is wrong."""
 
 
-def upload_file(context: Context, job_id: UUID) -> None:
+def upload_file(context: Context, snapshot: Snapshot) -> None:
     """Upload a reserved job's document to the provider, which is free, unless the job is handled locally."""
-    if (found := _load_sendable(context, job_id)) is None:
+    if (found := _prepare_to_send(context, snapshot)) is None:
         return
-    snapshot, attempt, provider = found
+    job, (attempt, provider) = snapshot.job, found
     if not _is_uploaded(attempt, provider):
-        take_permit(attempt.attempt_id, job_id)
+        take_permit(attempt.attempt_id, job.job_id)
         try:
             _upload(context, provider, snapshot, attempt.attempt_id)
         except ParsegateError as error:
             _handle_send_error(context, snapshot, attempt, error)
             return
-    context.enqueue("start_parse", job_id=job_id)
+    context.enqueue("start_parse", job_id=job.job_id)
 
 
-def start_parse(context: Context, job_id: UUID) -> None:
+def start_parse(context: Context, snapshot: Snapshot) -> None:
     """Make the billable create call for a reserved job whose file is uploaded."""
-    if (found := _load_sendable(context, job_id)) is None:
+    if (found := _prepare_to_send(context, snapshot)) is None:
         return
-    snapshot, attempt, provider = found
-    job = snapshot.job
+    job, (attempt, provider) = snapshot.job, found
     if not _is_uploaded(attempt, provider):
-        context.enqueue("upload_file", job_id=job_id)
+        context.enqueue("upload_file", job_id=job.job_id)
         return
     if context.flags().is_frozen:
         records.postpone(job, context.after(RESTORED_WAIT_S), message=RESTORED_MESSAGE, counts=False)
         return
-    take_permit(attempt.attempt_id, job_id)
+    take_permit(attempt.attempt_id, job.job_id)
     try:
         abandoned = find_abandoned(context, job)
         if salvage_paid_result(context, provider, job, attempt, abandoned):
@@ -110,13 +110,10 @@ def start_parse(context: Context, job_id: UUID) -> None:
         admit_after(context, job)
 
 
-def _load_sendable(context: Context, job_id: UUID) -> tuple[Snapshot, Attempt, Provider] | None:
-    """Load a reserved job to send. One that is copied, parsed locally or cannot be sent is handled here instead."""
-    snapshot = find_snapshot(job_id)
-    if snapshot is None or snapshot.job.state != JobState.RESERVED:
-        return None
+def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Provider] | None:
+    """Return a reserved job's attempt and provider, or handle a job that is copied, parsed locally or unsendable."""
     attempt = snapshot.attempt
-    if attempt is None or attempt.state != AttemptState.OPEN:
+    if snapshot.job.state != JobState.RESERVED or attempt is None or attempt.state != AttemptState.OPEN:
         return None
     if attempt.provenance == Provenance.CACHED:
         reuse_result(context, snapshot, attempt)
@@ -129,7 +126,7 @@ def _load_sendable(context: Context, job_id: UUID) -> tuple[Snapshot, Attempt, P
         error = BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it to use the provider.")
         _handle_send_error(context, snapshot, attempt, error)
     else:
-        return snapshot, attempt, context.provider
+        return attempt, context.provider
     return None
 
 

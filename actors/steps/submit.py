@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import timedelta
 from typing import Final
-from uuid import UUID
 
 from structlog.contextvars import bind_contextvars
 
@@ -20,7 +19,7 @@ from models.db.database import transaction
 from models.jobs import records
 from models.jobs.correlation import remember_labels
 from models.jobs.redo import create_retry
-from models.jobs.snapshot import Snapshot, find_snapshot, get_snapshot
+from models.jobs.snapshot import Snapshot, get_snapshot
 from models.storage.store import staged_path
 
 SUBMITTER: Final = "submit message"
@@ -52,16 +51,11 @@ def submit_document(context: Context, submission: Submission) -> None:
     bind_contextvars(job_id=str(job.job_id), **remember_labels(job))
     if not accepted.created:
         log.info("duplicate submission", job_id=str(job.job_id), document_id=str(submission.document_id))
-    _fetch_and_continue(context, snapshot)
+    fetch_source(context, snapshot)
 
 
-def fetch_source(context: Context, job_id: UUID) -> None:
-    """Fetch a received job's document into the store."""
-    if (snapshot := find_snapshot(job_id)) is not None:
-        _fetch_and_continue(context, snapshot)
-
-
-def _fetch_and_continue(context: Context, snapshot: Snapshot) -> None:
+def fetch_source(context: Context, snapshot: Snapshot) -> None:
+    """Fetch a received job's document into the store, and enqueue its budget check."""
     job = snapshot.job
     if job.state in WAITING and (job.document.raw_sha256 is not None or _fetch_within_limit(context, snapshot)):
         context.enqueue("check_budget", job_id=job.job_id)

@@ -38,6 +38,7 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.jobs import attempts, records
 from models.jobs.cancel import cancel_job
 from models.jobs.queue import wake_deferred
+from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
 from models.money.budgets import set_budget
 from models.storage.store import Store
@@ -426,7 +427,7 @@ def test_who_fetches_second_changes_nothing(world: World) -> None:
     job = world.order_sample()
     before = records.get_job(job.job_id).document
     (world.folder / "one.pdf").write_bytes(b"something else")
-    fetch_source(world.services, job.job_id)
+    fetch_source(world.services, get_snapshot(job.job_id))
     assert records.get_job(job.job_id).document.raw_sha256 == before.raw_sha256
     assert world.services.store.read(before.raw_path) == sample_path(ONE_PAGE).read_bytes()
     assert not list((world.folder / "store" / "staging").iterdir())

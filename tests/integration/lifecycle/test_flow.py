@@ -26,6 +26,7 @@ from models.admin import rejected_webhooks
 from models.jobs import attempts, records
 from models.jobs.cancel import cancel_job
 from models.jobs.redo import create_retry
+from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Delivery, Job, Result
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
 from tests.support import arrange
@@ -315,7 +316,7 @@ def test_a_paid_call_that_is_turned_away_is_no_doubt(world: World, fault: str) -
     job = world.order_file(put(world))
     world.handle_until("start_parse")
     world.faults(**{fault: 1.0})
-    start_parse(world.services, job.job_id)
+    start_parse(world.services, get_snapshot(job.job_id))
     steps = [step.after for step in records.history(job.job_id) if step.attempt_id is None]
     assert steps[-2:] == [JobState.SUBMITTING, JobState.RESERVED]
     world.faults(**{fault: 0.0})

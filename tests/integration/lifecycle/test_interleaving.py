@@ -17,6 +17,7 @@ from domain.wire.events import EventType
 from domain.wire.messages import EventMessage
 from models.admin.runtime_settings import Cached, read_flags
 from models.jobs import attempts, records
+from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Delivery, Drift, History, Job
 from tests.support.database import an_order
 from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, nothing, once
@@ -74,7 +75,7 @@ def test_what_a_frozen_call_makes_after_all_is_stopped_and_its_cost_is_on_record
             stops.append(each.path)
 
     hands.tell = tell_the_end
-    start_parse(world.services, job.job_id)
+    start_parse(world.services, get_snapshot(job.job_id))
     world.faults(job_stuck=0)
     hands.tell = nothing
     assert [drift.kind for drift in Drift.select()] == ["surplus"]
@@ -98,7 +99,7 @@ def test_a_job_that_was_found_before_its_call_had_no_answer_is_not_in_doubt(worl
             each.status, each.said = 500, {"detail": "too late"}
 
     hands.tell = found
-    start_parse(world.services, job.job_id)
+    start_parse(world.services, get_snapshot(job.job_id))
     assert records.get_job(job.job_id).state == JobState.PARSING
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
@@ -115,7 +116,7 @@ def test_a_refusal_that_comes_after_the_doubt_has_begun_leaves_the_word_to_the_l
             each.status, each.said = 422, {"detail": "no such version"}
 
     hands.ask = refuse
-    start_parse(world.services, job.job_id)
+    start_parse(world.services, get_snapshot(job.job_id))
     assert (records.get_job(job.job_id).state, states(job)) == (JobState.IN_DOUBT, [AttemptState.IN_DOUBT])
     hands.ask = nothing
     assert world.run_until(job).state == JobState.COMPLETED
@@ -125,7 +126,7 @@ def test_a_refusal_that_comes_after_the_doubt_has_begun_leaves_the_word_to_the_l
 def test_who_looks_for_a_call_that_is_under_way_leaves_it_alone(world: World, hands: Hands) -> None:
     job = reserved(world)
     hands.ask = once("POST", PARSE, lambda: search_in_doubt(world.services, job.job_id))
-    start_parse(world.services, job.job_id)
+    start_parse(world.services, get_snapshot(job.job_id))
     search_in_doubt(world.services, job.job_id)
     assert History.select().where(History.after == JobState.IN_DOUBT).count() == 0
     assert world.run_until(job).state == JobState.COMPLETED
@@ -142,7 +143,7 @@ def test_the_only_process_looks_at_once_for_what_the_last_one_was_paying_for(wor
         assert records.get_job(job.job_id).state == JobState.PARSING
 
     hands.tell = once("POST", PARSE, start_anew)
-    start_parse(world.services, job.job_id)
+    start_parse(world.services, get_snapshot(job.job_id))
     assert History.select().where(History.after == JobState.IN_DOUBT).count() == 2, "the job and its attempt, once each"
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
@@ -191,8 +192,8 @@ def test_two_who_hear_at_once_that_the_account_is_empty_tell_it_once(world: Worl
             tell_other(each)
             each.status, each.said = 402, {"detail": "no credits"}
 
-    tell_other, hands.ask = once("POST", FILES, lambda: upload_file(other, second.job_id)), refuse
-    upload_file(world.services, first.job_id)
+    tell_other, hands.ask = once("POST", FILES, lambda: upload_file(other, get_snapshot(second.job_id))), refuse
+    upload_file(world.services, get_snapshot(first.job_id))
     assert {records.get_job(job.job_id).waits_for for job in (first, second)} == {"account"}
     assert Delivery.select().where(Delivery.event_type == EventType.EXHAUSTED).count() == 1
 

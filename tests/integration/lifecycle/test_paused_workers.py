@@ -100,7 +100,7 @@ def reserved(world: World, job: Job) -> tuple[Job, Attempt]:
 def admitted_anew(world: World, attempt: Attempt) -> Attempt:
     """The job gives up its attempt, goes back to the queue, and is admitted with another one."""
     assert apply(world.services, attempt.job_id, events.ReservationMissing(attempt.attempt_id))
-    check_budget(world.services, attempt.job_id)
+    check_budget(world.services, get_snapshot(attempt.job_id))
     following = attempts.active_attempt(attempt.job_id)
     assert following is not None
     assert following.attempt_id != attempt.attempt_id
@@ -140,11 +140,11 @@ def test_an_oversized_job_that_was_admitted_meanwhile_is_not_failed(world: World
 
     def raise_it() -> None:
         limit(100_000)
-        check_budget(world.services, job.job_id)
+        check_budget(world.services, get_snapshot(job.job_id))
 
     limit(1)
     meanwhile(raise_it)
-    check_budget(world.services, job.job_id)
+    check_budget(world.services, get_snapshot(job.job_id))
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job)
 
@@ -159,7 +159,7 @@ def test_a_refused_job_that_was_admitted_meanwhile_is_not_deferred(world: World,
 
     def raise_it() -> None:
         limit(10 * price)
-        check_budget(world.services, job.job_id)
+        check_budget(world.services, get_snapshot(job.job_id))
 
     limit(price + 1)
     path = world.folder / "letter.pdf"
@@ -168,7 +168,7 @@ def test_a_refused_job_that_was_admitted_meanwhile_is_not_deferred(world: World,
     while world.queue[0].actor_name != "check_budget":
         world.handle(world.queue.popleft())
     meanwhile(raise_it, only_lock=True)
-    check_budget(world.services, job.job_id)
+    check_budget(world.services, get_snapshot(job.job_id))
     found = records.get_job(job.job_id)
     assert (found.state, found.message) == (JobState.RESERVED, None)
     completed_once(world, job, paid=3)
@@ -203,7 +203,7 @@ def test_a_late_create_call_leaves_the_next_attempt_alone(world: World, meanwhil
         world.handle(world.queue.popleft())
     following: list[Attempt] = []
     meanwhile(lambda: following.append(admitted_anew(world, attempt)))
-    start_parse(world.services, job.job_id)
+    start_parse(world.services, get_snapshot(job.job_id))
     assert records.get_job(job.job_id).state == JobState.RESERVED
     assert attempts.get_attempt(following[0].attempt_id).state == AttemptState.OPEN
     completed_once(world, job)
@@ -307,7 +307,7 @@ def test_a_source_that_another_message_has_fetched_does_not_fail_the_job(
         raise SourceUnavailable("it does not answer")
 
     monkeypatch.setattr("actors.steps.submit.read_source", away)
-    fetch_source(world.services, job.job_id)
+    fetch_source(world.services, get_snapshot(job.job_id))
     assert records.get_job(job.job_id).state == JobState.RECEIVED
     completed_once(world, job)
 

@@ -12,6 +12,7 @@ from domain.job.states import AttemptState, JobState
 from domain.ratelimit.policy import Route, configured_limits
 from gateway.dependencies import host_now
 from models.jobs import records
+from models.jobs.snapshot import get_snapshot
 from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.tables import History, Job
 from tests.support import arrange
@@ -35,8 +36,8 @@ def test_reuploads_are_limited_whatever_the_history_text(hands, simulator, tmp_p
         for _ in range(MAX_MISSING_FILE_REUPLOADS):
             History.update(**stored).where(History.after == AttemptState.OPEN, History.before.is_null(False)).execute()
             assert records.get_job(job.job_id).state == JobState.RESERVED
-            upload_file(world.services, job.job_id)
-            start_parse(world.services, job.job_id)
+            upload_file(world.services, get_snapshot(job.job_id))
+            start_parse(world.services, get_snapshot(job.job_id))
         job = records.get_job(job.job_id)
         assert (job.state, job.reason) == (JobState.FAILED, "http_404")
 

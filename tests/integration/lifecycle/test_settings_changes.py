@@ -18,6 +18,7 @@ from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
 from models.admin import rejected_webhooks
 from models.jobs import records
+from models.jobs.snapshot import get_snapshot
 from models.money.drifts import RECHECK_DELAYS
 from models.tables import Attempt, Drift, Job
 from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, nothing
@@ -51,7 +52,7 @@ def test_what_was_uploaded_at_another_address_is_uploaded_again_and_paid_where_i
     job, right = until(world, "start_parse", world.order_sample()), world.services
     with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, KEY))) as other:
         world.services = replace(right, provider=other)
-        start_parse(world.services, job.job_id)
+        start_parse(world.services, get_snapshot(job.job_id))
         assert [message.actor_name for message in world.queue] == ["upload_file"]
         assert world.run_until(job).state == JobState.COMPLETED
     world.services = right

@@ -54,6 +54,23 @@ def test_a_private_folder_has_one_file_that_may_be_read(tmp_path: Path) -> None:
             read(path, allowed)
 
 
+@pytest.mark.parametrize("name", ["root/key", "root/target", "root/hard-link", "root/not-yet", "root-sibling/a"])
+def test_secrets_under_any_name_and_siblings_of_a_root_are_refused(tmp_path, name):
+    root = tmp_path / "root"
+    for path in (root / "target", root / "key.txt", tmp_path / "root-sibling/a"):
+        path.parent.mkdir(exist_ok=True)
+        path.write_text("content")
+    (root / "key").symlink_to(root / "target")
+    (root / "hard-link").hardlink_to(root / "target")
+    (alias := tmp_path / "alias").symlink_to(root)
+    allowed = AllowedPaths([alias], secret=[alias / "key", alias / "not-yet"])
+    with httpx.Client() as http:
+        assert b"".join(read_source((root / "key.txt").as_uri(), allowed=allowed, http=http)) == b"content"
+        with pytest.raises(OrderRefused) as refused:
+            b"".join(read_source((tmp_path / name).as_uri(), allowed=allowed, http=http))
+    assert refused.value.reason == "source_refused"
+
+
 def read_file(source: str, root: Path) -> bytes:
     with httpx.Client() as http:
         return b"".join(read_source(source, allowed=AllowedPaths([root]), http=http))

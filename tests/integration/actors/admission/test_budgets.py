@@ -35,6 +35,7 @@ from models.db.database import transaction
 from models.db.startup import configure_budget
 from models.jobs import queue, records
 from models.jobs.cancel import cancel_job
+from models.jobs.snapshot import get_snapshot
 from models.money import budgets, ledger, ledger_check
 from models.tables import Attempt, BudgetWindow, Delivery, Drift, Job, LedgerEntry
 from tests.support import arrange
@@ -184,7 +185,7 @@ def test_who_is_rejected_takes_nobody_along(make: Making) -> None:
     large, small = (world.order_file(a_page(world, name, pages)) for name, pages in (("b", 2), ("c", 1)))
     pricing = budget_check._price(world.services, records.get_job(large.job_id))
     assert apply(world.services, large.job_id, Priced(pricing))
-    check_budget(world.services, small.job_id)
+    check_budget(world.services, get_snapshot(small.job_id))
     world.drain()
     assert records.get_job(large.job_id).state == JobState.REJECTED
     assert world.run_until(small).state == JobState.COMPLETED
@@ -382,7 +383,7 @@ def test_a_hold_that_the_new_day_has_no_room_for_is_deferred_and_keeps_its_file(
     world.queue.clear()
     world.ahead += timedelta(minutes=20)
     world.run_until(order(world, "b"))
-    start_parse(world.services, early.job_id)
+    start_parse(world.services, get_snapshot(early.job_id))
     waiting = records.get_job(early.job_id)
     assert (waiting.state, waiting.waits_for) == (JobState.DEFERRED, "global/day")
     assert billed(world) == CREDITS
@@ -423,7 +424,7 @@ def test_tenants_take_turns_and_priority_goes_first(make: Making) -> None:
 def test_no_more_are_admitted_than_can_soon_be_sent(make: Making) -> None:
     world = make(10_000)
     waiting = enqueued(world, MAX_UNSENT + 3)
-    check_budget(world.services, waiting[-1].job_id)
+    check_budget(world.services, get_snapshot(waiting[-1].job_id))
     last = records.get_job(waiting[-1].job_id)
     assert (last.state, re.findall(r"\d+", last.message)) == (JobState.RECEIVED, ["2"])
     assert LedgerEntry.select().count() == MAX_UNSENT

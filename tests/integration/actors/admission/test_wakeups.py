@@ -18,6 +18,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from llamaparse.simulator import RunningSimulator
 from models.jobs import queue, records
+from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Job
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
@@ -67,10 +68,10 @@ def test_who_is_woken_while_he_is_refused_stays_due(world: World, monkeypatch: p
 
     _, late = admitted_of(world, 2)
     assert late.state == JobState.DEFERRED
-    check_budget(world.services, late.job_id)
+    check_budget(world.services, get_snapshot(late.job_id))
     assert not is_due(world, late)
     monkeypatch.setattr("actors.admission.admit.admit_waiting", interrupted)
-    check_budget(world.services, late.job_id)
+    check_budget(world.services, get_snapshot(late.job_id))
     assert is_due(world, late)
 
 

@@ -26,6 +26,7 @@ from llamaparse.simulator import RunningSimulator
 from models.admin.audit_log import ChangeKind, list_changes
 from models.db.database import close_connection, open_database
 from models.jobs.redo import create_retry
+from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
 from models.recovery.checkpoint import mark_restored, read_restored, unmark_restored
 from models.recovery.orphans import find_orphans
@@ -338,7 +339,7 @@ def test_what_has_no_pages_any_more_is_paid_again(lost: tuple[World, UUID], monk
     world.drain()
     for _ in range(MAX_FAILED_FETCHES - 1):
         assert world.stats()["jobs_created"] == 1
-        start_parse(world.services, job.job_id)
+        start_parse(world.services, get_snapshot(job.job_id))
     go_on(world)
     assert Job.get().state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 2

@@ -23,6 +23,7 @@ from domain.wire.messages import Message
 from llamaparse.simulator import RunningSimulator
 from models.db.database import close_connection
 from models.jobs import records
+from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
 from models.recovery.checkpoint import read_restored
 from models.storage.erasures import open_erasure
@@ -224,7 +225,7 @@ def test_what_is_adopted_while_it_is_fetched_does_not_keep_other_bytes(
         put_back(world, copy)
         path.write_text("New words.")
         after_the_next_write(monkeypatch, lambda: compare(world))
-        fetch_source(world.services, job.job_id)
+        fetch_source(world.services, get_snapshot(job.job_id))
         ended, store = world.run_until(job), world.services.store
         assert (ended.document.raw_sha256, world.stats()["jobs_created"]) == (None, 1)
         assert b"New words." not in [file.read_bytes() for file in world.folder.glob("store/**/*") if file.is_file()]
@@ -240,7 +241,7 @@ def test_what_is_only_cancelled_while_it_is_fetched_keeps_its_bytes(
     said = Submission.model_validate({"document_id": uuid4(), "source": path.as_uri()})
     job = records.accept_submission(said, who="test", now=world.now(), due_at=world.now()).job
     after_the_next_write(monkeypatch, lambda: world.cancel(job))
-    fetch_source(world.services, job.job_id)
+    fetch_source(world.services, get_snapshot(job.job_id))
     path.unlink()
     retry(world)
     assert sorted(job.state for job in Job.select()) == [JobState.CANCELLED, JobState.COMPLETED]

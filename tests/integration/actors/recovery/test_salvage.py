@@ -19,6 +19,7 @@ from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
 from models.jobs import attempts, records
 from models.jobs.redo import create_retry
+from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Job
 from tests.support.orphan_jobs import letters, look, made_and_never_listed, made_there
 from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing, once
@@ -54,8 +55,8 @@ def test_of_two_that_are_about_to_pay_one_does_at_most(world: World, hands: Hand
     if is_gone:
         assert world.services.provider is not None
         world.services.provider.client.delete_job(paid)
-    hands.ask = once("GET", PARSE, lambda: start_parse(world.services, job.job_id))
-    start_parse(world.services, job.job_id)
+    hands.ask = once("GET", PARSE, lambda: start_parse(world.services, get_snapshot(job.job_id)))
+    start_parse(world.services, get_snapshot(job.job_id))
     ended = world.run_until(job)
     assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.REAL if is_gone else Provenance.CACHED)
     assert len(attempts.for_job(job.job_id)) == 1
@@ -66,11 +67,11 @@ def test_a_result_that_can_not_be_had_is_asked_for_a_while_and_then_paid_for_aga
     job, paid = cancelled_too_late(world)
     hands.ask = answering("GET", f"{PARSE}/{paid}", 500)
     for _ in range(MAX_FAILED_FETCHES - 1):
-        start_parse(world.services, job.job_id)
+        start_parse(world.services, get_snapshot(job.job_id))
     waiting = records.get_job(job.job_id)
     assert (waiting.state, "500" in waiting.message) == (JobState.RESERVED, True)
     assert world.stats()["jobs_created"] == 1
-    start_parse(world.services, job.job_id)
+    start_parse(world.services, get_snapshot(job.job_id))
     ended = world.run_until(job)
     assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)
 
@@ -81,7 +82,7 @@ def test_neither_waiting_nor_an_outage_uses_up_the_asking(world: World, hands: H
     world.ahead += timedelta(hours=1)
     hands.ask = answering("GET", path, 503)
     for _ in range(times):
-        start_parse(world.services, job.job_id)
+        start_parse(world.services, get_snapshot(job.job_id))
     hands.ask = nothing
     world.ahead += timedelta(minutes=10)
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.CACHED, 1)

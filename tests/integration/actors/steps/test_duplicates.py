@@ -19,8 +19,9 @@ from domain.job.states import JobState, Provenance
 from domain.settings import Mode
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from models.jobs import records
+from models.jobs import duplicates, records
 from models.jobs.redo import create_redo, create_retry, find_fallback_jobs
+from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
 from models.tables import Job
 from tests.support.database import KINDS, state_of
@@ -116,7 +117,7 @@ def test_after_hours_in_which_nothing_ran(world: World) -> None:
     world.ahead += HOURS
     recover_after_restart(world.services)
     sweep(world.services)
-    check_budget(world.services, second.job_id)
+    check_budget(world.services, get_snapshot(second.job_id))
     check_paid_once(world, second, first)
 
 
@@ -125,8 +126,8 @@ def test_when_a_restored_copy_adopts_the_other_one(world: World) -> None:
     first, second = world.order_sample(), world.order_sample()
     world.queue.clear()
     restore(world)
-    check_budget(world.services, second.job_id)
-    check_budget(world.services, first.job_id)
+    check_budget(world.services, get_snapshot(second.job_id))
+    check_budget(world.services, get_snapshot(first.job_id))
     world.drain()
     made_there(world, records.get_job(first.job_id), parsegate_attempt=str(uuid4()))
     search(world)
@@ -186,7 +187,7 @@ def test_what_a_cancelled_order_has_paid_for_goes_to_the_one_that_waited(world: 
     world.drain()
     world.settle_simulator()
     world.cancel(first)
-    check_budget(world.services, second.job_id)
+    check_budget(world.services, get_snapshot(second.job_id))
     done = world.run_until(second)
     assert (done.state, done.provenance, done.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
     assert world.stats()["jobs_created"] == 1
@@ -220,6 +221,19 @@ def test_a_twin_that_is_cancelled_just_before_the_claim_is_not_paid_again(
 
     with monkeypatch.context() as meanwhile:
         meanwhile.setattr(send, "_claim", cancel_and_claim)
-        send.start_parse(world.services, first.job_id)
+        send.start_parse(world.services, get_snapshot(first.job_id))
     assert world.run_until(first).provenance == Provenance.CACHED
     assert world.stats()["jobs_created"] == 1
+
+
+def test_a_leader_that_completes_before_it_is_locked_is_found_as_a_result(world, monkeypatch):
+    leader = world.run_until(world.order_sample(), JobState.PARSING)
+    lock = duplicates._LOCK_LEADER.first
+
+    def complete_and_lock(job_id):
+        Job.update(state=JobState.COMPLETED, provenance=Provenance.REAL, finished_at=world.now(), due_at=None).execute()
+        return lock(job_id)
+
+    monkeypatch.setattr(duplicates._LOCK_LEADER, "first", complete_and_lock)
+    found = duplicates.find_duplicates(leader.work_key, world.services.settings, world.now(), lock_leader=True)
+    assert (found.result_id, found.leader_id) == (leader.job_id, None)

@@ -26,6 +26,7 @@ from llamaparse.schemas import FilePage
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.jobs import records, redo
 from models.jobs.cancel import cancel_job
+from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
 from models.outbox.deliveries import EventSubject, add_deliveries, mark_delivered
 from models.storage import erasures, files
@@ -241,7 +242,7 @@ def test_a_fetch_and_a_deletion_at_the_same_moment_do_not_wait_for_each_other(wo
 
     world.services.store.move = meanwhile  # type: ignore[method-assign]
     with ThreadPoolExecutor(1) as pool:
-        fetch_source(world.services, job.job_id)
+        fetch_source(world.services, get_snapshot(job.job_id))
         deleting[0].result()
     goes_on(world)
     assert stored(world) == []
@@ -257,7 +258,7 @@ def test_bytes_that_are_fetched_after_the_deletion_are_not_kept(world: World) ->
     assert stored(world) == []
     Job.update(state=JobState.RECEIVED, finished_at=None, due_at=world.now()).execute()  # as the fetcher has seen it
     Document.update(source=stale.document.source).execute()
-    fetch_source(world.services, job.job_id)
+    fetch_source(world.services, get_snapshot(job.job_id))
     assert stored(world) == []
 
 
