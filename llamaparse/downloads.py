@@ -31,10 +31,7 @@ _GENERIC_TYPES: Final = frozenset({"application/octet-stream", "binary/octet-str
 class Downloader:
     """Downloads links, keeping connections open between files. Thread-safe. Close it after use.
 
-    Args:
-        base_url: the provider's configured address.
-        guard: for every other address.
-        transport: the HTTP edge for the provider's own address, for tests.
+    `guard` checks every address except `base_url`. `transport` replaces the connection to `base_url` in tests.
     """
 
     def __init__(
@@ -53,14 +50,7 @@ class Downloader:
 
     @contextmanager
     def open(self, url: str, *, expected_bytes: int | None = None) -> Iterator[Download]:
-        """Start downloading a link.
-
-        Args:
-            expected_bytes: the size that the provider announced; it reveals a cut in a body of undeclared length.
-
-        Raises:
-            DownloadFailed: the link is refused, can't be reached, or is not answered with 200.
-        """
+        """Start a download, or raise `DownloadFailed`. `expected_bytes` reveals a cut in a body of unknown length."""
         with ExitStack() as stack:
             with _translate_errors():
                 response = stack.enter_context(follow_redirects(self._client_for, url, self._extensions))

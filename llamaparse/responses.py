@@ -31,7 +31,6 @@ from domain.errors import (
 Model = TypeVar("Model", bound=BaseModel)
 
 MAX_ERROR_BYTES: Final = 64 * 1024
-
 CHUNK_BYTES: Final = 64 * 1024
 MAX_RETRY_AFTER: Final = timedelta(days=1)
 REDACTED: Final = "[secret]"
@@ -114,11 +113,7 @@ class JsonResponse:
     policy: ResponsePolicy
 
     def parse(self, model: type[Model], **overrides: object) -> Model:
-        """Validate the object as `model`, with `overrides` added to its fields.
-
-        Raises:
-            OddAnswer: validation failed (AnswerLost after a paid call).
-        """
+        """Validate the object as `model`, with `overrides` added to its fields. Raises `invalid`'s error."""
         try:
             return model.model_validate({**self.data, **overrides})
         except ValidationError as error:
@@ -194,21 +189,12 @@ def status_error(raw: RawResponse, policy: ResponsePolicy) -> ParsegateError | N
     is_trusted = raw.status in TRUSTED_STATUSES or raw.status >= 500 or is_json
     if raw.status < 400 or (detail is None and not is_trusted):
         return policy.invalid(f"the HTTP {raw.status} response does not look like the provider's", raw.body)
-    text = raw.body.decode("utf-8", "replace") if detail is None else detail
-    return error_for_status(
-        raw.status,
-        policy.printable(text) or "(no details)",
-        retry_after_s=_retry_after_s(raw),
-        paid_call=policy.paid,
-    )
+    text = policy.printable(raw.body.decode("utf-8", "replace") if detail is None else detail) or "(no details)"
+    return error_for_status(raw.status, text, retry_after_s=_retry_after_s(raw), paid_call=policy.paid)
 
 
 def json_object(raw: RawResponse, policy: ResponsePolicy) -> dict[str, object]:
-    """Decode the JSON object in a 2xx response.
-
-    Raises:
-        OddAnswer: there is none (AnswerLost after a paid call).
-    """
+    """Decode the JSON object in a 2xx response. Raises `policy.invalid`'s error if there is none."""
     media_type = raw.headers.get("Content-Type", "application/json").partition(";")[0].strip().lower()
     if not media_type.endswith("json"):
         raise policy.invalid(f"the response is {policy.printable(media_type)[:40]!r} instead of JSON", raw.body)
@@ -249,7 +235,7 @@ def _provider_detail(raw: RawResponse) -> str | None:
     text = _format_detail(data.get("detail"))
     correlation_id = data.get("correlation_id")
     if text is not None and isinstance(correlation_id, str):
-        # Both must fit into what `refusal` keeps.
+        # Both must fit into what `error_for_status` keeps.
         return f"{text[: MAX_EVIDENCE_CHARS - 60]} (correlation id {correlation_id[:40]})"
     return text
 

@@ -138,11 +138,7 @@ class Call:
 
 
 class Session:
-    """Sends calls to one base URL with one key. Thread-safe.
-
-    Raises:
-        BadSetting: the URL or the key is invalid.
-    """
+    """Sends calls to one base URL with one key. Thread-safe. Raises `BadSetting` if either is invalid."""
 
     def __init__(
         self, base_url: str, api_key: str, *, timeouts: Timeouts, transport: httpx.BaseTransport | None
@@ -228,11 +224,7 @@ class Session:
 
 
 def _checked_base_url(base_url: str) -> str:
-    """Return the URL without a trailing slash.
-
-    Raises:
-        BadSetting: it is not a plain HTTP or HTTPS URL. A password in it would replace the key and appear in logs.
-    """
+    """Return the URL without a trailing slash. A password in it would appear in logs, so it is refused."""
     try:
         url = httpx.URL(base_url)
     except httpx.InvalidURL:  # its message could quote part of a password

@@ -11,8 +11,7 @@ from uuid import UUID, uuid5
 
 from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
-from actors.results.fetch import with_archive
-from actors.results.linked_files import stage_archive
+from actors.results.fetch import stage_archive, with_archive
 from actors.results.settlement import CACHE_HOURS, provider_for
 from actors.steps.finish import replace_files
 from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
@@ -37,7 +36,7 @@ def refetch_result(context: Context, job_id: UUID) -> None:
     if requested is None:
         return
     job = job_with_result(requested)
-    source = find_source_attempt(job)
+    source = _source_attempt(job)
     provider = None if source is None else provider_for(context, source)
     if source is None or provider is None or (not job.warnings and is_intact(context.store, job)):
         return
@@ -82,7 +81,7 @@ def _covers(result: ProviderResult, earlier: ResultArchive) -> bool:
     return set(earlier.parts) <= set(result.parts) and set(earlier.artifacts) <= offered
 
 
-def find_source_attempt(job: Job) -> Attempt | None:
+def _source_attempt(job: Job) -> Attempt | None:
     """The attempt that produced a job's result, or the result that it is a copy of."""
     if job.state != JobState.COMPLETED or job.document.deleted_at is not None:
         return None
@@ -93,6 +92,4 @@ def find_source_attempt(job: Job) -> Attempt | None:
         *attempts.paid_without_result(original.document_id),
         *duplicates.abandoned_attempts(original, original.created_at - timedelta(hours=CACHE_HOURS)),
     ]
-    return next(
-        (attempt for attempt in candidates if attempt.state == AttemptState.COMPLETED and attempt.provider_job_id), None
-    )
+    return next((paid for paid in candidates if paid.state == AttemptState.COMPLETED and paid.provider_job_id), None)
