@@ -20,6 +20,7 @@ from domain.money.page_limits import plan_pages
 from domain.money.pricing import pricing_terms
 from models.jobs import records
 from models.jobs.schedule import claim_waiting
+from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
 from models.tables import Job
 

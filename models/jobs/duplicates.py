@@ -94,7 +94,7 @@ def _duplicates(work_key: Any, job_id: Any, document_id: Any, finished_since: An
 
 
 def _lock_leader(job_id: Any) -> Any:
-    query = Job.select(Job.job_id).where(Job.job_id == job_id, Job.state.in_(LEADING)).tuples()
+    query: Any = Job.select(Job.job_id).where(Job.job_id == job_id, Job.state.in_(LEADING)).tuples()
     return query.for_update("FOR SHARE") if is_postgres() else query
 
 

@@ -231,7 +231,7 @@ def test_a_leader_that_completes_before_it_is_locked_is_found_as_a_result(world,
     lock = duplicates._LOCK_LEADER.first
 
     def complete_and_lock(job_id):
-        Job.update(state=JobState.COMPLETED, provenance=Provenance.REAL, finished_at=world.now(), due_at=None).execute()
+        world.run_until(leader)
         return lock(job_id)
 
     monkeypatch.setattr(duplicates._LOCK_LEADER, "first", complete_and_lock)
