@@ -12,12 +12,14 @@ import pytest
 
 from actors.scheduler.loop import sweep
 from domain.errors import NotFound, OrderConflict
+from domain.job.events import CreateFailed
 from domain.job.states import AttemptState, JobState
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from domain.settings import Mode
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
+from models import lifecycle
 from models.db.database import transaction
 from models.jobs import records
 from models.jobs.cancel import cancel_job
@@ -75,22 +77,21 @@ def test_a_job_that_is_cancelled_as_its_paid_call_is_taken_back_stays_so(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The provider answered 429 and the job was reserved again: the moment before it would be due."""
-    job, get_job = world.order_sample(), records.get_job
+    job, apply = world.order_sample(), lifecycle.apply
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
 
-    def cancelling(job_id: UUID) -> Job:
-        found = get_job(job_id)
-        if Attempt.get().submitted_at is not None and found.state == JobState.RESERVED:
-            patched.undo()
-            cancelled(world, found)
-        return get_job(job_id)
+    def cancelling(target, event, environment, **options):
+        outcome = apply(target, event, environment, **options)
+        if isinstance(event, CreateFailed):
+            cancelled(world, outcome.snapshot.job)
+        return outcome
 
     world.faults(**{"too-many-requests": 1.0})
     with monkeypatch.context() as patched:
-        patched.setattr(records, "get_job", cancelling)
+        patched.setattr(lifecycle, "apply", cancelling)
         world.handle(world.queue.popleft())
-    ended = get_job(job.job_id)
+    ended = records.get_job(job.job_id)
     assert (ended.state, ended.due_at) == (JobState.CANCELLED, None)
 
 
