@@ -57,7 +57,6 @@ class ChannelPool:
     def _pop(self) -> Any:
         with suppress(IndexError):
             return self._idle.pop()
-        return None
 
     def _connect(self) -> Any:
         connection = pika.BlockingConnection(self._parameters())

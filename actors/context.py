@@ -30,7 +30,6 @@ from models.leases import LEASE as LEASE
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import EndpointStatus, list_breakers
 from models.ratelimit.limiter import RateLimiter
-from models.recovery.checkpoint import Restored, read_restored
 from models.storage.store import Store
 from models.tables import Job
 
@@ -79,12 +78,9 @@ class Context:
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))
-    account: Cached[Flags] = field(init=False)  # BRIDGE
-    restored: Cached[Restored | None] = field(default_factory=lambda: Cached(read_restored))  # BRIDGE
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "endpoints", Cached(lambda: list_breakers(self.clock())))
-        object.__setattr__(self, "account", self.flags)
 
     @property
     def events(self) -> ServiceEvents:

@@ -27,8 +27,7 @@ def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
         # Without the rate-limit middleware the option is unknown, and the client refuses calls that need a permit.
         is_limited = spec.rate_limit is not None and "rate_limit" in broker.actor_options
         options: dict[str, Any] = {"rate_limit": spec.rate_limit} if is_limited else {}
-        dramatiq.actor(
-            _handler(spec, context),
+        declare = dramatiq.actor(
             actor_class=AgingActor,
             actor_name=name,
             queue_name=spec.queue,
@@ -37,6 +36,7 @@ def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
             throws=ParsegateError,
             **options,
         )
+        declare(_handler(spec, context))
 
 
 def run_actor(context: Context, name: str, kwargs: Mapping[str, Any]) -> None:

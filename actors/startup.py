@@ -132,13 +132,12 @@ class Startup(Middleware):
             context = self.start(broker, read_settings())
             store_configured_mode(context)
             mode = context.mode().value
-        except ParsegateError as error:
-            print(f"parsegate worker: {error}", file=sys.stderr, flush=True)
-            sys.exit(1)
         except Exception as error:  # noqa: BLE001 - see above
-            if os.environ.get("PARSEGATE_DEBUG"):
-                traceback.print_exc()
-            message = f"Unexpected {type(error).__name__}: {error} (set PARSEGATE_DEBUG=1 for a traceback)"
+            message = str(error)
+            if not isinstance(error, ParsegateError):
+                if os.environ.get("PARSEGATE_DEBUG"):
+                    traceback.print_exc()
+                message = f"Unexpected {type(error).__name__}: {error} (set PARSEGATE_DEBUG=1 for a traceback)"
             print(f"parsegate worker: {message}", file=sys.stderr, flush=True)
             sys.exit(1)
         log.info("worker ready", mode=mode)

@@ -33,13 +33,10 @@ class Correlation(Middleware):
             found = {"correlation_id": str(message.kwargs["document_id"]), **found}  # the job's default
         bind_contextvars(actor=message.actor_name, message_id=message.message_id, **ids, **{**found, **given})
 
-    def after_process_message(
-        self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
-    ) -> None:
+    def after_process_message(self, broker: Broker, message: MessageProxy, **outcome: Any) -> None:
         clear_contextvars()
 
-    def after_skip_message(self, broker: Broker, message: MessageProxy) -> None:
-        clear_contextvars()
+    after_skip_message = after_process_message
 
     def _labels(self, message: MessageProxy) -> Mapping[str, str]:
         headers = string_headers(getattr(message, "headers", None) or {})

@@ -94,8 +94,8 @@ class MessageLog(Middleware):
         origin = self._clock() - timedelta(seconds=self._monotonic())
         entries = [self._buffer.popleft() for _ in range(min(len(self._buffer), BATCH_SIZE))]
         return [
-            HandledMessage(about, actor, outcome, origin + timedelta(seconds=since))
-            for about, actor, outcome, since in entries
+            HandledMessage(subject, actor, outcome, origin + timedelta(seconds=since))
+            for subject, actor, outcome, since in entries
         ]
 
     def _flush_periodically(self) -> None:

@@ -51,5 +51,4 @@ class Tracing(Middleware):
             span.set_status(Status(StatusCode.ERROR, type(exception).__name__))
         span.end()
 
-    def after_skip_message(self, broker: Broker, message: MessageProxy) -> None:
-        self.after_process_message(broker, message)
+    after_skip_message = after_process_message

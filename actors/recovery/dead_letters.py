@@ -53,7 +53,12 @@ class DeadLetterMonitor:
                 for message in letters.take("submit"):
                     if stop.is_set():
                         return
-                    _record(context, message.letter)
+                    try:
+                        fail_dead_submission(context, message.letter)
+                    except (DatabaseError, ValueError) as error:
+                        # The database rejects here what it rejected in the worker. Continue with the other letters.
+                        fields = {"letter": message.letter.letter_id, "error": repr(error)}
+                        log.error("could not record a dead letter as a failed job", **fields)
         except StoreUnavailable as error:
             log.warning("could not read dead letters", error=str(error))
         else:
@@ -90,11 +95,3 @@ def _fail(context: Context, submission: Submission, error: Permanent) -> bool:
             return accepted.created
     except OrderConflict:
         return False
-
-
-def _record(context: Context, letter: DeadLetter) -> None:
-    try:
-        fail_dead_submission(context, letter)
-    except (DatabaseError, ValueError) as error:
-        # The database rejects here what it rejected in the worker. Continue with the other letters.
-        log.error("could not record a dead letter as a failed job", letter=letter.letter_id, error=repr(error))

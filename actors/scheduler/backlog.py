@@ -23,7 +23,7 @@ class _Queue:
     since: datetime
     sampled_at: datetime
     depth: int = 0
-    sent: set[tuple[str | UUID, ...]] = field(default_factory=set)
+    sent: set[tuple[str, tuple[UUID, ...]]] = field(default_factory=set)
 
 
 class Backlog:
@@ -57,7 +57,7 @@ class Backlog:
     def should_send(self, actor_name: str, *ids: UUID, now: datetime) -> bool:
         """False if the same message is already in a stalled queue. Otherwise record it as sent."""
         queue = self._queues.setdefault(ACTORS[actor_name].queue, _Queue(now, now))
-        key = (actor_name, *ids)
+        key = (actor_name, ids)
         if key in queue.sent and now - queue.since >= STALLED_AFTER:
             return False
         queue.sent.add(key)

@@ -79,9 +79,9 @@ class _Statement:
 
 
 def _parameter(field: Any, value: object) -> Any:
-    converted = field.db_value(value)
+    converted: Any = field.db_value(value)
     # On SQLite, Peewee wraps JSON text in json(). The compiled query already has that call.
-    return converted.arguments[0] if type(converted) is Function else converted
+    return converted.arguments[0] if isinstance(converted, Function) and converted.arguments else converted
 
 
 def _with_constants(sql: str, parameters: Sequence[Any]) -> tuple[str, Sequence[Any]]:

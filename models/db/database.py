@@ -229,14 +229,13 @@ def after_commit(action: Callable[[], object]) -> None:
 def _collecting() -> Iterator[None]:
     start = len(_state.actions)
     _state.depth += 1
-    committed = False
     try:
         yield
-        committed = True
+    except BaseException:
+        del _state.actions[start:]
+        raise
     finally:
         _state.depth -= 1
-        if not committed:
-            del _state.actions[start:]
     if not _state.depth:
         actions, _state.actions = _state.actions, []
         for action in actions:
@@ -272,12 +271,9 @@ def writing() -> Iterator[None]:
     Raises:
         StoreUnavailable: the database is unavailable. The write may have succeeded.
     """
-    if database.transaction_depth():
-        with _nested():
-            yield
-    else:
-        with reading(), _writer_lock():
-            yield
+    is_nested = database.transaction_depth()
+    with _nested() if is_nested else reading(), _writer_lock():
+        yield
 
 
 def retry_on_reconnect(write: Callable[[], _T]) -> _T:
@@ -295,25 +291,23 @@ def retry_on_reconnect(write: Callable[[], _T]) -> _T:
 @contextlib.contextmanager
 def savepoint() -> Iterator[None]:
     """Run a block whose failure is rolled back without failing the enclosing transaction."""
-    was_broken, is_rolled_back = _state.is_broken, True
+    was_broken = _state.is_broken
     try:
         with _collecting(), database.savepoint():
             yield
-        is_rolled_back = False
-    finally:
-        if is_rolled_back:
-            _state.is_broken = was_broken
+    except BaseException:
+        _state.is_broken = was_broken
+        raise
 
 
 @contextlib.contextmanager
 def _nested() -> Iterator[None]:
-    is_broken = True
     try:
         with _collecting():
             yield
-        is_broken = _state.is_broken
-    finally:
-        _state.is_broken = is_broken
+    except BaseException:
+        _state.is_broken = True
+        raise
 
 
 def _writer_lock() -> contextlib.AbstractContextManager[Any]:

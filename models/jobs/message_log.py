@@ -40,13 +40,13 @@ class HandledMessage:
     """A message that a worker handled.
 
     Attributes:
-        about: one of `ID_NAMES`, and its value.
+        subject: one of `ID_NAMES`, and its value.
         at: when handling began.
     """
 
-    about: tuple[str, UUID]
+    subject: tuple[str, UUID]
     actor: str
-    fate: MessageOutcome
+    outcome: MessageOutcome
     at: datetime
 
 
@@ -54,8 +54,8 @@ def record_messages(handled: Sequence[HandledMessage]) -> None:
     """Add up to `BATCH_SIZE` messages to their jobs' timelines. Messages of unknown jobs are dropped."""
     jobs, grouped = _jobs_of(handled), defaultdict[tuple[UUID, str, MessageOutcome], list[datetime]](list)
     for message in handled:
-        if message.about in jobs:
-            grouped[jobs[message.about], message.actor, message.fate].append(message.at)
+        if message.subject in jobs:
+            grouped[jobs[message.subject], message.actor, message.outcome].append(message.at)
     if grouped:
         # Sorted, so that two workers cannot deadlock on each other's rows.
         _upsert([(*key, len(times), min(times), max(times)) for key, times in sorted(grouped.items())])
@@ -64,7 +64,7 @@ def record_messages(handled: Sequence[HandledMessage]) -> None:
 def _jobs_of(handled: Sequence[HandledMessage]) -> dict[tuple[str, UUID], UUID]:
     found = {}
     for name, (key, job) in _JOB_BY.items():
-        if ids := {message.about[1] for message in handled if message.about[0] == name}:
+        if ids := {message.subject[1] for message in handled if message.subject[0] == name}:
             query = key.model.select(key, job).where(key.in_(ids), job.is_null(False))
             with reading():
                 found.update({(name, value): job_id for value, job_id in query.tuples()})

@@ -13,7 +13,7 @@ from peewee import Case, IntegerField, Select, fn
 
 from domain.job.states import AttemptState, JobState
 from models.db.compiled_queries import Prepared, PreparedUpdate, padded
-from models.db.database import database, is_postgres, reading, transaction
+from models.db.database import database, is_postgres, reading, transaction, writing
 from models.tables import Attempt, Delivery, Document, Drift, Erasure, Job
 
 _TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure)
@@ -201,9 +201,8 @@ _FIRST_DUE: Final[Prepared[tuple[Any, ...]]] = Prepared(
 
 def wake(job_id: UUID, by: datetime) -> bool:
     """Make an unfinished job due no later than `by`. False if nothing changed."""
-    with transaction():
-        woken = Job.update(due_at=by).where(Job.job_id == job_id, Job.due_at > by).execute()
-    return bool(woken)
+    with writing():
+        return bool(Job.update(due_at=by).where(Job.job_id == job_id, Job.due_at > by).execute())
 
 
 def wake_all(now: datetime) -> int:

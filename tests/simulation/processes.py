@@ -40,7 +40,6 @@ from models.jobs.schedule import next_due, next_waiting_due
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.limiter import RateLimiter
-from models.recovery.checkpoint import read_restored
 from tests.simulation.adapters import Faults, Letter, Network, Parsers, SimStore
 from tests.simulation.fibers import Fiber, Fibers, Process
 from tests.simulation.provider import BASE_URL, Provider
@@ -108,7 +107,6 @@ class Surroundings:
             parser_bulkhead=Bulkhead(monotonic=lambda: 0.0),  # no document is slow
             flags=flags,
             backlog=Backlog(self.queue_depth),
-            restored=Cached(read_restored, fibers.monotonic),
         )
         breakers = Cached(lambda: list_breakers(fibers.clock()), fibers.monotonic)
         object.__setattr__(services, "endpoints", breakers)

@@ -74,7 +74,6 @@ def restore(world: World) -> None:
     """This is an older copy, and a process starts on it."""
     mark_restored(world.now())
     world.services.flags.invalidate()
-    world.services.restored.invalidate()  # BRIDGE
 
 
 def search(world: World) -> None:
@@ -84,7 +83,6 @@ def search(world: World) -> None:
     world.drain()
     assert read_restored() is None
     world.services.flags.invalidate()
-    world.services.restored.invalidate()  # BRIDGE
 
 
 def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage]:

@@ -1,4 +1,4 @@
-"""The actors' plain functions around a database and the simulator, with messages and time in the test's hands."""
+"""Runs the actors' functions against a database and the simulator. The test controls messages and time."""
 
 from __future__ import annotations
 

@@ -65,6 +65,7 @@ def test_a_trace_shows_which_messages_failed(monkeypatch: pytest.MonkeyPatch, ca
     kept, provider = InMemorySpanExporter(), TracerProvider()
     provider.add_span_processor(SimpleSpanProcessor(kept))
     monkeypatch.setattr(traces, "tracer", provider.get_tracer("tests"))
+    monkeypatch.setattr("opentelemetry.trace.get_tracer_provider", lambda: provider)
     broker = StubBroker(middleware=[Skipping(), Tracing()])
 
     @dramatiq.actor(broker=broker)

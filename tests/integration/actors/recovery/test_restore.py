@@ -141,7 +141,6 @@ def put_back(world: World, copy: str) -> None:
     world.queue.clear()
     mark_restored(world.now())
     world.services.flags.invalidate()
-    world.services.restored.invalidate()  # BRIDGE
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -77,7 +77,6 @@ def compare(world: World, after: timedelta = HOUR) -> None:
     world.drain()
     assert read_restored() is None
     world.services.flags.invalidate()
-    world.services.restored.invalidate()  # BRIDGE
 
 
 @pytest.mark.parametrize("is_fetched", [True, False])

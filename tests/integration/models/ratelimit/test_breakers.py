@@ -285,7 +285,7 @@ def test_who_topped_up_need_not_wait(worker: Worker) -> None:
     worker.world.faults(payment_required=0.0)
     assert clear_exhausted()
     assert not clear_exhausted()
-    worker.services.account.invalidate()
+    worker.services.flags.invalidate()
     worker.handle("check_budget", job.job_id)
     worker.drain()
     assert worker.run_until(job, rounds=5).state == JobState.COMPLETED
