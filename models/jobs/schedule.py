@@ -208,14 +208,7 @@ def wake(job_id: UUID, by: datetime) -> bool:
 def wake_all(now: datetime) -> int:
     """Make all unfinished work due now: at embedded start-up, and after the clock was set back."""
     woken = 0
-    for later in _LATER:
-        with transaction():
-            woken += later.run({"due_at": now}, now)
+    for table in _TABLES:
+        with writing():
+            woken += table.update(due_at=now).where(table.due_at > now).execute()
     return woken
-
-
-def _later(table: Any) -> PreparedUpdate:
-    return PreparedUpdate(table, lambda now: table.due_at > now, Job.due_at)
-
-
-_LATER: Final = tuple(map(_later, _TABLES))
