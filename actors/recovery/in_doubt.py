@@ -194,7 +194,9 @@ def handle_missing(context: Context, search: Search, attempt: Attempt) -> None:
         bind_provider_job(context, attempt.job_id, attempt.attempt_id, hinted)
     elif attempt.attempt_id in search.proven_absent:
         why = "not in the provider's job list"
-        outcome = retry_job(context, attempt.job, attempt, AttemptState.NEVER_MADE, Bill(ZERO), why=why)
+        outcome = retry_job(
+            context, get_snapshot(attempt.job_id), attempt, AttemptState.NEVER_MADE, Bill(ZERO), why=why
+        )
         if not outcome and is_in_doubt(current := outcome.snapshot.get(attempt.attempt_id)):
             postpone(current, context.clock())  # A webhook has named a provider job meanwhile.
     else:

@@ -133,10 +133,6 @@ def _workers_mode() -> Mode | None:
     return None if row is None else Mode(row.value)
 
 
-def read_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
-    return effective_mode(configured, source)
-
-
 class Cached(Generic[_T]):
     """A database value that is cached for `CACHE_S` seconds. No lock is held while it is read."""
 
@@ -156,15 +152,6 @@ class Cached(Generic[_T]):
 
     def invalidate(self) -> None:
         self._entry = None
-
-
-class CachedMode(Cached[Mode]):
-    """The effective mode, cached."""
-
-    def __init__(
-        self, configured: Mode, monotonic: Callable[[], float], read: Callable[[Mode], EffectiveMode] = effective_mode
-    ) -> None:
-        super().__init__(lambda: read(configured).mode, monotonic)
 
 
 def mark_exhausted(until: datetime, message: str, *, now: datetime) -> bool:

@@ -298,11 +298,11 @@ def test_the_sweep_uses_the_partial_index(state: str) -> None:
 
 
 def test_a_switched_mode_holds_until_the_setting_is_changed(state: str) -> None:
-    assert runtime_settings.read_mode(Mode.REAL).mode is Mode.REAL
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL
     runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="ann", now=NOW)
-    assert runtime_settings.read_mode(Mode.REAL).mode is Mode.MOCK
-    assert "ann" in runtime_settings.read_mode(Mode.REAL).source
-    assert runtime_settings.read_mode(Mode.HYBRID).mode is Mode.HYBRID
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
+    assert "ann" in runtime_settings.effective_mode(Mode.REAL).source
+    assert runtime_settings.effective_mode(Mode.HYBRID).mode is Mode.HYBRID
 
 
 def test_the_workers_settings_say_which_mode_a_switch_is_over(state: str) -> None:
@@ -310,8 +310,7 @@ def test_the_workers_settings_say_which_mode_a_switch_is_over(state: str) -> Non
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.REAL
     runtime_settings.set_mode(Mode.MOCK, Mode.MOCK, who="ann", now=NOW)
-    workers = runtime_settings.CachedMode(Mode.REAL, lambda: 0.0)
-    assert workers() is Mode.MOCK
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
     assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.MOCK
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK, "a worker that starts again changes nothing"
@@ -330,7 +329,7 @@ def test_a_switch_before_the_first_worker_starts_holds(state: str) -> None:
 
 def test_a_switch_is_in_force_everywhere_within_the_cache_time(state: str) -> None:
     passed = [0.0]
-    mode = runtime_settings.CachedMode(Mode.REAL, lambda: passed[0])
+    mode = runtime_settings.Cached(lambda: runtime_settings.effective_mode(Mode.REAL).mode, lambda: passed[0])
     assert mode() is Mode.REAL
     runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="ann", now=NOW)
     passed[0] += runtime_settings.CACHE_S

@@ -21,7 +21,6 @@ from peewee import DataError, IntegrityError, ProgrammingError
 from domain.errors import StoreRefused, StoreUnavailable
 from domain.settings import Mode
 from models.admin import runtime_settings
-from models.admin.runtime_settings import EffectiveMode
 from models.db.database import _SESSION, close_connection, database, open_database, reading, transaction
 from models.migrations import _LOCK, migrate
 from models.storage.store import Store
@@ -83,7 +82,7 @@ def test_who_stands_still_in_a_transaction_holds_up_others_for_seconds_only(
             while others.execute("SELECT 1 FROM pg_stat_activity WHERE pid = %s", (session,)).fetchone():
                 pass
         goes_on()
-    assert runtime_settings.read_mode(Mode.REAL).mode is Mode.REAL
+    assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL
     write()
 
 
@@ -102,7 +101,7 @@ def test_a_store_elsewhere_may_take_long_to_put_a_file_in_its_place(monkeypatch:
         store.move("staging/one", "files/one")
         assert database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone() == ("11s",)
         runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
-    assert (store.read("files/one"), runtime_settings.read_mode(Mode.REAL).mode) == (b"a document", Mode.MOCK)
+    assert (store.read("files/one"), runtime_settings.effective_mode(Mode.REAL).mode) == (b"a document", Mode.MOCK)
 
 
 def test_who_waits_long_for_a_lock_gives_up_before_its_holder_is_ended(postgres: str) -> None:
@@ -217,11 +216,11 @@ def test_who_reads_the_mode_holds_up_nobody_else() -> None:
     """A read may wait for a slow database; whoever comes meanwhile may go on to its own."""
     both = threading.Barrier(2, timeout=10)
 
-    def read(configured: Mode) -> EffectiveMode:
+    def read() -> Mode:
         both.wait()
-        return EffectiveMode(configured, "test")
+        return Mode.MOCK
 
-    mode = runtime_settings.CachedMode(Mode.MOCK, lambda: 0.0, read)
+    mode = runtime_settings.Cached(read, lambda: 0.0)
     found: list[Mode] = []
     threads = [threading.Thread(target=lambda: found.append(mode())) for _ in range(2)]
     for thread in threads:
@@ -235,14 +234,14 @@ def test_who_reads_the_mode_holds_up_nobody_else() -> None:
 def test_who_took_long_to_read_the_mode_does_not_undo_what_is_newer() -> None:
     seconds = [0.0]
 
-    def read(configured: Mode) -> EffectiveMode:
+    def read() -> Mode:
         if seconds[0]:
-            return EffectiveMode(Mode.MOCK, "newer")
+            return Mode.MOCK
         seconds[0] = runtime_settings.CACHE_S / 2
         assert mode() is Mode.MOCK, "somebody else asks meanwhile"
-        return EffectiveMode(Mode.REAL, "older")
+        return Mode.REAL
 
-    mode = runtime_settings.CachedMode(Mode.MOCK, lambda: seconds[0], read)
+    mode = runtime_settings.Cached(read, lambda: seconds[0])
     assert mode() is Mode.REAL
     assert mode() is Mode.MOCK
 
@@ -303,7 +302,7 @@ def test_another_process_that_comes_and_goes_takes_nothing_away(tmp_path: Path) 
 
 
 def _connect_and_leave() -> None:
-    runtime_settings.read_mode(Mode.MOCK)
+    runtime_settings.effective_mode(Mode.MOCK)
     close_connection()
 
 

@@ -16,7 +16,7 @@ from domain.ratelimit.policy import Route
 from domain.settings import Mode, Settings
 from gateway.dependencies import host_now
 from gateway.http.auth import CACHE_S
-from models.admin.runtime_settings import read_mode, set_mode
+from models.admin.runtime_settings import effective_mode, set_mode
 from models.admin.tokens import Scope, create_token, revoke_token
 from models.db.database import close_connection, open_database
 from models.jobs.records import get_job
@@ -154,7 +154,7 @@ def test_mode_is_read_and_switched(gateway: Gateway) -> None:
     assert answer.json() == http.get("/v1/mode").json()
     assert answer.json()["mode"] == "mock"
     assert "admin-" in answer.json()["source"]
-    assert read_mode(Mode.MOCK).mode is Mode.MOCK
+    assert effective_mode(Mode.MOCK).mode is Mode.MOCK
 
 
 def test_who_waits_for_money_is_looked_at_when_documents_are_parsed_here(gateway: Gateway) -> None:
