@@ -23,11 +23,11 @@ from actors.results.deadlines import is_overdue, schedule_poll, start_timeout
 from domain.errors import CallRefused, Misconfigured, OddAnswer, ParsegateError, Transient
 from domain.job.states import AttemptState, JobState, Provenance
 from llamaparse.provider import Provider, ProviderJob
+from models.jobs.attempts import count_sent_since, last_sent_before
 from models.jobs.schedule import claim_polls
 from models.jobs.snapshot import get_snapshot
 from models.leases import LEASE, ORPHAN_SCAN, RECONCILE_ENQUEUED, SHARED_SEARCH
 from models.recovery.checkpoint import Scan, finish_scan, next_scan
-from models.recovery.sent_attempts import count_sent_since, last_sent_before
 from models.tables import Attempt, Job
 
 MAX_JOBS_PER_LISTING: Final = 1000

@@ -13,9 +13,9 @@ from domain.errors import CallRefused
 from domain.job.states import AttemptState
 from llamaparse.provider import Provider, ProviderJob
 from models.jobs import attempts
+from models.jobs.attempts import count_sent_since
 from models.leases import Lease, renewing
 from models.recovery.checkpoint import Scan
-from models.recovery.sent_attempts import count_sent_since
 from models.tables import Attempt
 
 MAX_CREATE_CALL_S: Final = 150.0

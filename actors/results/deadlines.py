@@ -15,7 +15,7 @@ from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
 from domain.job.states import AttemptState
 from llamaparse.provider import JobStatus, ProviderJob
 from models.jobs import attempts, records
-from models.recovery.sent_attempts import last_progress_before
+from models.jobs.attempts import last_progress_before
 from models.tables import Attempt, Job
 
 PAGES_PER_PERIOD: Final = 100

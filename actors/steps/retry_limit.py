@@ -14,7 +14,7 @@ from actors.steps.reuse import lock_duplicates
 from domain.errors import CredentialRefused, DocumentRefused, OddAnswer, ParsegateError, ProviderUnavailable
 from llamaparse.provider import Forbidden
 from models.jobs import attempts
-from models.recovery.sent_attempts import any_created_between, failed_since_last_accepted
+from models.jobs.attempts import any_created_between, failed_since_last_accepted
 from models.tables import Job
 
 NEVER_TAKEN: Final = "never_taken"

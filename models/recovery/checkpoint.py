@@ -12,7 +12,7 @@ from domain.clock import format_utc, parse_utc
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
 from models.admin.runtime_settings import RESTORED, find_setting, put_setting
 from models.db.database import reading, transaction
-from models.recovery.sent_attempts import last_sent_at
+from models.jobs.attempts import last_sent_at
 from models.service_tables import Setting
 from models.tables import History
 

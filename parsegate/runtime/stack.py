@@ -27,8 +27,8 @@ from gateway.server.threaded import bind
 from models.admin.tokens import Scope, create_token, find_bearer, revoke_token
 from models.db.database import DatabaseClock, close_connection, open_database
 from models.db.startup import check_startup_settings, database_url, wait_for
+from models.jobs.attempts import last_sent_before
 from models.migrations import migrate
-from models.recovery.sent_attempts import last_sent_before
 from parsegate.runtime.data_folder import lock_data_dir, read_line, with_secret_key, write_private
 from parsegate.runtime.gateway import running_gateway, serving, thread_pool
 from parsegate.runtime.scheduler import running_scheduler

@@ -19,10 +19,10 @@ from domain.wire.signatures import callback_secret, event_public_key, job_secret
 from models.admin.audit_log import OPERATOR, ChangeKind, list_changes, record_change
 from models.db.database import server_now
 from models.db.startup import database_url
+from models.jobs.attempts import count_sent
 from models.jobs.records import find_job
 from models.outbox.deliveries import GIVE_UP_AFTER
 from models.outbox.job_webhooks import reseal
-from models.recovery.sent_attempts import count_sent
 from parsegate.cli.commands.parameters import NAME
 from parsegate.cli.commands.state import existing_database
 from parsegate.runtime.data_folder import database_exists, read_secret_keys, write_private

@@ -23,9 +23,9 @@ from models import migrations
 from models.admin import runtime_settings, tokens
 from models.db.database import Base, close_connection, database, is_postgres, open_database, server_now, transaction
 from models.jobs import records
+from models.jobs.attempts import count_sent
 from models.jobs.schedule import claim_due, wake
 from models.outbox import deliveries
-from models.recovery.sent_attempts import count_sent
 from models.tables import TABLES, Attempt, Document, History, Job
 from tests.support import arrange
 from tests.support.database import KINDS, an_order, database_of, state_of
