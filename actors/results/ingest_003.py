@@ -59,5 +59,13 @@ def _complete(context: Context, snapshot: Snapshot, attempt: Attempt, path: str)
         return  # A redelivered message: the first delivery deleted the file.
     is_paged, why = len(parsed.pages) > 1, "result received in a signed 003 event"
     complete_job(
-        context, snapshot, attempt, parsed, provenance=Provenance.REAL, bill=Bill(None), is_paged=is_paged, why=why
+        context,
+        snapshot,
+        attempt,
+        parsed,
+        provenance=Provenance.REAL,
+        bill=Bill(None),
+        is_paged=is_paged,
+        who="ingest_003",
+        why=why,
     )

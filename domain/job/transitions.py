@@ -236,7 +236,7 @@ def _result_stored(event: events.ResultStored, change: Change) -> None:
     change.move_attempt(event.attempt_id, AttemptState.COMPLETED, "result stored")
     _settle(change, attempt, event.cost)
     if change.state is JobState.PARSING:
-        change.move_job(JobState.INGESTING, "ingest_result", event.why, change.now)
+        change.move_job(JobState.INGESTING, event.who, event.why, change.now)
     if change.state is JobState.INGESTING:  # Otherwise it has ended, and only the cost is recorded.
         change.move_job(JobState.COMPLETED, "ingest_result", "result stored", None, message=None, **event.job_columns)
         change.result = {**event.result_columns, "attempt": event.attempt_id, "created_at": change.now}
