@@ -97,7 +97,7 @@ def create_app(dependencies: Dependencies) -> Asgi:
         Authentication(dependencies.pool, dependencies.clock, dependencies.monotonic, settings.token_rate, sessions),
     ]
     app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware)
-    add_error_handlers(app, lambda job_id: dependencies.nudge("refetch_result", job_id=job_id))
+    add_error_handlers(app, lambda job_id: dependencies.enqueue("refetch_result", job_id=job_id))
     for template, resource in routes(dependencies).items():
         app.add_route(template, resource)
     return EarlyRouting(app)

@@ -114,7 +114,7 @@ class JobsPage(Page):
         except (OrderRefused, OrderConflict) as error:
             await self._list(req, resp, capitalize_detail(str(error)))
             return
-        await self._dependencies.nudge_job("check_budget", accepted.job)
+        await self._dependencies.enqueue_job("check_budget", accepted.job)
         redirect(resp, f"{JOBS_PATH}/{accepted.job.job_id}?done=ordered")
 
     def _submit(self, submission: Submission, upload: Upload, bearer: Bearer) -> Accepted:
@@ -143,7 +143,7 @@ class JobsPage(Page):
                 if len(jobs) > PAGE_SIZE
                 else None,
                 "is_later": after is not None,
-                "said": filters,
+                "filters": filters,
                 "new_id": uuid4(),  # a form that is sent twice creates one job
                 "states": list(JobState),
                 "tiers": list(TIERS),

@@ -84,7 +84,7 @@ class ParseUrlRequest(_CreateRequestBase):
 class JobCreator:
     def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._enqueue, self._monotonic = dependencies.nudge_job, dependencies.monotonic
+        self._enqueue, self._monotonic = dependencies.enqueue_job, dependencies.monotonic
         self._read_bounded = dependencies.read
         self._submissions, self._webhooks = SubmissionValidator(dependencies.settings), WebhookParser(dependencies)
         self._budget = BudgetPrecheck(dependencies, counting)

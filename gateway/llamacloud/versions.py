@@ -58,7 +58,7 @@ class ParseVersions:
         versions, is_due = await run_in(dependencies.pool, self._read)
         if is_due and monotonic() - self._enqueued_at >= ENQUEUE_EVERY_S:
             self._enqueued_at = monotonic()
-            await dependencies.nudge("refresh_versions")
+            await dependencies.enqueue("refresh_versions")
         while is_due and monotonic() - self._enqueued_at < REFRESH_WAIT_S:
             await asyncio.sleep(POLL_S)
             versions, is_due = await run_in(dependencies.pool, self._read)

@@ -63,7 +63,7 @@ def applied() -> int:
     """The number of the newest migration that the database has; 0 if it is empty.
 
     Raises:
-        StoreUnavailable: the database is away.
+        StoreUnavailable: the database is unreachable.
     """
     with reading():
         if not database.table_exists("schema_migration"):
@@ -73,52 +73,52 @@ def applied() -> int:
 
 
 def migrate(known: Sequence[tuple[int, str, str]] | None = None) -> list[str]:
-    """Bring the schema up to date; answers the names of the steps that were taken.
+    """Bring the schema up to date, and return the names of the migrations applied.
 
     Args:
         known: (number, name, SQL) in order; this program's own `steps` by default.
 
     Raises:
-        StoreUnavailable: the database is away.
+        StoreUnavailable: the database is unreachable.
         WrongSchema: the database is newer than this program.
     """
-    taken = []
+    names = []
     known = steps() if known is None else known
     with _locked():
-        has = applied()
-        if has > known[-1][0]:
-            raise WrongSchema(_too_new(has))
+        current = applied()
+        if current > known[-1][0]:
+            raise WrongSchema(_too_new(current))
         for number, name, sql in known:
-            if number > has:
+            if number > current:
                 _apply(number, name, sql)
-                taken.append(f"{number:04d}_{name}")
-    return taken
+                names.append(f"{number:04d}_{name}")
+    return names
 
 
 def check_schema() -> None:
     """Refuse to work on a schema that this program does not know.
 
     Raises:
-        WrongSchema: says which command helps.
-        StoreUnavailable: the database is away.
+        WrongSchema: the schema is older or newer.
+        StoreUnavailable: the database is unreachable.
     """
-    has, known = applied(), newest()
-    if has > known:
-        raise WrongSchema(_too_new(has))
-    if has < known:
-        state = "is empty" if has == 0 else f"has schema version {has}, but Parsegate needs {known}"
+    current, known = applied(), newest()
+    if current > known:
+        raise WrongSchema(_too_new(current))
+    if current < known:
+        state = "is empty" if current == 0 else f"has schema version {current}, but Parsegate needs {known}"
         raise WrongSchema(f"The database {state}. Run 'parsegate db migrate'.")
 
 
-def _too_new(has: int) -> str:
-    return f"The database has schema version {has}, but this Parsegate supports up to {newest()}. Upgrade Parsegate."
+def _too_new(current: int) -> str:
+    return f"The database has schema version {current}, but Parsegate supports up to {newest()}. Upgrade Parsegate."
 
 
 @contextlib.contextmanager
 def _locked() -> Iterator[None]:
     with transaction():
         if is_postgres():
-            # Whoever comes second waits until the first is done, and that may take minutes.
+            # A second process waits for the first, which may take minutes.
             database.execute_sql("SET LOCAL lock_timeout = 0")
             database.execute_sql("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
         yield

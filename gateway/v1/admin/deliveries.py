@@ -116,7 +116,7 @@ class Redelivery:
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._enqueue = dependencies.nudge
+        self._enqueue = dependencies.enqueue
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, delivery_id: UUID) -> None:
         """Redeliver an event.

@@ -69,7 +69,7 @@ class JobRetry:
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._enqueue = dependencies.nudge_job
+        self._enqueue = dependencies.enqueue_job
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Retry a job (billable).

@@ -49,7 +49,7 @@ class Eraser:
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._enqueue = dependencies.nudge
+        self._enqueue = dependencies.enqueue
         self._has_exchange = dependencies.settings.amqp_url is not None
 
     async def delete(self, req: falcon.asgi.Request, job_id: UUID) -> ErasureResponse:

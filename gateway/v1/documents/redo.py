@@ -75,7 +75,7 @@ class Redo:
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
-        self._enqueue = dependencies.nudge
+        self._enqueue = dependencies.enqueue
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Re-parse fallback results with LlamaParse (billable).

@@ -154,7 +154,7 @@ class Documents:
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._enqueue, self._read = dependencies.nudge_job, dependencies.read
+        self._enqueue, self._read = dependencies.enqueue_job, dependencies.read
         self._settings, self._validator = dependencies.settings, SubmissionValidator(dependencies.settings)
         self._uploads = UploadReceiver(self._store, self._pool, dependencies.settings.max_file_bytes)
         self._in_flight, self._searches = InFlightKeys(dependencies), asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)

@@ -106,7 +106,7 @@ class BudgetResource:
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
         self._zone = dependencies.settings.budget_timezone
-        self._enqueue = dependencies.nudge
+        self._enqueue = dependencies.enqueue
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get budgets.

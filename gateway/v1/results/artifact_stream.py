@@ -86,7 +86,7 @@ class _Stream:
         try:
             chunk = chunk or await run_in(self._dependencies.pool, next, self._rest, b"")
         except ResultLost as error:
-            await self._dependencies.nudge("refetch_result", job_id=error.job_id)
+            await self._dependencies.enqueue("refetch_result", job_id=error.job_id)
             raise
         if not chunk:
             raise StopAsyncIteration
