@@ -1,4 +1,4 @@
-"""Run the comparisons and write the report's tables: `scripts/bench` says how."""
+"""Run the benchmarks and write the report's tables. Use it through `scripts/bench`."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ SECONDS: Final = 4.0
 
 
 def say(text: str) -> None:
-    """A line about how it goes; standard output is for the tables."""
+    """Print progress to standard error; standard output is for the tables."""
     print(f"{time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
 
 
@@ -50,25 +50,25 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
-    said = parser.parse_args(arguments)
-    if unknown := set(said.names) - set(COMPARISONS):
+    args = parser.parse_args(arguments)
+    if unknown := set(args.names) - set(COMPARISONS):
         parser.error(f"there is no {', '.join(sorted(unknown))}: --list names them")
-    if said.list:
+    if args.list:
         print(*COMPARISONS, sep="\n")
         return 0
     # Production functions run in this process too, and their log is not what is wanted.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
-    rounds, seconds = (1, QUICK_S) if said.quick else (said.rounds, SECONDS)
+    rounds, seconds = (1, QUICK_S) if args.quick else (args.rounds, SECONDS)
     first = time.monotonic()
-    for name in said.names or USUAL:
-        if not said.quick:
+    for name in args.names or USUAL:
+        if not args.quick:
             wait_for_quiet()
         before, begun = machine(), time.monotonic()
         with tempfile.TemporaryDirectory(prefix="parsegate-bench-") as folder:
             Path(folder).chmod(0o711)  # PostgreSQL's own user passes through
             table = COMPARISONS[name](Path(folder), rounds, seconds, say)
         print(f"\n{name}\n\n{table.markdown}", flush=True)
-        if not said.quick:
+        if not args.quick:
             publish(table, before, time.monotonic() - begun)
     say(f"all of it took {(time.monotonic() - first) / 60:.1f} minutes")
     return 0

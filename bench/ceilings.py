@@ -40,7 +40,7 @@ SHARDS: Final = 8
 WAITING: Final = 60
 """Fewer than `actors.admission.admit.MAX_UNSENT`: nobody sends them here."""
 ENOUGH: Final = Rate(1_000, 1)
-"""A pace that nobody waits for."""
+"""A rate limit high enough that no call waits."""
 COUNT_A_S: Final = 160
 """How many of each for each second that a round should last."""
 
@@ -51,7 +51,7 @@ def commit(_: UUID) -> None:
         database.execute_sql("INSERT INTO bench_row (said) VALUES ('a row')")
 
 
-def hold(keys: Sequence[BudgetKey], attempt_id: UUID) -> None:
+def reserve_one(keys: Sequence[BudgetKey], attempt_id: UUID) -> None:
     """A reservation in one of some budgets."""
     with transaction():
         key = keys[attempt_id.int % len(keys)]
@@ -64,7 +64,7 @@ def settle_all(count: int) -> Mapping[str, float]:
     held = attempts(count, now)
     with transaction():
         for attempt_id in held:
-            hold([GLOBAL_DAY], attempt_id)
+            reserve_one([GLOBAL_DAY], attempt_id)
 
     def settle_one(attempt_id: UUID) -> None:
         with transaction():
@@ -123,8 +123,8 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         count = max(THREADS, round(COUNT_A_S * seconds))
         subjects: dict[str, Callable[[], Mapping[str, float]]] = {
             "commits of one row": partial(measure, commit, count),
-            "reservations in one budget": partial(measure, partial(hold, [GLOBAL_DAY]), count),
-            f"reservations in {SHARDS} budgets": partial(measure, partial(hold, shards), count),
+            "reservations in one budget": partial(measure, partial(reserve_one, [GLOBAL_DAY]), count),
+            f"reservations in {SHARDS} budgets": partial(measure, partial(reserve_one, shards), count),
             "settlements": partial(settle_all, count),
             "admissions, one thread": partial(admit, world),
             "rate-limit permits": partial(measure, partial(take, limiter), count),
@@ -133,7 +133,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
 
 
 def table(found: Mapping[str, Mapping[str, Sequence[float]]]) -> Table:
-    """What it says."""
+    """Build the result table."""
     rate = {label: Spread.of(each["rate"]) for label, each in found.items()}
     return Table(
         name="ceilings",

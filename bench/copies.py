@@ -1,4 +1,4 @@
-"""A large database in little time: copies of one real job with all that it left."""
+"""Build a large database quickly by copying one real job and all its related rows."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from psycopg import sql
 from domain.money.budgets import BudgetKey, Period, Scope
 
 APART: Final = timedelta(seconds=7)
-"""Between the copies' orders."""
+"""Interval between the copies' creation times."""
 EXHAUSTED: Final = BudgetKey(Scope.TENANT, Period.DAY, "waiting")
-"""The budget that all who wait are waiting for."""
+"""The budget that all deferred jobs are waiting for."""
 
 _KEYS: Final = {"document_id": "d", "job_id": "j", "attempt_id": "a", "delivery_id": "e"}
 _TABLES: Final = ("document", "job", "attempt", "result", "history", "delivery", "ledger_entry")
@@ -55,10 +55,12 @@ def copy_rows(database: psycopg.Connection[Any], table: str, first: int, last: i
     ).fetchall()
     columns = [name for (name,) in found if name not in _OWN]
     ids = {name: f"md5('{letter}' || n)::uuid" for name, letter in _KEYS.items()}
-    said = ids | dict(others)
+    expressions = ids | dict(others)
     # An attempt's id is NULL in the history of its job.
     values = [
-        f"CASE WHEN {name} IS NULL THEN NULL ELSE {said[name]} END" if name in ids else said.get(name, name)
+        f"CASE WHEN {name} IS NULL THEN NULL ELSE {expressions[name]} END"
+        if name in ids
+        else expressions.get(name, name)
         for name in columns
     ]
     where = " WHERE kind = 'reserve'" if table == "ledger_entry" else ""
@@ -78,7 +80,7 @@ def copy_rows(database: psycopg.Connection[Any], table: str, first: int, last: i
 def grow(url: str, finished: int, waiting: int) -> None:
     """Copy the one job that is there."""
     with psycopg.connect(url) as database:
-        # The copies are what they are copies of: nobody need look at each.
+        # Copies of valid rows need no trigger or foreign key checks.
         database.execute("SET session_replication_role = replica")
         database.execute("SET maintenance_work_mem = '256MB'")
         indexes = database.execute(_INDEXES, (list(_TABLES),)).fetchall()

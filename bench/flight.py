@@ -18,7 +18,7 @@ import pika
 import psycopg
 
 from bench.kit import Spread, Table, cpu_s, is_full, resident_mb, threads
-from bench.path import PROVIDER_LIMITS, Subject, installed, new_orders, starter
+from bench.path import PROVIDER_LIMITS, Subject, installed, new_submissions, starter
 from bench.scale import IN_FLIGHT, PARSE_S, QUICK
 from domain.job.states import JobState
 from tests.support.system.servers import Postgres, RabbitMQ
@@ -27,18 +27,20 @@ STEPS: Final = 10
 LOOK_S: Final = 1.0
 STILL_S: Final = 300.0
 """If no job moves for so long, none will."""
-FREE_PACE: Final = dict.fromkeys(("PARSEGATE_PARSE_LIMIT", "PARSEGATE_UPLOAD_LIMIT", "PARSEGATE_READ_LIMIT"), "200/1")
+HIGH_RATE_LIMITS: Final = dict.fromkeys(
+    ("PARSEGATE_PARSE_LIMIT", "PARSEGATE_UPLOAD_LIMIT", "PARSEGATE_READ_LIMIT"), "200/1"
+)
 PROCESSES: Final = ("gateway", "worker", "clock")
 """In the order of their sessions."""
 FIGURES: Final = ("seconds", "worker's CPU s", "worker's threads", *(f"{name} MB" for name in PROCESSES))
 
 
-def order(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> None:
-    """Order so many new documents."""
+def submit(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> None:
+    """Submit `count` new documents."""
     with pika.BlockingConnection(pika.URLParameters(broker.url)) as connection:
         channel = connection.channel()
         channel.confirm_delivery()
-        for body, properties in new_orders(subject, folder, count):
+        for body, properties in new_submissions(subject, folder, count):
             channel.basic_publish("", subject.queue, body, properties, mandatory=True)
 
 
@@ -76,11 +78,11 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
             server.start()
         simulator = starter(folder, stack)("simulator", "--port", "0", "--latency", str(parse_s), *PROVIDER_LIMITS)
         url = simulator.ready_url()
-        subject = installed(folder, broker, postgres, stack, workers=1, LLAMA_CLOUD_BASE_URL=url, **FREE_PACE)
+        subject = installed(folder, broker, postgres, stack, workers=1, LLAMA_CLOUD_BASE_URL=url, **HIGH_RATE_LIMITS)
         httpx.put(f"{url}/_sim/pause").raise_for_status()
         found, begun, some = {}, time.monotonic(), count // steps
         for flying in range(some, count + 1, some):
-            order(subject, folder, broker, some)
+            submit(subject, folder, broker, some)
             wait_for(subject, flying, JobState.PARSING)
             found[f"{flying:,} in flight"] = now = figures(subject, begun)
             say(f"{flying:,} in flight: " + ", ".join(f"{name} {value:.0f}" for name, value in now.items()))
@@ -92,7 +94,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
 
 
 def table(found: Mapping[str, Mapping[str, float]], paid_twice: int) -> Table:
-    """What it says."""
+    """Build the result table."""
     first, *_ = flying = list(found.values())[:-1]
     most = {name: max(each[name] for each in flying) for name in FIGURES}
     more_threads = most["worker's threads"] - first["worker's threads"]

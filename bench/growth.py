@@ -1,8 +1,8 @@
-"""What grows with the number of jobs in the database: nothing that is done for each document, or all the time, may.
+"""Check that per-document and periodic operations do not slow down as the database grows.
 
-Three databases on one PostgreSQL hold a thousand, a hundred thousand and a million finished jobs, the larger ones also
-a hundred thousand that wait for their tenant's budget. They are copies of one real job with all that it left: attempt,
-result, history, ledger, event. What is measured are the production functions themselves, in turns.
+Three databases on one PostgreSQL server hold 1,000, 100,000 and 1,000,000 finished jobs; the larger ones also hold
+100,000 jobs waiting for their tenant's budget. All are copies of one real job with its attempt, result, history, ledger
+entries and event. The production functions are measured in interleaved rounds.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from models.migrations import migrate
 from models.money.budgets import find_balances, set_budget
 from models.ratelimit.status import list_limits, list_waiting_jobs
 from models.tables import Job
-from tests.support.database import an_order
+from tests.support.database import make_submission
 from tests.support.system.servers import Postgres
 from tests.support.world import World, world_of
 
@@ -50,7 +50,7 @@ SIZES: Final = (1_000, 100_000, 1_000_000)
 WAITING: Final = 100_000
 QUICK: Final = 100
 """How many times smaller all is in a quick run."""
-MOST_GROWTH: Final = 1.1
+MAX_GROWTH: Final = 1.1
 TURNS: Final = 90
 """How often each thing is done in a round, in one database after the other: the machine's speed changes within a
 second. The middle one counts."""
@@ -91,11 +91,11 @@ def order_one(world: World) -> Job:
     """Order a new document."""
     path = world.folder / f"{uuid4()}.txt"
     path.write_text(f"Letter {uuid4()}\n")
-    return world.order_file(path, tier="fast")
+    return world.submit_file(path, tier="fast")
 
 
 def parse_one(world: World) -> str:
-    """Parse a new document, from its order to its result; answers its name, which is nobody else's."""
+    """Parse a new document from submission to result and return its unique name."""
     return finish(world, order_one(world)).document.filename
 
 
@@ -266,7 +266,9 @@ def new_database(postgres: Postgres, simulator: RunningSimulator, folder: Path, 
     close_connection()
     grow(grown.url, finished, waiting)
     now = world.now()
-    ordered = [accept_submission(an_order(), who="bench", now=now, due_at=now + timedelta(days=1)) for _ in range(DUE)]
+    ordered = [
+        accept_submission(make_submission(), who="bench", now=now, due_at=now + timedelta(days=1)) for _ in range(DUE)
+    ]
     close_connection()
     return replace(grown, unfinished=[one.job.job_id for one in ordered])
 
@@ -300,7 +302,7 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]], kept: float) -> Ta
             longest = max(spread.middle for spread in spreads)
             targets.append((f"{name} within {MOST_DASHBOARD_MS} ms: {longest:.0f} ms", longest <= MOST_DASHBOARD_MS))
         elif name not in {NOTHING, BARE}:
-            targets.append((f"{name} takes at most {MOST_GROWTH} times as long: {growth:.2f}", growth <= MOST_GROWTH))
+            targets.append((f"{name} takes at most {MAX_GROWTH} times as long: {growth:.2f}", growth <= MAX_GROWTH))
     return Table(
         name="growth",
         columns=(

@@ -1,4 +1,4 @@
-"""What every comparison shares: interleaved rounds, the middle and the spread, and what goes into the report."""
+"""Shared benchmark tools: interleaved rounds, median and range, and report output."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ TICKS: Final = os.sysconf("SC_CLK_TCK")
 
 @dataclass(frozen=True)
 class Spread:
-    """What several rounds gave: the middle one, and the least and the most."""
+    """The median, minimum and maximum of several rounds."""
 
     middle: float
     least: float
@@ -94,8 +94,8 @@ def interleaved(
             figures = subjects[name]()
             for key, value in figures.items():
                 found[name].setdefault(key, []).append(value)
-            told = ", ".join(f"{key} {value:,.4g}" for key, value in figures.items())
-            say(f"round {number + 1} of {rounds}: {name}: {told}")
+            summary = ", ".join(f"{key} {value:,.4g}" for key, value in figures.items())
+            say(f"round {number + 1} of {rounds}: {name}: {summary}")
     return found
 
 
@@ -126,7 +126,7 @@ def machine() -> dict[str, Any]:
 
 
 def wait_for_quiet() -> None:
-    """Until the machine has done next to nothing for a second: servers that ended still write. A minute at most."""
+    """Wait up to a minute for one idle second, because stopped servers may still be writing."""
     for _ in range(60):
         before = idle_and_all()
         time.sleep(1)
@@ -198,7 +198,7 @@ def publish(table: Table, before: Mapping[str, Any], took_s: float) -> None:
     """
     FIGURES.mkdir(exist_ok=True)
     bars = [{"label": label, **asdict(spread)} for label, spread in table.bars]
-    said = {
+    report = {
         "name": table.name,
         "machine": before,
         "took_s": round(took_s),
@@ -206,7 +206,7 @@ def publish(table: Table, before: Mapping[str, Any], took_s: float) -> None:
         "bars": bars,
         "rounds": table.data,
     }
-    (FIGURES / f"{table.name}.json").write_text(json.dumps(said, indent=1) + "\n")
+    (FIGURES / f"{table.name}.json").write_text(json.dumps(report, indent=1) + "\n")
     if f"{FIGURES.name}/{table.name}.png" in REPORT.read_text():
         from bench.plots import draw  # noqa: PLC0415 - a quick run, as in the tests, draws nothing
 

@@ -1,7 +1,7 @@
-"""How long after the provider has ended a job its result is in hand: stored and told of, or returned by the SDK.
+"""Latency from the provider finishing a job to the result being stored and published, or returned by the SDK.
 
-Parsegate hears of it by the provider's webhook, the SDK asks every second or so. The provider's own clock says when a
-job ended. First one document is under way at a time, then they come half as fast as Parsegate can parse them.
+Parsegate is notified by webhook; the SDK polls about once a second. Finish times come from the provider's clock.
+Measured with one document at a time, then at half of Parsegate's maximum throughput.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def by_parsegate(
         queue = str(channel.queue_declare("", exclusive=True).method.queue)
         channel.queue_bind(queue, subject.events, "document.parsed")
 
-        def order() -> None:
+        def submit() -> None:
             document_id = uuid4()
             path = folder / f"{document_id}.txt"
             path.write_text(f"Letter {document_id}\n")
@@ -74,7 +74,7 @@ def by_parsegate(
 
         make: Callable[..., Message] = subject.order
         begun, ordered = time.monotonic(), 1
-        order()
+        submit()
         for method, _, event in channel.consume(queue, auto_ack=True, inactivity_timeout=0.02):
             now = time.monotonic()
             if method is not None:
@@ -86,7 +86,7 @@ def by_parsegate(
             is_time = len(delays) == ordered if rate is None else now > begun + ordered / rate
             if ordered < count and is_time:
                 ordered += 1
-                order()
+                submit()
         channel.cancel()
     return delays
 

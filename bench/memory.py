@@ -22,7 +22,7 @@ import httpx
 
 from bench.kit import Spread, Table, interleaved, is_full
 from llamaparse.simulator import SimulatorSettings, serve
-from tests.support.provider.proxy import PARSE, Exchange, standing_in
+from tests.support.provider.proxy import PARSE, Exchange, provider_proxy
 from tests.support.system.processes import Program
 from tests.support.system.raw_server import Conversation, RawServer
 from tests.support.waiting import until
@@ -84,7 +84,7 @@ def measure(folder: Path, case: Case) -> Mapping[str, float]:
         tempfile.TemporaryDirectory(dir=folder) as data,
         serve(SimulatorSettings(latency_s=0.01)) as simulator,
         RawServer(partial(_send_files, megabytes=case.file_mb)) as files,
-        standing_in(simulator.base_url, tell=replace_result) as provider_url,
+        provider_proxy(simulator.base_url, tell=replace_result) as provider_url,
         Program("up", "--port", "0", folder=folder, environment=_settings(data, provider_url)) as up,
         httpx.Client(base_url=up.ready_url(), timeout=60) as http,
     ):

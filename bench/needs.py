@@ -1,4 +1,4 @@
-"""The Debian packages that the comparisons would need and that are not there, in one line."""
+"""Print, on one line, the missing Debian packages that the benchmarks need."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""The provider lets 50 paid calls through in 10 seconds: who uses that best, Parsegate or the official SDK with a loop.
+"""How well Parsegate and a loop over the official SDK use a provider limit of 50 billable calls per 10 seconds.
 
-The first 50 may go at once, so that what is measured begins with the last of those. Each has a simulator of its own,
-with that limit, and all run at once: five documents a second are no load. Then the same with a provider that makes one
-job in ten without answering: who asks again without looking pays twice.
+The first 50 calls may go out at once, so measurement starts with the last of them. Each client has its own simulator,
+and all run concurrently, since five documents per second is a negligible load. The run is repeated with a provider that
+loses one create response in ten, where a blind retry pays twice.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from llama_cloud import APIConnectionError, APIStatusError, AsyncLlamaCloud
 from bench.kit import Spread, Table, is_full
 from bench.path import starter
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from tests.support.provider.rate_limit_load import order_messages
+from tests.support.provider.rate_limit_load import submit_messages
 from tests.support.samples.fifty_documents import stats_of
 from tests.support.system.installation import start_processes
 from tests.support.system.servers import Postgres, RabbitMQ
@@ -50,7 +50,7 @@ async def order_by_sdk(base_url: str, paths: Sequence[Path], retries: int) -> No
     places = asyncio.Semaphore(AT_ONCE)
     async with AsyncLlamaCloud(api_key="llx-test", base_url=base_url, max_retries=retries, timeout=5) as sdk:
 
-        async def order(path: Path) -> None:
+        async def submit(path: Path) -> None:
             while True:
                 try:
                     async with places:
@@ -60,7 +60,7 @@ async def order_by_sdk(base_url: str, paths: Sequence[Path], retries: int) -> No
                 except (APIStatusError, APIConnectionError):
                     await asyncio.sleep(PAUSE_S)
 
-        await asyncio.gather(*map(order, paths))
+        await asyncio.gather(*map(submit, paths))
 
 
 def by_sdk(retries: int, simulator: RunningSimulator, folder: Path, count: int) -> None:
@@ -81,7 +81,7 @@ def by_parsegate(amqp_url: str, simulator: RunningSimulator, folder: Path, count
     with pika.BlockingConnection(pika.URLParameters(amqp_url)) as connection:
         channel = connection.channel()
         channel.confirm_delivery()
-        for message in order_messages(folder, count):
+        for message in submit_messages(folder, count):
             channel.basic_publish("", "submit", message, mandatory=True)
     until(lambda: paid_for() >= before + count, ROUND_S)
 

@@ -1,8 +1,9 @@
-"""Documents a second over the whole way, from the order's message to the event that tells of the result.
+"""End-to-end throughput in documents per second, from the submit message to the result event.
 
-The provider is the simulator, which answers at once and refuses nobody. Each installation shares the machine's cores
-with it, RabbitMQ and PostgreSQL; only one has work at a time. "Provider calls only" is the limit for these clients: a
-message, three calls and an event, and nothing is recorded. With four messages it is the limit for an actor a step.
+The provider is the simulator, which responds immediately and rejects nothing. Each installation shares the machine's
+cores with it, RabbitMQ and PostgreSQL, and only one is loaded at a time. "Provider calls only" is the upper bound for
+these clients: one message, three calls and one event, with nothing recorded. With four messages it is the upper bound
+for one actor per step.
 """
 
 from __future__ import annotations
@@ -76,8 +77,8 @@ def starter(folder: Path, stack: ExitStack, started: list[Program] | None = None
         started: gets each of them.
     """
 
-    def start(*command: str, **said: Any) -> Program:
-        program = stack.enter_context(Program(*command, folder=folder, **said))
+    def start(*command: str, **options: Any) -> Program:
+        program = stack.enter_context(Program(*command, folder=folder, **options))
         if started is not None:
             started.append(program)
         return program
@@ -150,18 +151,23 @@ def has_consumer(broker: RabbitMQ, queue: str) -> bool:
 
 
 def _celery_order(document_id: UUID, path: Path) -> Message:
-    said = {"lang": "py", "task": "bench.peers.celery_app.submit", "id": str(document_id), "root_id": str(document_id)}
+    options = {
+        "lang": "py",
+        "task": "bench.peers.celery_app.submit",
+        "id": str(document_id),
+        "root_id": str(document_id),
+    }
     body = json.dumps([[str(document_id), path.as_uri()], {}, {}]).encode()
-    return body, pika.BasicProperties("application/json", "utf-8", said, 2)
+    return body, pika.BasicProperties("application/json", "utf-8", options, 2)
 
 
 def _dramatiq_order(queue: str, actor: str, document_id: UUID, path: Path) -> Message:
-    said = {"queue_name": queue, "actor_name": actor, "args": [str(document_id), path.as_uri()]}
+    options = {"queue_name": queue, "actor_name": actor, "args": [str(document_id), path.as_uri()]}
     rest = {"kwargs": {}, "options": {}, "message_id": str(document_id), "message_timestamp": int(time.time() * 1000)}
-    return json.dumps(said | rest).encode(), pika.BasicProperties(delivery_mode=2)
+    return json.dumps(options | rest).encode(), pika.BasicProperties(delivery_mode=2)
 
 
-def new_orders(subject: Subject, folder: Path, count: int) -> Sequence[Message]:
+def new_submissions(subject: Subject, folder: Path, count: int) -> Sequence[Message]:
     """Write so many documents that nobody has seen; answers the messages that order them."""
     orders = []
     for _ in range(count):
@@ -178,7 +184,7 @@ def parse_all(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> M
     Raises:
         SystemExit: one was not, in time.
     """
-    orders = new_orders(subject, folder, count)
+    orders = new_submissions(subject, folder, count)
     with pika.BlockingConnection(pika.URLParameters(broker.url)) as connection:
         channel = connection.channel()
         queue = str(channel.queue_declare("", exclusive=True).method.queue)

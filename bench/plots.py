@@ -1,4 +1,4 @@
-"""The comparisons' figures as pictures."""
+"""Plot the benchmark results."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Many threads at the same rows: what the ceilings are measured with."""
+"""Run many threads against the same rows, for `bench.ceilings`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from domain.money.amounts import Millicredits
 from models.db.database import close_connection, transaction
 from models.jobs import records
 from models.tables import Attempt
-from tests.support.database import an_order
+from tests.support.database import make_submission
 
 ZONE: Final = ZoneInfo("UTC")
 ONE: Final = Millicredits(1)
@@ -28,7 +28,7 @@ def attempts(count: int, now: datetime) -> list[UUID]:
     """New attempts that hold nothing."""
     ids = [uuid4() for _ in range(count)]
     with transaction():
-        job = records.accept_submission(an_order(), who="bench", now=now, due_at=now).job
+        job = records.accept_submission(make_submission(), who="bench", now=now, due_at=now).job
         rows = [
             {
                 "attempt_id": attempt_id,

@@ -1,9 +1,9 @@
-"""What more processes give on the same cores, what a document costs PostgreSQL, and what those cost that are in flight.
+"""Scaling with more processes on the same cores, PostgreSQL load per document, and the cost of in-flight jobs.
 
-Gateway, clock, RabbitMQ, PostgreSQL and simulator stay; the workers are started for each round. "In flight" are jobs
-that the provider has in hand: ten thousand of them lie in the database, as they do then, while others are parsed. If
-each were there for 30 seconds, 333 new ones would have to come a second: more than anything here can do. That nobody
-waits for so slow a provider is seen with the documents of one round; `bench.flight` has ten thousand real ones.
+The gateway, scheduler, RabbitMQ, PostgreSQL and simulator keep running; workers are started for each round. "In flight"
+means being parsed by the provider. Ten thousand such jobs are inserted into the database while others are parsed,
+because sustaining that many at 30 seconds each would take 333 submissions per second, more than this setup can do. One
+round's documents show that nothing blocks on a slow provider; `bench.flight` uses ten thousand real jobs.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ PARSE_S: Final = 30
 """How long a slow provider has a document, in the middle."""
 THREADS: Final = 8
 """Of a worker process."""
-MOST_MB: Final = 150
+MAX_MB: Final = 150
 FIGURES: Final = {
     "cpu_ms": "CPU ms",
     "log_kb": "WAL kB",
@@ -237,8 +237,8 @@ def table(workers: Mapping[str, Mapping[str, Sequence[float]]], gateways: Mappin
         unit="documents a second",
         targets=[
             (
-                f"a worker that parses holds at most {MOST_MB} MB: {alone['mb'].middle:.0f}",
-                alone["mb"].middle <= MOST_MB,
+                f"a worker that parses holds at most {MAX_MB} MB: {alone['mb'].middle:.0f}",
+                alone["mb"].middle <= MAX_MB,
             ),
             (
                 f"jobs in flight cost no thread: {flying['threads'].middle - alone['threads'].middle:+.0f}",

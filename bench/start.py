@@ -1,4 +1,4 @@
-"""How long programs take to start, and what they hold in memory, before and after 100,000 webhooks."""
+"""Startup time of each program, and its memory before and after 100,000 webhooks."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ GATEWAY, WORKER, CLOCK = "gateway", "worker", "clock"
 LIMITS_S: Final = {HELP: 0.3, UP: 2.0}
 LIMITS_MB: Final = {GATEWAY: 90}
 """A worker's limit is for one that parses: `bench.scale` measures that."""
-MOST_GROWTH: Final = 0.05
+MAX_GROWTH: Final = 0.05
 
 
 def timed(command: list[str], folder: Path) -> Mapping[str, float]:
@@ -93,7 +93,7 @@ def table(found: Mapping[str, Mapping[str, list[float]]], held: Mapping[str, lis
         rows.append((name, f"{mb[0]:.0f} MB", f"{mb[-1]:.0f} MB ({growth:+.1%} since the first load)"))
         if name in LIMITS_MB:
             targets.append((f"{name} holds at most {LIMITS_MB[name]} MB: {mb[-1]:.0f}", mb[-1] <= LIMITS_MB[name]))
-        targets.append((f"{name} grows by at most {MOST_GROWTH:.0%}: {growth:+.1%}", growth <= MOST_GROWTH))
+        targets.append((f"{name} grows by at most {MAX_GROWTH:.0%}: {growth:+.1%}", growth <= MAX_GROWTH))
     return Table(
         name="start",
         columns=("command or process", "at startup", f"after {EVENTS:,} webhooks"),

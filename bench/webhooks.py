@@ -1,7 +1,8 @@
-"""Webhooks a second, each answered when its message is safe in a quorum queue: Parsegate and what one would write.
+"""Webhooks per second, each acknowledged once its message is confirmed by a quorum queue: Parsegate against typical
+alternatives.
 
-Each server has one process; it shares the machine's cores with RabbitMQ and with wrk, which sends signed events over
-64 connections. "Bare publishing" has no HTTP: the same messages, pipelined and confirmed, as fast as pika can.
+Each server has one process and shares the machine's cores with RabbitMQ and wrk, which sends signed events over 64
+connections. "Bare publishing" has no HTTP: the same messages, pipelined and confirmed, as fast as pika allows.
 """
 
 from __future__ import annotations
@@ -108,8 +109,8 @@ def send(
         "--timeout=10s",
     ]
     script = [f"--script={ROOT / 'bench' / 'load.lua'}", subject.url, "--", str(subject.events), str(pause_ms)]
-    said = subprocess.run([*wrk, *script], check=True, capture_output=True, text=True).stdout
-    found = json.loads(said.strip().splitlines()[-1])
+    output = subprocess.run([*wrk, *script], check=True, capture_output=True, text=True).stdout
+    found = json.loads(output.strip().splitlines()[-1])
     server_s, broker_s = cpu_s(subject.session) - before[0], cpu_s(broker.main.pid) - before[1]
     if found["errors"] or (is_counted and purge(broker.url, subject.queue) < found["requests"]):
         sys.exit(f"{subject.url} did not keep its word: {found}")

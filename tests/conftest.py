@@ -49,11 +49,11 @@ def pytest_configure(config: pytest.Config) -> None:
     if not hasattr(config, "workerinput"):
         _keep_subprocesses_offline()
         _trust_one_authority(config)
-        _take_along_what_is_left(config)
+        _clean_up_temp_files(config)
     interrupted_at = [-ONE_SIGNAL_S]
 
     def interrupt(signum: int, frame: FrameType | None) -> None:
-        # One wish to stop may arrive twice: from the terminal or `timeout`, and passed on by scripts/test.
+        # One stop request can arrive twice: from the terminal or `timeout`, and forwarded by scripts/test.
         if time.monotonic() - interrupted_at[0] < ONE_SIGNAL_S:
             return
         interrupted_at[0] = time.monotonic()
@@ -64,7 +64,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """What there is by now stays to the end: the garbage collector would go through all of it again and again."""
+    """Everything allocated so far lives until exit, so spare the garbage collector from rescanning it."""
     gc.freeze()
 
 
@@ -87,8 +87,8 @@ def _trust_one_authority(config: pytest.Config) -> None:
     os.environ["SSL_CERT_FILE"] = str(authority)
 
 
-def _take_along_what_is_left(config: pytest.Config) -> None:
-    """A program that is killed can't remove its temporary files: they go with the run. Tests' own folders stay."""
+def _clean_up_temp_files(config: pytest.Config) -> None:
+    """Point TMPDIR at a directory removed after the run, because killed programs leave temporary files behind."""
     folder = TemporaryDirectory(prefix="parsegate-left-", ignore_cleanup_errors=True)
     config.add_cleanup(folder.cleanup)
     Path(folder.name).chmod(0o711)  # PostgreSQL's own user passes through

@@ -30,7 +30,7 @@ BY_NAME = {
     # One end-to-end run each: embedded, on RabbitMQ and PostgreSQL, and in the browser.
     "acceptance/usage/test_embedded.py::test_fifty_documents_embedded": DEFAULT,
     "acceptance/usage/test_distributed.py::test_fifty_documents_by_http_and_by_message": DEFAULT,
-    "browser/test_work.py::test_a_document_is_ordered_found_read_and_its_story_told": DEFAULT,
+    "browser/test_work.py::test_submit_document_then_view_result_and_timeline": DEFAULT,
     # Chaos
     "acceptance/faults/test_chaos.py": SOAK,
     "acceptance/faults/test_outage.py": SOAK,
@@ -39,7 +39,7 @@ BY_NAME = {
     "acceptance/load/test_load_limits.py": SOAK,
     # Rate limits in real time
     "acceptance/load/test_*rate_limit.py": SOAK,
-    "integration/models/ratelimit/test_middleware.py::test_threads_at_a_real_pace": SOAK,
+    "integration/models/ratelimit/test_middleware.py::test_threads_respect_the_rate_limit_in_real_time": SOAK,
     # Hostile requests and documents
     "acceptance/faults/test_hostile.py": SOAK,
     "acceptance/faults/test_bombs.py": SOAK,
@@ -48,30 +48,30 @@ BY_NAME = {
     # Whole installations
     "acceptance/": FULL,
     "browser/": FULL,
-    "simulation/test_simulation.py::test_every_planted_mistake_is_found": FULL,
+    "simulation/test_simulation.py::test_every_mutant_is_detected": FULL,
     # These need a RabbitMQ of their own, which takes 10 to 20 seconds to start.
     "integration/actors/test_rabbitmq_users.py": FULL,
-    "integration/parsegate/test_monitoring.py::test_rabbitmq_tells_of_a_dead_letter_where_prometheus_asks": FULL,
-    "integration/gateway/test_publisher.py::test_outage_fails_at_once_and_is_over_by_itself": FULL,
-    "integration/gateway/test_publisher.py::test_unconfirmed_message_is_not_safe": FULL,
-    "integration/gateway/test_publisher.py::test_room_is_made_by_confirms_and_not_by_giving_up": FULL,
-    "integration/gateway/test_publisher.py::test_lost_connection_fails_what_is_not_confirmed": FULL,
-    "integration/gateway/test_publisher.py::test_alarm_blocks_at_once_until_it_is_over": FULL,
-    "integration/gateway/test_publisher.py::test_broker_that_comes_later_is_found": FULL,
-    "integration/gateway/test_publisher.py::test_webhook_is_204_when_in_the_queue_*": FULL,
+    "integration/parsegate/test_monitoring.py::test_rabbitmq_exports_dead_letters_at_the_scraped_path": FULL,
+    "integration/gateway/test_publisher.py::test_outage_fails_fast_and_recovers": FULL,
+    "integration/gateway/test_publisher.py::test_send_times_out_without_confirm": FULL,
+    "integration/gateway/test_publisher.py::test_timed_out_sends_count_as_outstanding_until_confirmed": FULL,
+    "integration/gateway/test_publisher.py::test_lost_connection_fails_unconfirmed_sends": FULL,
+    "integration/gateway/test_publisher.py::test_disk_alarm_fails_sends_until_cleared": FULL,
+    "integration/gateway/test_publisher.py::test_connects_to_broker_that_starts_later": FULL,
+    "integration/gateway/test_publisher.py::test_webhook_is_204_when_queued_*": FULL,
     # The SDK polls once a second. test_served_results.py covers its main path in the default tier.
     "integration/gateway/llamacloud/test_sdk.py": FULL,
     # These measure time, or wait for timeouts in real time.
-    "integration/models/ratelimit/test_breakers.py::test_choosing_takes_less_than_a_millisecond": FULL,
+    "integration/models/ratelimit/test_breakers.py::test_routing_takes_less_than_a_millisecond": FULL,
     "integration/actors/test_broker.py::test_a_queue_that_is_lost_under_a_worker_is_declared_again": FULL,
-    "integration/actors/test_broker.py::test_a_lost_queue_of_orders_has_its_binding_again": FULL,
+    "integration/actors/test_broker.py::test_deleted_submit_queue_is_redeclared_with_its_binding": FULL,
     "integration/llamaparse/test_client_failures.py::test_the_deadline_ends_every_call": FULL,
     "integration/gateway/test_timeouts.py": FULL,
     "integration/models/ratelimit/test_permit_leases.py::test_a_running_worker_renews_*": FULL,
     # These fill large tables or start several processes.
-    "integration/parsegate/test_monitoring.py::test_every_metric_that_is_asked_for_exists": FULL,
-    "integration/models/test_query_plans.py::test_no_plan_reads_a_growing_table_from_end_to_end": FULL,
-    "simulation/test_simulation.py::test_a_history_is_the_same_twice": FULL,
+    "integration/parsegate/test_monitoring.py::test_every_queried_metric_exists": FULL,
+    "integration/models/test_query_plans.py::test_no_query_scans_a_growing_table": FULL,
+    "simulation/test_simulation.py::test_replay_is_deterministic": FULL,
     # These take 10 seconds or more to reach a limit.
     "unit/llamaparse/test_local_child.py::test_a_document_that_eats_memory_fails_alone": FULL,
     "unit/llamaparse/test_local_child.py::test_a_document_that_takes_too_long_fails": FULL,
@@ -97,8 +97,8 @@ LOCK_TESTS = (
     "integration/lifecycle/test_state.py",
     "integration/actors/admission/test_wakeups.py",
     "integration/actors/steps/test_erasure.py::test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended",
-    "integration/actors/results/test_ingest_003.py::test_of_two_results_at_once_*",
-    "integration/actors/recovery/test_restore_submissions.py::test_*_while_it_is_fetched_*",
+    "integration/actors/results/test_ingest_003.py::test_*_when_two_events_overlap",
+    "integration/actors/recovery/test_restore_submissions.py::test_*_during_its_fetch_*",
 )
 
 

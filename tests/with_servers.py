@@ -33,9 +33,9 @@ BROWSER = "chromium"
 TOOLS = {"default": "patch", "full": "npm", "soak": "wrk"}
 """By tier: patch applies the mutants, npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
-"""What Playwright's own Node.js is linked to; a compiler brings it, a bare machine has none."""
+"""Playwright's bundled Node.js links to this library, which minimal systems lack."""
 MEMORY, ENOUGH_BYTES = Path("/dev/shm"), 4 * 1024**3
-"""Servers that live for one run keep their files in memory, where so much is free: they flush as always, to no disk."""
+"""Server files go in shared memory when this much is free, so that fsync touches no disk."""
 KINDS: dict[str, type[Server]] = {"PARSEGATE_TEST_AMQP_URL": RabbitMQ, "PARSEGATE_TEST_DATABASE_URL": Postgres}
 
 
@@ -72,7 +72,7 @@ def in_memory() -> Path | None:
 
 
 def say(text: str) -> None:
-    """A line about what goes on; standard output stays the command's."""
+    """Print progress to stderr, leaving stdout to the command."""
     print(f"scripts/test: {text}", file=sys.stderr, flush=True)
 
 
@@ -97,23 +97,26 @@ def start(servers: list[Server]) -> None:
 
 
 def addresses(servers: list[Server]) -> dict[str, str]:
-    """What the command is told."""
-    told: dict[str, str] = {}
+    """The environment variables that give the command the servers' URLs."""
+    environment: dict[str, str] = {}
     for server in servers:
         if isinstance(server, RabbitMQ):
-            told |= {"PARSEGATE_TEST_AMQP_URL": server.url, "PARSEGATE_TEST_MANAGEMENT_URL": server.management_url}
+            environment |= {
+                "PARSEGATE_TEST_AMQP_URL": server.url,
+                "PARSEGATE_TEST_MANAGEMENT_URL": server.management_url,
+            }
         else:
-            told |= {"PARSEGATE_TEST_DATABASE_URL": server.url}
-    return told
+            environment |= {"PARSEGATE_TEST_DATABASE_URL": server.url}
+    return environment
 
 
 def run(command: list[str], environment: dict[str, str]) -> int:
     """The command's status. A signal is passed on, and the command has a minute to end what it started."""
-    came: list[int] = []
+    received_signals: list[int] = []
     started: list[subprocess.Popen[bytes]] = []
 
     def forward(signum: int, frame: FrameType | None) -> None:
-        came.append(signum)
+        received_signals.append(signum)
         if signum == signal.SIGINT and sys.stdin.isatty():
             return  # Ctrl-C went to every process at the terminal, the command included
         for process in started:
@@ -123,17 +126,17 @@ def run(command: list[str], environment: dict[str, str]) -> int:
     listen(forward)
     process = subprocess.Popen(command, env=os.environ | environment)
     started.append(process)
-    if came:
+    if received_signals:
         process.send_signal(signal.SIGTERM)
     patience_s = TEARDOWN_S
     while process.poll() is None and patience_s > 0:
         with suppress(subprocess.TimeoutExpired):
             process.wait(timeout=1)
-        patience_s -= 1 if came else 0
+        patience_s -= 1 if received_signals else 0
     process.kill()
     status = process.wait()
-    if came:
-        return 128 + came[0]
+    if received_signals:
+        return 128 + received_signals[0]
     return status if status >= 0 else 128 - status
 
 
@@ -144,7 +147,7 @@ def listen(handler: Callable[[int, FrameType | None], None] | signal.Handlers) -
 
 
 def interrupt(signum: int, frame: FrameType | None) -> None:
-    """Leave at once, by way of every `finally`."""
+    """Exit immediately, running every `finally` block."""
     raise Interrupted(128 + signum)
 
 

@@ -1,1 +1,1 @@
-"""What people would build or use instead, each as its own documentation shows it, with the same guarantees."""
+"""Alternatives to Parsegate, each written as its own documentation recommends, with the same guarantees."""

@@ -31,10 +31,10 @@ async def take_event(job_id: str, request: Request) -> Response:
     body = await request.body()
     if not is_signed(job_id, request.headers.get("lc-signature", ""), body):
         raise HTTPException(401)
-    said = aio_pika.Message(
+    amqp_message = aio_pika.Message(
         message(job_id, body), delivery_mode=aio_pika.DeliveryMode.PERSISTENT, content_type="application/json"
     )
-    await request.app.state.exchange.publish(said, routing_key=QUEUE, mandatory=True)
+    await request.app.state.exchange.publish(amqp_message, routing_key=QUEUE, mandatory=True)
     return Response(status_code=204)
 
 

@@ -1,4 +1,4 @@
-"""What the Python peers of the webhook gateway share: the same check and the same message as Parsegate's."""
+"""Shared by the Python webhook peers: the same signature check and message as Parsegate's."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def kwargs_of(job_id: str, body: bytes) -> dict[str, Any]:
 
 def message(job_id: str, body: bytes) -> bytes:
     """A whole message, as Dramatiq writes it."""
-    said = {
+    payload = {
         "queue_name": QUEUE,
         "actor_name": "ingest_result",
         "args": [],
@@ -48,4 +48,4 @@ def message(job_id: str, body: bytes) -> bytes:
         "message_id": str(uuid4()),
         "message_timestamp": 0,
     }
-    return json.dumps(said, separators=(",", ":")).encode()
+    return json.dumps(payload, separators=(",", ":")).encode()

@@ -62,7 +62,7 @@ def order(document_id: str, source: str) -> None:
     job_id = steps.order(document_id, steps.path_of(source))
     while steps.result_of(job_id) is None:
         time.sleep(PAUSE_S)
-    steps.tell("document.parsed", {"document_id": document_id})
+    steps.publish_event("document.parsed", {"document_id": document_id})
 
 
 @dramatiq.actor(queue_name="peer-calls")

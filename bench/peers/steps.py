@@ -1,9 +1,9 @@
-"""The way of a document as one would write it for Celery or Dramatiq, in four steps, each with its own commit.
+"""A typical Celery or Dramatiq pipeline: four steps, each with its own commit.
 
-The guarantees are those that a careful author gives: files are safe on the disk before anything says so, what is held
-stays within the budget, the paid call is on record before it is made, and a step that comes twice does nothing but call
-the next one again. Whoever comes after a worker that died in the paid call looks for its job at the provider, once: a
-call that is still on its way is paid twice.
+It has the guarantees a careful author would provide. Files are durable before they are referenced, reservations stay
+within the budget, the billable call is recorded before it is made, and a repeated step only triggers the next one
+again. If a worker dies during the billable call, its successor searches the provider for the job once, so a call still
+in transit is paid for twice.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def mine() -> Connections:
 
 
 def path_of(source: str) -> Path:
-    """The file that an order names."""
+    """The file that a submission refers to."""
     return Path(unquote(urlsplit(source).path))
 
 
@@ -143,8 +143,8 @@ def order(document_id: str, path: Path) -> str:
     with path.open("rb") as content:
         answer = http.post("/api/v1/beta/files", files={"file": (path.name, content)}, data={"purpose": "parse"})
     file_id = answer.raise_for_status().json()["id"]
-    said = {"file_id": file_id, "tier": "fast", "version": "latest", "user_metadata": {"document": document_id}}
-    job_id: str = http.post("/api/v2/parse", json=said).raise_for_status().json()["id"]
+    payload = {"file_id": file_id, "tier": "fast", "version": "latest", "user_metadata": {"document": document_id}}
+    job_id: str = http.post("/api/v2/parse", json=payload).raise_for_status().json()["id"]
     return job_id
 
 
@@ -163,8 +163,8 @@ def collect(document_id: str) -> bool:
     database.commit()
     assert row is not None
     if row[2] == "completed":
-        # It comes for the second time: whoever ended it may have died before it was told.
-        tell("document.parsed", {"document_id": document_id})
+        # Redelivery: the worker that finished the job may have died before publishing the event.
+        publish_event("document.parsed", {"document_id": document_id})
     if row[2] != "parsing":
         return True
     result = result_of(row[0])
@@ -183,11 +183,11 @@ def collect(document_id: str) -> bool:
                 "UPDATE budget SET reserved = reserved - %s, spent = spent + %s WHERE day = current_date", (cost, cost)
             )
     if ended.rowcount:
-        tell("document.parsed", {"document_id": document_id})
+        publish_event("document.parsed", {"document_id": document_id})
     return True
 
 
-def tell(routing_key: str, said: dict[str, Any]) -> None:
+def publish_event(routing_key: str, said: dict[str, Any]) -> None:
     """Publish an event, confirmed."""
     properties = pika.BasicProperties(delivery_mode=2, content_type="application/json")
     mine().events.basic_publish(EVENTS, routing_key, json.dumps(said).encode(), properties)

@@ -1,4 +1,4 @@
-"""A browser, a gateway with a day of money behind it, and pages that are watched for what they must not do."""
+"""Browser fixtures: a gateway seeded with a day of spending, and pages monitored for errors and external requests."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ import pytest
 from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
 
 from models.admin.tokens import Scope, create_token
-from tests.browser.day import NOON, a_day
-from tests.browser.hands import Hands
+from tests.browser.day import NOON, seed_day
+from tests.browser.hands import InputDriver
 from tests.support.database import state_of
-from tests.support.dead_letters import Graves, graves_of
+from tests.support.dead_letters import DeadLetterQueues, dead_letter_queues
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
 from tests.support.system.servers import chromium_binary
 
@@ -29,7 +29,7 @@ _VIOLATIONS: Final = """
 
 @dataclass
 class Visit:
-    """A browser of its own, and what its pages complained about or asked of others."""
+    """An isolated browser context that records console errors and requests to other hosts."""
 
     gateway: Gateway
     context: BrowserContext
@@ -43,14 +43,15 @@ class Visit:
     def watch(self, page: Page) -> None:
         """Keep what a page complains about, and what it asks of anybody but the gateway."""
         page.on(
-            "console", lambda said: self.complaints.append(said.text) if said.type in {"error", "warning"} else None
+            "console",
+            lambda message: self.complaints.append(message.text) if message.type in {"error", "warning"} else None,
         )
         page.on("pageerror", lambda error: self.complaints.append(str(error)))
         page.on("request", lambda request: self._asked(request.url))
 
-    def log_in(self, scope: Scope = Scope.ADMIN, tenant: str = "default", **said: Any) -> Page:
-        """A page on which somebody has logged in."""
-        token = create_token(f"{scope}-of-{tenant}", scope, now=NOON, tenant=tenant, **said)
+    def log_in(self, scope: Scope = Scope.ADMIN, tenant: str = "default", **token_options: Any) -> Page:
+        """Open a page and log in with a new token."""
+        token = create_token(f"{scope}-of-{tenant}", scope, now=NOON, tenant=tenant, **token_options)
         page = self.page()
         page.goto(f"{self.gateway.url}/dashboard")
         hands = self.hands(page)
@@ -59,9 +60,9 @@ class Visit:
         page.wait_for_url(f"{self.gateway.url}/dashboard")
         return page
 
-    def hands(self, page: Page) -> Hands:
-        """Somebody at the page: on a narrow one with the keys alone, so that each way is tried with each size."""
-        return Hands(page, keys=page.viewport_size == NARROW)
+    def hands(self, page: Page) -> InputDriver:
+        """Input for the page: keyboard only on a narrow viewport, mouse otherwise."""
+        return InputDriver(page, keys=page.viewport_size == NARROW)
 
     def _asked(self, url: str) -> None:
         if urlsplit(url).netloc != urlsplit(self.gateway.url).netloc:
@@ -86,22 +87,22 @@ def browser() -> Iterator[Browser]:
 @pytest.fixture
 def gateway(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Gateway]:
     """A gateway at `NOON` of a day in Berlin, with RabbitMQ for a test that has `graves`; `request.param`: settings."""
-    said = {"PARSEGATE_BUDGET_TIMEZONE": "Europe/Berlin"} | getattr(request, "param", {})
+    env = {"PARSEGATE_BUDGET_TIMEZONE": "Europe/Berlin"} | getattr(request, "param", {})
     if "graves" in request.fixturenames:
-        said["PARSEGATE_AMQP_URL"] = request.getfixturevalue("fresh_amqp_url")
-    settings = settings_of(**said)
+        env["PARSEGATE_AMQP_URL"] = request.getfixturevalue("fresh_amqp_url")
+    settings = settings_of(**env)
     with (
         state_of("sqlite", tmp_path),
         running_gateway(tmp_path / "store", settings=settings, clock=lambda: NOON) as running,
     ):
-        a_day()
+        seed_day()
         yield running
 
 
 @pytest.fixture
-def graves(fresh_amqp_url: str) -> Iterator[Graves]:
+def graves(fresh_amqp_url: str) -> Iterator[DeadLetterQueues]:
     """Dead letters, for a test to make."""
-    with graves_of(fresh_amqp_url) as made:
+    with dead_letter_queues(fresh_amqp_url) as made:
         yield made
 
 

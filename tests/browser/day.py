@@ -1,4 +1,4 @@
-"""A day of a small company, for the pages to show."""
+"""Seed data for the dashboard: one day at a small company."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ from models.money import drifts, ledger
 from models.money.budgets import grant_extra, set_budget
 from models.tables import Attempt, Document
 from tests.support import arrange
-from tests.support.database import an_order
-from tests.support.dead_letters import Graves
+from tests.support.database import make_submission
+from tests.support.dead_letters import DeadLetterQueues
 from tests.support.money import a_job, attempt_of
 
 BERLIN: Final = ZoneInfo("Europe/Berlin")
@@ -32,9 +32,11 @@ HOURS: Final = (0, 0, 0, 0, 0, 120, 340, 610, 480, 720, 350, 810, 560, 240)
 SHARES: Final = (("northlight", 0.55), ("harbour-claims", 0.30), ("default", 0.15))
 
 
-def spend(credits_amount: float, at: datetime, *, settle: bool = True, zone: ZoneInfo = BERLIN, **said: Any) -> Attempt:
-    """Credits held by a new document in every budget of it, and settled at the same moment if `settle`."""
-    job = a_job(at, **said)
+def spend(
+    credits_amount: float, at: datetime, *, settle: bool = True, zone: ZoneInfo = BERLIN, **job_fields: Any
+) -> Attempt:
+    """Reserve credits for a new job in all its budgets, and settle them if `settle` is set."""
+    job = a_job(at, **job_fields)
     amount = Millicredits(round(credits_amount * 1000))
     attempt = attempt_of(job, amount, at)
     keys = applicable_budgets(job.tenant, Document.get_by_id(job.document_id).user_id, job.token)
@@ -46,20 +48,20 @@ def spend(credits_amount: float, at: datetime, *, settle: bool = True, zone: Zon
 
 
 def drifted(
-    at: datetime, kind: DriftKind, priced: float, billed: float | None, tenant: str = "default", **said: Any
+    at: datetime, kind: DriftKind, priced: float, billed: float | None, tenant: str = "default", **job_fields: Any
 ) -> Attempt:
-    """A bill that nobody has explained; one that is missing or not believed is settled at what was held."""
-    attempt = spend(priced, at, settle=False, tenant=tenant, **said)
-    told = None if billed is None else Millicredits(round(billed * 1000))
+    """Record an unexplained billing discrepancy. A missing or implausible bill settles at the reserved amount."""
+    attempt = spend(priced, at, settle=False, tenant=tenant, **job_fields)
+    reported = None if billed is None else Millicredits(round(billed * 1000))
     is_assumed = kind in {DriftKind.UNEXPLAINED_ZERO, DriftKind.NEVER_TOLD}
-    amount = Millicredits(attempt.estimate) if told is None or is_assumed else told
+    amount = Millicredits(attempt.estimate) if reported is None or is_assumed else reported
     arrange.settle(attempt, amount, now=at, why="billed by the provider", assumed=is_assumed)
-    drifts.record_drift(attempt, kind, told, now=at)
+    drifts.record_drift(attempt, kind, reported, now=at)
     return attempt
 
 
-def troubles(graves: Graves, now: datetime = NOON) -> None:
-    """Somebody who waits, webhooks that were not let in, and dead letters."""
+def seed_failures(graves: DeadLetterQueues, now: datetime = NOON) -> None:
+    """Create postponed jobs, rejected webhooks and dead letters."""
     for minutes, filename in ((1, "claim-0412.pdf"), (2, "claim-0413.pdf")):
         job = a_job(now, tenant="northlight", filename=filename)
         records.postpone(job, now + timedelta(minutes=minutes), message="The provider returned HTTP 503. Retrying.")
@@ -67,17 +69,17 @@ def troubles(graves: Graves, now: datetime = NOON) -> None:
     for minutes, reason in ((3, "signature_wrong"), (9, "signature_missing")):
         at = now - timedelta(minutes=minutes)
         rejected_webhooks.record_rejections([Rejection(at, "/webhooks/llamaparse/{job_id}", reason, str(USER), forged)])
-    order = an_order().model_dump(mode="json", exclude_unset=True)
-    graves.bury(
+    submission = make_submission().model_dump(mode="json", exclude_unset=True)
+    graves.add_dead_letter(
         "submit",
-        Message("submit_document", order, "m", 1).encode(),
+        Message("submit_document", submission, "m", 1).encode(),
         "order_conflict: document_id was used for a different request",
     )
-    graves.bury("notify", b"{", "The message body is not valid JSON")
+    graves.add_dead_letter("notify", b"{", "The message body is not valid JSON")
 
 
 def budgets(now: datetime) -> None:
-    """The company's: everybody's day and month, two tenants', one of them without a limit."""
+    """Set the global daily and monthly budgets and the tenants' budgets, one of them unlimited."""
 
     def limit(key: BudgetKey, credits_amount: int | None) -> None:
         amount = None if credits_amount is None else Millicredits(credits_amount * 1000)
@@ -98,7 +100,7 @@ def budgets(now: datetime) -> None:
     )
 
 
-def a_day(now: datetime = NOON, past: Sequence[int] = (5200, 4700, 5900, 5100, 4900)) -> None:
+def seed_day(now: datetime = NOON, past: Sequence[int] = (5200, 4700, 5900, 5100, 4900)) -> None:
     """Budgets, days before this one, this day's hours, what is on its way, and two drifts."""
     budgets(now)
     for number, amount in enumerate(past, start=1):

@@ -1,4 +1,4 @@
-"""What people do on a page, with a mouse, or with the keys alone: then each thing is reached with Tab."""
+"""Page interaction by mouse, or by keyboard alone with Tab to reach each element."""
 
 from __future__ import annotations
 
@@ -7,16 +7,12 @@ from typing import Final
 
 from playwright.sync_api import Locator, Page
 
-MOST_TABS: Final = 150
+MAX_TABS: Final = 150
 
 
 @dataclass(frozen=True)
-class Hands:
-    """Somebody at a page.
-
-    Args:
-        keys: whether there is no mouse.
-    """
+class InputDriver:
+    """Drives a page by mouse, or by keyboard if `keys` is set."""
 
     page: Page
     keys: bool
@@ -51,7 +47,7 @@ class Hands:
         if not self.keys:
             choice.check()
             return
-        for _ in range(MOST_TABS):
+        for _ in range(MAX_TABS):
             self.page.keyboard.press("Tab")
             if choice.evaluate("one => one.name === document.activeElement.name"):
                 break
@@ -59,7 +55,7 @@ class Hands:
             self.page.keyboard.press("ArrowDown")
 
     def _reach(self, what: Locator) -> None:
-        for _ in range(MOST_TABS):
+        for _ in range(MAX_TABS):
             self.page.keyboard.press("Tab")
             if what.evaluate("one => one === document.activeElement"):
                 return

@@ -1,7 +1,7 @@
-"""The dashboard in a real browser: what people do there, by mouse and by keyboard, and what must never happen.
+"""The dashboard in a real browser, by mouse and by keyboard.
 
-Every test also fails by what the page complained about: errors, violations of its policy, requests to other hosts
-(`tests.browser.conftest.Visit`).
+Every test also fails on console errors, CSP violations and requests to other hosts (see
+`tests.browser.conftest.Visit`).
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from models.admin.tokens import Scope, create_token, revoke_token
 from models.jobs.listing import JobFilter, list_jobs
 from models.money import drifts
 from tests.browser.conftest import NARROW, WIDE, Visit
-from tests.browser.day import NOON, drifted, spend, troubles
-from tests.support.dead_letters import Graves
+from tests.browser.day import NOON, drifted, seed_failures, spend
+from tests.support.dead_letters import DeadLetterQueues
 
 DRAWN: Final = "document.querySelector('#chart canvas').toDataURL()"
 SOON_MS: Final = 15_000
@@ -52,7 +52,7 @@ def test_log_in_and_out(visit: Visit) -> None:
     expect(page.get_by_label("Token")).to_be_focused()
 
 
-def test_a_wrong_token_is_refused_and_a_right_one_leads_back(visit: Visit) -> None:
+def test_login_rejects_wrong_token_then_returns_to_requested_page(visit: Visit) -> None:
     visit.expected.append("status of 403")
     page = visit.page()
     page.goto(f"{visit.gateway.url}/dashboard/drifts/1")
@@ -65,8 +65,8 @@ def test_a_wrong_token_is_refused_and_a_right_one_leads_back(visit: Visit) -> No
     assert page.url == f"{visit.gateway.url}/dashboard/drifts/1"
 
 
-def test_what_is_settled_appears_by_itself(visit: Visit) -> None:
-    """Figures, table, badge and chart; what the reader has opened and where they are stays."""
+def test_settlements_appear_without_a_reload(visit: Visit) -> None:
+    """Totals, table, badge and chart update; focus and expanded sections are preserved."""
     page = visit.log_in()
     assert total(page) == "4,305 credits"
     page.locator("#hours-details summary").click()
@@ -85,7 +85,7 @@ def test_what_is_settled_appears_by_itself(visit: Visit) -> None:
     assert page.locator("#chart canvas").screenshot() != before
 
 
-def test_a_page_that_is_not_live_any_more_says_so_and_recovers(visit: Visit) -> None:
+def test_lost_connection_is_shown_and_recovers(visit: Visit) -> None:
     visit.expected += ["Failed to load resource", "net::ERR", "Failed to fetch"]
     page = visit.log_in()
     page.route("**/dashboard/money", lambda route: route.abort())
@@ -112,29 +112,29 @@ def test_a_session_that_has_ended_leads_to_log_in(visit: Visit) -> None:
 def test_a_drift_is_explained(visit: Visit) -> None:
     visit.expected.append("status of 422")
     page = visit.log_in()
-    hands = visit.hands(page)
+    user = visit.hands(page)
     expect(page.get_by_role("row", name=f"{DRIFT_LABELS[DriftKind.UNEXPLAINED_ZERO]} assumed")).to_be_visible()
-    hands.press(page.get_by_role("link", name="Explain discrepancy 1"))
-    hands.write(page.get_by_role("textbox", name="Explanation"), f"As agreed {HOSTILE}")
-    hands.write(page.get_by_label("Actual cost in credits"), "some")
-    hands.press(page.get_by_role("button", name="Save"))
+    user.press(page.get_by_role("link", name="Explain discrepancy 1"))
+    user.write(page.get_by_role("textbox", name="Explanation"), f"As agreed {HOSTILE}")
+    user.write(page.get_by_label("Actual cost in credits"), "some")
+    user.press(page.get_by_role("button", name="Save"))
     expect(page.get_by_role("alert")).to_contain_text("billed_credits")
     expect(page.get_by_role("textbox", name="Explanation")).to_have_value(f"As agreed {HOSTILE}")
-    hands.write(page.get_by_label("Actual cost in credits"), "12.5")
-    hands.press(page.get_by_role("button", name="Save"))
+    user.write(page.get_by_label("Actual cost in credits"), "12.5")
+    user.press(page.get_by_role("button", name="Save"))
     expect(page.get_by_role("status").first).to_contain_text("1")
     expect(page.locator("#badge-drifts")).to_have_text(re.compile("1"))
     assert (drifts.get_drift(1).explanation, drifts.get_drift(1).attempt.billed) == (f"As agreed {HOSTILE}", 12_500)
     page.goto(f"{visit.gateway.url}/dashboard/drifts/1")
     expect(page.get_by_text(HOSTILE)).to_be_visible()
     page.goto(f"{visit.gateway.url}/dashboard/drifts/2")
-    hands.write(page.get_by_role("textbox", name="Explanation"), "Checked")
-    hands.press(page.get_by_role("button", name="Save"))
+    user.write(page.get_by_role("textbox", name="Explanation"), "Checked")
+    user.press(page.get_by_role("button", name="Save"))
     expect(page.locator("#drifts .empty")).to_be_visible()
     expect(page.locator("#badge-drifts")).to_be_hidden()
 
 
-def test_who_may_not_act_sees_no_form(visit: Visit) -> None:
+def test_read_only_token_sees_no_form(visit: Visit) -> None:
     page = visit.log_in(Scope.READ, "northlight")
     expect(page.get_by_text(DRIFT_LABELS[DriftKind.OVER_RESERVATION])).to_be_visible()
     assert page.get_by_role("link", name=re.compile("Explain")).count() == 0
@@ -156,14 +156,14 @@ def focused(page: Page) -> str:
 
 
 @BOTH_WAYS
-def test_each_link_leads_where_it_says(visit: Visit, graves: Graves) -> None:
+def test_each_link_leads_where_it_says(visit: Visit, graves: DeadLetterQueues) -> None:
     visit.expected.append("status of 404")
-    troubles(graves)
+    seed_failures(graves)
     page, home = visit.log_in(), f"{visit.gateway.url}/dashboard"
-    hands = visit.hands(page)
+    user = visit.hands(page)
 
     def follow(name: str | re.Pattern[str], path: str) -> None:
-        hands.press(page.get_by_role("link", name=name).first)
+        user.press(page.get_by_role("link", name=name).first)
         page.wait_for_url(f"{home}{path}")
 
     for name, path in (("Jobs", "/jobs"), ("Service", "/service"), ("Webhooks", "/webhooks")):
@@ -226,7 +226,7 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
     assert drifts.get_drift(2).explanation == "By keyboard"
 
 
-def pages_of(visit: Visit, graves: Graves) -> list[Page]:
+def pages_of(visit: Visit, graves: DeadLetterQueues) -> list[Page]:
     """Every kind of page there is, none of them empty."""
     visit.expected += ["status of 404", "status of 403"]
     log_in = visit.page()
@@ -237,7 +237,7 @@ def pages_of(visit: Visit, graves: Graves) -> list[Page]:
     money.locator("#hours-details summary").click()
     found = [log_in, money]
     [job] = list_jobs(JobFilter(), 1)
-    troubles(graves)
+    seed_failures(graves)
     work = ("/dashboard/jobs", f"/dashboard/jobs/{job.job_id}", "/dashboard/service", "/dashboard/dead-letters")
     for path in (*work, "/dashboard/webhooks", "/dashboard/drifts/1", "/dashboard/nowhere"):
         page = visit.page()
@@ -247,7 +247,7 @@ def pages_of(visit: Visit, graves: Graves) -> list[Page]:
 
 
 @pytest.mark.parametrize("visit", [pytest.param({"viewport": NARROW}, id="375")], indirect=True)
-def test_nothing_has_to_be_moved_sideways_on_a_phone(visit: Visit, graves: Graves) -> None:
+def test_no_horizontal_scrolling_on_a_phone(visit: Visit, graves: DeadLetterQueues) -> None:
     create_token("a-token-whose-name-is-longer-than-anybody-would-wish-for-" + "x" * 100, Scope.READ, now=NOON)
     drifted(NOON, DriftKind.OVER_PRICE, 4, 5, "tenant-" + "x" * 120)
     for page in pages_of(visit, graves):
@@ -266,7 +266,7 @@ def test_nothing_has_to_be_moved_sideways_on_a_phone(visit: Visit, graves: Grave
     ],
     indirect=True,
 )
-def test_axe_finds_no_fault(visit: Visit, graves: Graves, node_modules: Path) -> None:
+def test_axe_finds_no_fault(visit: Visit, graves: DeadLetterQueues, node_modules: Path) -> None:
     """Contrast, names, order and structure of every page, in both colours and widths."""
     for page in pages_of(visit, graves):
         page.evaluate((node_modules / "axe-core" / "axe.min.js").read_text())
@@ -276,7 +276,7 @@ def test_axe_finds_no_fault(visit: Visit, graves: Graves, node_modules: Path) ->
         assert faults == [], page.url
 
 
-def ground(page: Page) -> int:
+def background_brightness(page: Page) -> int:
     """How bright the page's ground is, 0 to 765."""
     colour = page.evaluate("getComputedStyle(document.body).backgroundColor")
     return sum(int(part) for part in re.findall(r"\d+", colour)[:3])
@@ -286,14 +286,14 @@ def test_the_page_follows_the_systems_colours(visit: Visit) -> None:
     page = visit.log_in()
     page.wait_for_selector("#chart canvas")
     light = page.evaluate(DRAWN)
-    assert ground(page) > 600
+    assert background_brightness(page) > 600
     page.emulate_media(color_scheme="dark")
-    assert ground(page) < 150
+    assert background_brightness(page) < 150
     page.wait_for_function(f"before => {DRAWN} !== before", arg=light)
 
 
 @pytest.mark.parametrize("visit", [pytest.param({"java_script_enabled": False}, id="no-script")], indirect=True)
-def test_without_javascript_everything_is_there_but_live(visit: Visit) -> None:
+def test_everything_but_live_updates_works_without_javascript(visit: Visit) -> None:
     page = visit.log_in()
     assert total(page) == "4,305 credits"
     page.locator("#hours-details summary").click()
@@ -317,7 +317,7 @@ def test_the_chart_shows_what_the_table_says(visit: Visit) -> None:
     expect(page.locator("#chart .readout")).to_have_text(re.compile(r"11:00\s+\$1\.01$"))
 
 
-def test_a_hostile_tenant_is_text(visit: Visit) -> None:
+def test_html_in_tenant_name_is_escaped(visit: Visit) -> None:
     page = visit.log_in()
     spend(5, NOON, tenant=HOSTILE)
     drifted(NOON - timedelta(minutes=1), DriftKind.OVER_PRICE, 4, 5, HOSTILE)

@@ -1,4 +1,4 @@
-"""Pictures of the pages; with ``--screenshots FOLDER`` they are kept, which is where the README's comes from."""
+"""Screenshots of every page. ``--screenshots FOLDER`` keeps them, which is how the README's is made."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ import pytest
 from PIL import Image
 
 from tests.browser.conftest import NARROW, WIDE, Visit
-from tests.browser.day import troubles
-from tests.support.dead_letters import Graves
+from tests.browser.day import seed_failures
+from tests.support.dead_letters import DeadLetterQueues
 
 LOOKS: Final = [
     pytest.param({"viewport": size, "color_scheme": scheme}, id=f"{name}-{scheme}")
@@ -21,11 +21,11 @@ LOOKS: Final = [
 
 
 @pytest.mark.parametrize("visit", LOOKS, indirect=True)
-def test_every_page_can_be_seen(visit: Visit, graves: Graves, request: pytest.FixtureRequest) -> None:
+def test_every_page_can_be_seen(visit: Visit, graves: DeadLetterQueues, request: pytest.FixtureRequest) -> None:
     """Whole pages, not empty ones, in both widths and both colours."""
     folder: Path | None = request.config.getoption("--screenshots")
     look = request.node.callspec.id
-    troubles(graves)
+    seed_failures(graves)
     log_in = visit.page()
     log_in.goto(f"{visit.gateway.url}/dashboard")
     page = visit.log_in()

@@ -1,4 +1,4 @@
-"""The dashboard's pages about documents and the service in a real browser: what is done there is done."""
+"""The dashboard's job, service, dead letter and webhook pages in a real browser."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ from parsegate.demo.documents import SAMPLES, sample_path
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON
 from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE, SOON_MS
-from tests.support.database import an_order
-from tests.support.dead_letters import Graves
+from tests.support.database import make_submission
+from tests.support.dead_letters import DeadLetterQueues
 from tests.support.gateway_harness import complete, stop_endpoint
 from tests.support.money import a_job
 
@@ -36,14 +36,14 @@ LETTER: Path = sample_path(SAMPLES[0])
 
 
 @BOTH_WAYS
-def test_a_document_is_ordered_found_read_and_its_story_told(visit: Visit) -> None:
+def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
     page = visit.log_in(Scope.SUBMIT)
-    hands = visit.hands(page)
-    hands.press(page.get_by_role("link", name="Jobs", exact=True))
-    hands.press(page.locator("#order summary"))
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Jobs", exact=True))
+    user.press(page.locator("#order summary"))
     page.get_by_label("File").set_input_files(LETTER)
-    hands.choose(page.get_by_label("Tier"), "agentic")
-    hands.press(page.get_by_role("button", name="Submit"))
+    user.choose(page.get_by_label("Tier"), "agentic")
+    user.press(page.get_by_role("button", name="Submit"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["ordered"])
     expect(page.get_by_role("heading", level=1)).to_have_text(LETTER.name)
     [job] = list_jobs(JobFilter(text=LETTER.name), 2)
@@ -52,39 +52,39 @@ def test_a_document_is_ordered_found_read_and_its_story_told(visit: Visit) -> No
     expect(page.get_by_text("Result as Markdown")).to_be_visible(timeout=SOON_MS)
     expect(page.locator(".story")).to_contain_text("Received")
     for link, shown in (("as JSON", '"markdown"'), ("Result as Markdown", "# A letter")):
-        hands.press(page.get_by_role("link", name=link))
+        user.press(page.get_by_role("link", name=link))
         expect(page.get_by_text(shown)).to_be_visible()
         page.go_back()
-    hands.press(page.get_by_role("link", name="Back to jobs"))
-    hands.write(page.get_by_label("Name or id"), "POLICY")
-    hands.choose(page.get_by_label("State"), "completed")
-    hands.press(page.get_by_role("button", name="Search"))
+    user.press(page.get_by_role("link", name="Back to jobs"))
+    user.write(page.get_by_label("Name or id"), "POLICY")
+    user.choose(page.get_by_label("State"), "completed")
+    user.press(page.get_by_role("button", name="Search"))
     expect(page.locator(".jobs tbody tr")).to_have_count(1)
-    hands.choose(page.get_by_label("State"), "failed")
-    hands.press(page.get_by_role("button", name="Search"))
+    user.choose(page.get_by_label("State"), "failed")
+    user.press(page.get_by_role("button", name="Search"))
     expect(page.locator("#figures .empty")).to_be_visible()
 
 
 @BOTH_WAYS
-def test_older_jobs_and_one_tenants_are_found(visit: Visit) -> None:
+def test_job_list_paginates_and_filters_by_tenant(visit: Visit) -> None:
     for number in range(60):
         a_job(NOON - timedelta(days=30, minutes=number), tenant="harbour-claims")
     page = visit.log_in()
-    hands = visit.hands(page)
-    hands.press(page.get_by_role("link", name="Jobs", exact=True))
-    hands.write(page.get_by_label("Tenant"), "harbour-claims")
-    hands.press(page.get_by_role("button", name="Search"))
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Jobs", exact=True))
+    user.write(page.get_by_label("Tenant"), "harbour-claims")
+    user.press(page.get_by_role("button", name="Search"))
     expect(page.locator(".jobs tbody")).to_contain_text("tenant harbour-claims")
     expect(page.locator(".jobs tbody")).not_to_contain_text("tenant northlight")
     first = page.locator(".jobs tbody tr").first.get_attribute("id")
-    hands.press(page.get_by_role("link", name="Older jobs"))
+    user.press(page.get_by_role("link", name="Older jobs"))
     expect(page.locator(f"#{first}")).to_have_count(0)
     expect(page.locator(".jobs tbody")).to_contain_text("tenant harbour-claims")
-    hands.press(page.get_by_role("link", name="Newest jobs"))
+    user.press(page.get_by_role("link", name="Newest jobs"))
     expect(page.locator(".jobs tbody")).to_contain_text("tenant northlight")
 
 
-def test_what_can_t_be_ordered_is_said_where_it_was_tried(visit: Visit) -> None:
+def test_rejected_submission_shows_an_error_on_the_form(visit: Visit) -> None:
     visit.expected.append("status of 422")
     page = visit.log_in(Scope.SUBMIT)
     page.goto(f"{visit.gateway.url}/dashboard/jobs")
@@ -95,15 +95,15 @@ def test_what_can_t_be_ordered_is_said_where_it_was_tried(visit: Visit) -> None:
 
 
 @BOTH_WAYS
-def test_a_job_is_cancelled_and_ordered_again(visit: Visit) -> None:
+def test_job_can_be_cancelled_and_retried(visit: Visit) -> None:
     job = a_job(NOON)
     page = visit.log_in()
-    hands = visit.hands(page)
+    user = visit.hands(page)
     page.goto(f"{visit.gateway.url}/dashboard/jobs/{job.job_id}")
-    hands.press(page.get_by_role("button", name="Cancel job"))
+    user.press(page.get_by_role("button", name="Cancel job"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["cancelled"])
     assert get_job(job.job_id).state == JobState.CANCELLED
-    hands.press(page.get_by_role("button", name="Retry"))
+    user.press(page.get_by_role("button", name="Retry"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["retried"])
     assert page.url.partition("?")[0] != f"{visit.gateway.url}/dashboard/jobs/{job.job_id}"
 
@@ -113,51 +113,51 @@ def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
     visit.expected.append("status of 422")
     set_mode(Mode.REAL, Mode.MOCK, who="t", now=NOON)
     page = visit.log_in()
-    hands = visit.hands(page)
-    hands.press(page.get_by_role("link", name="Service"))
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Service"))
     expect(page.locator("#figures .lead strong")).to_have_text("real")
-    hands.pick(page.get_by_label("hybrid"))
-    hands.press(page.get_by_role("button", name="Switch"))
+    user.pick(page.get_by_label("hybrid"))
+    user.press(page.get_by_role("button", name="Switch"))
     expect(page.get_by_role("alert")).to_contain_text("LLAMA_CLOUD_API_KEY")
-    hands.pick(page.get_by_label("mock"))
-    hands.press(page.get_by_role("button", name="Switch"))
+    user.pick(page.get_by_label("mock"))
+    user.press(page.get_by_role("button", name="Switch"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["mode"])
     expect(page.locator("#figures .lead strong")).to_have_text("mock")
-    hands.write(page.get_by_label("Calls/seconds"), "10/2")
-    hands.press(page.get_by_role("button", name="Set"))
+    user.write(page.get_by_label("Calls/seconds"), "10/2")
+    user.press(page.get_by_role("button", name="Set"))
     expect(page.locator(".limits tbody tr", has_text=re.compile("^parse"))).to_contain_text("10/2")
 
 
 @BOTH_WAYS
 @pytest.mark.parametrize("gateway", [{"LLAMA_CLOUD_API_KEY": "llx-any"}], indirect=True)
-def test_a_stopped_endpoint_is_shown_and_goes_again_with_a_switch_to_hybrid(visit: Visit) -> None:
+def test_open_breaker_is_shown_and_closes_on_switch_to_hybrid(visit: Visit) -> None:
     stop_endpoint(Route.UPLOAD)
     page = visit.log_in()
-    hands = visit.hands(page)
-    hands.press(page.get_by_role("link", name="Service"))
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Service"))
     upload = page.locator(".endpoints li", has_text="upload")
     expect(upload).to_contain_text(re.compile(rf"upload: {BREAKER_LABELS[BreakerState.OPEN]} .*\d\d:\d\d.*: .*3"))
-    hands.pick(page.get_by_label("hybrid"))
-    hands.press(page.get_by_role("button", name="Switch"))
+    user.pick(page.get_by_label("hybrid"))
+    user.press(page.get_by_role("button", name="Switch"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["mode"])
     expect(page.locator("#figures .lead strong")).to_have_text("hybrid")
     expect(upload).to_have_text(f"upload: {BREAKER_LABELS[BreakerState.CLOSED]}")
 
 
 @BOTH_WAYS
-def test_dead_letters_are_sent_again_and_dropped(visit: Visit, graves: Graves) -> None:
-    body = Message("submit_document", an_order().model_dump(mode="json", exclude_unset=True), "m", 1).encode()
-    graves.bury("submit", body, "store_unavailable: no database")
-    graves.bury("parse", b"not json", f"refused {HOSTILE}")
+def test_dead_letters_are_sent_again_and_dropped(visit: Visit, graves: DeadLetterQueues) -> None:
+    body = Message("submit_document", make_submission().model_dump(mode="json", exclude_unset=True), "m", 1).encode()
+    graves.add_dead_letter("submit", body, "store_unavailable: no database")
+    graves.add_dead_letter("parse", b"not json", f"refused {HOSTILE}")
     page = visit.log_in()
-    hands = visit.hands(page)
-    hands.press(page.get_by_role("link", name="Dead letters"))
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Dead letters"))
     expect(page.locator(".letters li")).to_have_count(2)
     expect(page.locator(".letters .cost")).to_have_count(2)
     expect(page.get_by_role("heading", name=f"refused {HOSTILE}")).to_be_visible()
-    hands.press(page.get_by_role("button", name="Replay (store_unavailable"))
+    user.press(page.get_by_role("button", name="Replay (store_unavailable"))
     expect(page.locator(".letters li")).to_have_count(1)
-    hands.press(page.get_by_role("button", name="Drop (refused"))
+    user.press(page.get_by_role("button", name="Drop (refused"))
     expect(page.locator("#no-letters")).to_be_visible()
     assert graves.bodies("submit") == [body]
     assert graves.count("parse.XQ") == 0
@@ -169,19 +169,19 @@ def test_rejected_webhooks_are_shown_as_text(visit: Visit) -> None:
         [Rejection(NOON, "/webhooks/llamaparse/{job_id}", "bad_signature", HOSTILE, [("User-Agent", HOSTILE)])]
     )
     page = visit.log_in()
-    hands = visit.hands(page)
-    hands.press(page.get_by_role("link", name="Webhooks"))
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Webhooks"))
     row = page.locator(".rejected tbody tr")
     expect(row).to_contain_text("bad signature")
     expect(row.locator("td").nth(2)).to_have_text(HOSTILE)
-    hands.press(row.locator("summary"))
+    user.press(row.locator("summary"))
     expect(row.get_by_text(f"User-Agent: {HOSTILE}")).to_be_visible()
     assert page.locator("main img").count() == 0
-    hands.press(page.get_by_role("link", name="Dead letters"))
+    user.press(page.get_by_role("link", name="Dead letters"))
     expect(page.locator("#no-broker")).to_be_visible()
 
 
-def test_who_may_only_read_changes_nothing_and_sees_its_own(visit: Visit) -> None:
+def test_read_only_token_sees_only_its_tenant_and_no_actions(visit: Visit) -> None:
     visit.expected.append("status of 403")
     own, foreign = a_job(NOON, tenant="northlight"), a_job(NOON, tenant="harbour-claims")
     cancel_job(own.job_id, who="t", now=NOON, instance="t", exchange=False)

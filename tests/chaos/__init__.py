@@ -1,4 +1,4 @@
-"""Real servers and processes that are broken on purpose while documents go through them (`scripts/chaos`).
+"""Fault injection against real servers and processes under load (`scripts/chaos`).
 
-What became of the documents is judged by what stands outside: the simulator's own counts, and the documents' text.
+Outcomes are verified independently of Parsegate, from the simulator's counters and the documents' known text.
 """

@@ -1,4 +1,4 @@
-"""Break real servers while documents go through them: `scripts/chaos` says how."""
+"""Command line of the chaos suite. Run it through `scripts/chaos`."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def table(rows: Sequence[Row]) -> Table:
 
 
 def say(text: str) -> None:
-    """A line about how it goes; standard output is for the table."""
+    """Print progress to standard error; standard output is for the table."""
     print(f"{time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
 
 
@@ -97,24 +97,24 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--list", action="store_true", help="name the scenarios")
     parser.add_argument("--markdown", type=Path, metavar="FILE", help="write the table there too")
     parser.add_argument("--keep", action="store_true", help="keep the folder with every log")
-    said = parser.parse_args(arguments)
-    wanted = CLUSTER if said.cluster else (*DISTRIBUTED, *LONG, *EMBEDDED)
-    if said.only:
-        wanted = tuple(each for each in (*wanted, *CLUSTER) if any(part in each.name for part in said.only))
+    args = parser.parse_args(arguments)
+    wanted = CLUSTER if args.cluster else (*DISTRIBUTED, *LONG, *EMBEDDED)
+    if args.only:
+        wanted = tuple(each for each in (*wanted, *CLUSTER) if any(part in each.name for part in args.only))
         if not wanted:
             parser.error("there is no such scenario: --list names them")
-    if said.list:
+    if args.list:
         print(*(scenario.name for scenario in (*DISTRIBUTED, *LONG, *EMBEDDED, *CLUSTER)), sep="\n")
         return 0
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     try:
-        rows = run_groups(wanted, said.docs, said.keep)
+        rows = run_groups(wanted, args.docs, args.keep)
     except StartFailed as failure:
         say(str(failure))
         return 1
     Console(width=None if sys.stdout.isatty() else 120).print(table(rows))
-    if said.markdown:
-        said.markdown.write_text(markdown(rows))
+    if args.markdown:
+        args.markdown.write_text(markdown(rows))
     for row in rows:
         for remark in row.remarks:
             say(f"{row.scenario}: {remark}")

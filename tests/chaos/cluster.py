@@ -13,10 +13,10 @@ from random import Random
 from subprocess import CalledProcessError
 from typing import Final
 
-from tests.chaos.scenarios import RESTARTED_S, USUAL_S, Scenario, Struck, again_and_again, event_is_answered, now
+from tests.chaos.scenarios import RESTARTED_S, USUAL_S, FaultReport, Scenario, now, repeat_fault, webhook_returns
 from tests.chaos.site import Distributed, processes_over, start_together
 from tests.support.system.servers import Postgres, RabbitMQ
-from tests.support.system.tcp_proxy import line_to
+from tests.support.system.tcp_proxy import proxy_to
 from tests.support.waiting import until
 
 
@@ -70,7 +70,7 @@ def clustered(folder: Path) -> Iterator[Clustered]:
         start_together(*members)
         for member in members:
             member.join()
-        balancer = stack.enter_context(line_to(*(node.port for node in (first, *members))))
+        balancer = stack.enter_context(proxy_to(*(node.port for node in (first, *members))))
         amqp_url = first.url.replace(f":{first.port}/", f":{balancer.port}/")
         spread_queues(first, [first, *members])
         site = stack.enter_context(processes_over(folder, first, postgres, amqp_url))
@@ -81,9 +81,9 @@ def spread_queues(first: RabbitMQ, nodes: Sequence[RabbitMQ]) -> None:
     """Have every queue on every node: the first one declared them before it had company."""
     for member in nodes[1:]:
         first.control("grow", member.node, "all", program="rabbitmq-queues")
-    said = first.control("list_queues", "-p", first.vhost, "--silent", "name", "members")
-    alone = [line for line in said.splitlines() if not all(node.node in line for node in nodes)]
-    assert said.strip(), "there are no queues"
+    output = first.control("list_queues", "-p", first.vhost, "--silent", "name", "members")
+    alone = [line for line in output.splitlines() if not all(node.node in line for node in nodes)]
+    assert output.strip(), "there are no queues"
     assert not alone, f"on fewer nodes than there are: {alone}"
 
 
@@ -96,7 +96,7 @@ def is_dispensable(node: RabbitMQ) -> bool:
     return True
 
 
-def kill_nodes(site: Clustered, seconds: float, random: Random) -> Struck:
+def kill_nodes(site: Clustered, seconds: float, random: Random) -> FaultReport:
     """One node after the other; while it is away the others go on, and it is back before the next one goes.
 
     The last one stays away until the flow is going without it.
@@ -114,12 +114,12 @@ def kill_nodes(site: Clustered, seconds: float, random: Random) -> Struck:
         until(lambda: is_dispensable(node), RESTARTED_S)
         node.kill()
         killed_at = now()
-        until(lambda: event_is_answered(site, 204), USUAL_S)
+        until(lambda: webhook_returns(site, 204), USUAL_S)
         failovers_s.append((now() - killed_at).total_seconds())
         away.append(node)
         return killed_at
 
-    return replace(again_and_again(strike, seconds, random, 1, 3), failover_s=max(failovers_s), finish=bring_back)
+    return replace(repeat_fault(strike, seconds, random, 1, 3), failover_s=max(failovers_s), finish=bring_back)
 
 
 CLUSTER: Final = (Scenario("cluster, a node killed", kill_nodes),)

@@ -1,4 +1,4 @@
-"""Webhooks that nobody signed rightly, sent all the time: none may be let in."""
+"""A steady stream of forged webhooks, none of which may be accepted."""
 
 from __future__ import annotations
 

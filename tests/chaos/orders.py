@@ -29,34 +29,36 @@ AMQP_S: Final = 5
 
 
 @dataclass(frozen=True)
-class Order:
-    """A document that is ordered once, however often it is sent."""
+class Submission:
+    """One logical submission, however often it is resent."""
 
     document: TestDocument
     tier: str
     document_id: UUID
 
     @property
-    def most_credits(self) -> int:
-        """What it can cost, and needs to be admitted: an estimate must have room for one more page."""
+    def max_credits(self) -> int:
+        """Maximum cost, which admission also requires: a guessed page count needs room for one more page."""
         with self.document.path.open("rb") as content:
             count = count_pages(content, self.document.filename)
         return max(self.document.pages, count.pages + count.guessed) * PRICES[self.tier]
 
 
-def make_orders(count: int, folder: Path, seed: int) -> list[Order]:
-    """Orders whose documents no other seed has."""
+def make_submissions(count: int, folder: Path, seed: int) -> list[Submission]:
+    """Submissions whose documents are unique to this seed."""
     folder.mkdir(parents=True)
     random = Random(seed)
     return [
-        Order(document, tier_of(number), UUID(int=random.getrandbits(128), version=4))
+        Submission(document, tier_of(number), UUID(int=random.getrandbits(128), version=4))
         for number, document in enumerate(make_documents(count, folder, seed))
     ]
 
 
-def by_way(orders: Sequence[Order], amqp_url: str | None) -> tuple[Sequence[Order], Sequence[Order]]:
+def split_by_transport(
+    submissions: Sequence[Submission], amqp_url: str | None
+) -> tuple[Sequence[Submission], Sequence[Submission]]:
     """Those that go over HTTP, and those that go by message."""
-    return (orders, []) if amqp_url is None else (orders[::2], orders[1::2])
+    return (submissions, []) if amqp_url is None else (submissions[::2], submissions[1::2])
 
 
 class UploadService:
@@ -81,25 +83,27 @@ class UploadService:
         self._over.set()
         self._senders.shutdown()
 
-    def send(self, orders: Sequence[Order]) -> list[Future[None]]:
+    def send(self, submissions: Sequence[Submission]) -> list[Future[None]]:
         """Begin to send these, after those that were given before."""
-        by_http, by_message = by_way(orders, self._amqp_url)
+        by_http, by_message = split_by_transport(submissions, self._amqp_url)
         return [
             self._senders.submit(self._send_all, by_http, self._by_http),
             self._senders.submit(self._send_all, by_message, self._by_message),
         ]
 
-    def _send_all(self, orders: Sequence[Order], accepted: Callable[[Order], bool]) -> None:
-        for order in orders:
+    def _send_all(self, submissions: Sequence[Submission], accepted: Callable[[Submission], bool]) -> None:
+        for submission in submissions:
             limit = time.monotonic() + PATIENCE_S
-            while not accepted(order):
-                assert time.monotonic() < limit, f"{order.document.filename} was not accepted in {PATIENCE_S:.0f} s"
+            while not accepted(submission):
+                assert time.monotonic() < limit, (
+                    f"{submission.document.filename} was not accepted in {PATIENCE_S:.0f} s"
+                )
                 if self._over.wait(PAUSE_S):
                     return
 
-    def _by_http(self, order: Order) -> bool:
-        document = order.document
-        form = {"tier": order.tier, "document_id": str(order.document_id)}
+    def _by_http(self, submission: Submission) -> bool:
+        document = submission.document
+        form = {"tier": submission.tier, "document_id": str(submission.document_id)}
         try:
             answer = self._http.post(
                 "/v1/documents", files={"file": (document.filename, document.path.read_bytes())}, data=form
@@ -112,14 +116,14 @@ class UploadService:
         self.job_ids.append(answer.json()["job_id"])
         return True
 
-    def _by_message(self, order: Order) -> bool:
+    def _by_message(self, submission: Submission) -> bool:
         parameters = pika.URLParameters(self._amqp_url)
         parameters.socket_timeout = parameters.blocked_connection_timeout = AMQP_S
         try:
             with pika.BlockingConnection(parameters) as connection:
                 channel = connection.channel()
                 channel.confirm_delivery()
-                body = submit_message(order.document, order.tier, order.document_id)
+                body = submit_message(submission.document, submission.tier, submission.document_id)
                 channel.basic_publish("", "submit", body, mandatory=True)
         except (AMQPError, AMQPConnectorException, OSError):
             return False

@@ -1,4 +1,4 @@
-"""Orders documents while a scenario breaks things, and compares what became of them with the truth outside."""
+"""Submit documents while a scenario injects faults, then verify the outcome against the simulator."""
 
 from __future__ import annotations
 
@@ -17,20 +17,20 @@ import httpx
 
 from domain.job.states import JobState
 from tests.chaos.forgeries import Forgeries, forging
-from tests.chaos.orders import Order, UploadService, by_way, make_orders
-from tests.chaos.scenarios import Scenario, Struck, now
-from tests.chaos.site import BUDGET_S, PACE, Site
-from tests.chaos.truth import Job, Row, going_at, has_ended, jobs_since, payments, wrongs
+from tests.chaos.orders import Submission, UploadService, make_submissions, split_by_transport
+from tests.chaos.scenarios import FaultReport, Scenario, now
+from tests.chaos.site import BUDGET_S, DOCUMENTS_PER_S, Site
+from tests.chaos.truth import Job, Row, find_problems, has_ended, jobs_since, payments, recovered_at
 
 AFTERWARDS: Final = 4
-"""One document in so many is ordered when the faults are over."""
+"""One in this many documents is submitted after the faults end."""
 ALLOWED: Final = 0.6
-"""Of what the documents can cost: the budget binds while things break, and is raised afterwards."""
+"""Budget as a share of the maximum cost. It is the limiting factor during the faults and is raised afterwards."""
 LIMIT_S: Final = 420.0
 """How long documents may take in the end. The longest wait is for a paid call that a killed worker may have made."""
-AGAIN_S: Final = 0.2
-LOOK_S: Final = 1.0
-"""Between two lists of all jobs, which cost the gateway much. Times are taken from the jobs, not from the looks."""
+RETRY_S: Final = 0.2
+POLL_S: Final = 1.0
+"""Interval between job listings, which are expensive. Timings come from the jobs, so it does not affect them."""
 EVER: Final = datetime.min.replace(tzinfo=UTC)
 
 
@@ -52,13 +52,13 @@ class Admitted:
 
 
 @dataclass(frozen=True)
-class Broken:
+class ScenarioRun:
     """A scenario whose faults are over."""
 
     scenario: Scenario[Any]
-    orders: Sequence[Order]
+    submissions: Sequence[Submission]
     begun_at: datetime
-    struck: Struck
+    struck: FaultReport
     recovery_s: float
     admitted: Admitted
     forgeries: Forgeries
@@ -79,25 +79,25 @@ def run(
         patience_s: how long documents may take before the next scenario begins; at the end all are waited for.
         say: is told how it goes.
     """
-    broken: list[Broken] = []
+    broken: list[ScenarioRun] = []
     for scenario in scenarios:
-        each = break_things(site, scenario, documents)
+        each = run_scenario(site, scenario, documents)
         broken.append(each)
         left = wait_for_end(site, [each], patience_s)
         faults = f"{each.struck.faults} faults{each.struck.remark}"
         say(f"{scenario.name}: {faults}, going again after {each.recovery_s:.1f} s, {left} left")
     left = wait_for_end(site, broken, LIMIT_S)
     say(f"all over: {left} left")
-    return judged(site, broken)
+    return verify(site, broken)
 
 
-def break_things(site: Site, scenario: Scenario[Any], documents: int) -> Broken:
-    """Order documents while things break, and some more afterwards."""
+def run_scenario(site: Site, scenario: Scenario[Any], documents: int) -> ScenarioRun:
+    """Submit documents during the faults, and some more afterwards."""
     seed, begun_at = crc32(scenario.name.encode()), now()
-    orders = make_orders(documents, site.folder / scenario.name.replace(" ", "-"), seed)
-    most = sum(order.most_credits for order in orders)
-    site.ordered += most
-    site.limit(site.taken() + int(ALLOWED * most))
+    submissions = make_submissions(documents, site.folder / scenario.name.replace(" ", "-"), seed)
+    max_credits = sum(submission.max_credits for submission in submissions)
+    site.ordered += max_credits
+    site.limit(site.taken() + int(ALLOWED * max_credits))
     # What earlier scenarios left may have taken more of the old limit meanwhile.
     allowed = max(site.limited_to, site.taken())
     first = (documents - documents // AFTERWARDS) // 2 * 2  # even: both parts begin with the same way in
@@ -105,18 +105,18 @@ def break_things(site: Site, scenario: Scenario[Any], documents: int) -> Broken:
         UploadService(site.http, site.amqp_url) as service,
         forging(str(site.http.base_url), service.job_ids, Random(seed)) as forgeries,
     ):
-        sending = service.send(orders[:first])
-        struck = scenario.strike(site, first / PACE, Random(seed))
+        sending = service.send(submissions[:first])
+        struck = scenario.strike(site, first / DOCUMENTS_PER_S, Random(seed))
         admitted = admitted_within(site, allowed)
         paid = set(site.stats()["by_parsegate_job"])
         site.limit(site.ordered)
-        sending += service.send(orders[first:])
-        recovery_s = max(struck.failover_s, recovery_of(site, orders, paid, begun_at, struck.healed_at))
+        sending += service.send(submissions[first:])
+        recovery_s = max(struck.failover_s, recovery_of(site, submissions, paid, begun_at, struck.healed_at))
         struck.finish()
         for sent in sending:
             sent.result()
     assert forgeries.refused, "no forged webhook was answered"
-    return Broken(scenario, orders, begun_at, struck, recovery_s, admitted, forgeries)
+    return ScenarioRun(scenario, submissions, begun_at, struck, recovery_s, admitted, forgeries)
 
 
 def admitted_within(site: Site, allowed: float) -> Admitted:
@@ -129,35 +129,41 @@ def admitted_within(site: Site, allowed: float) -> Admitted:
         with suppress(httpx.HTTPError):
             job_ids = {job["job_id"] for job in jobs_since(site.http, EVER) if job["state"] not in waiting}
             return Admitted(job_ids, allowed)
-        time.sleep(AGAIN_S)
+        time.sleep(RETRY_S)
     raise AssertionError("the gateway does not list the jobs")
 
 
-def recovery_of(site: Site, orders: Sequence[Order], paid: Set[str], begun_at: datetime, healed_at: datetime) -> float:
+def recovery_of(
+    site: Site, submissions: Sequence[Submission], paid: Set[str], begun_at: datetime, healed_at: datetime
+) -> float:
     """Seconds from the end of the faults until the flow is going again (`going_at`); infinite if it never is."""
     limit = time.monotonic() + LIMIT_S
-    ways = [{str(order.document_id) for order in way} for way in by_way(orders, site.amqp_url) if way]
+    transports = [
+        {str(submission.document_id) for submission in way}
+        for way in split_by_transport(submissions, site.amqp_url)
+        if way
+    ]
     while time.monotonic() < limit:
         with suppress(httpx.HTTPError):
-            if moment := going_at(list(jobs_since(site.http, begun_at)), ways, paid, healed_at):
+            if moment := recovered_at(list(jobs_since(site.http, begun_at)), transports, paid, healed_at):
                 return (moment - healed_at).total_seconds()
-        time.sleep(LOOK_S)
+        time.sleep(POLL_S)
     return math.inf
 
 
-def wait_for_end(site: Site, broken: Sequence[Broken], limit_s: float) -> int:
+def wait_for_end(site: Site, broken: Sequence[ScenarioRun], limit_s: float) -> int:
     """Wait until every document has ended, but no longer than that; answers how many are left."""
-    wanted = {str(order.document_id) for each in broken for order in each.orders}
+    wanted = {str(submission.document_id) for each in broken for submission in each.submissions}
     limit, left = time.monotonic() + limit_s, len(wanted)
     while left and time.monotonic() < limit:
-        time.sleep(LOOK_S)
+        time.sleep(POLL_S)
         with suppress(httpx.HTTPError):
             jobs, stats = list(jobs_since(site.http, broken[0].begun_at)), site.stats()
             left = len(wanted - {job["document_id"] for job in jobs if has_ended(job, stats)})
     return left
 
 
-def judged(site: Site, broken: Sequence[Broken]) -> list[Row]:
+def verify(site: Site, broken: Sequence[ScenarioRun]) -> list[Row]:
     """A row for each scenario.
 
     Raises:
@@ -169,25 +175,25 @@ def judged(site: Site, broken: Sequence[Broken]) -> list[Row]:
     for job in jobs_since(site.http, broken[0].begun_at):
         jobs[job["document_id"]].append(job)
     known = {job["job_id"] for made in jobs.values() for job in made}
-    strays = set(stats["by_parsegate_job"]) - known
-    assert not strays, f"paid for, and known to nobody: {strays}"
+    orphans = set(stats["by_parsegate_job"]) - known
+    assert not orphans, f"paid for, and known to nobody: {orphans}"
     dead = site.http.get("/v1/dead-letters").raise_for_status().json()["items"]
     assert not dead, f"innocent messages among the dead letters: {dead}"
     return [_row(site, each, jobs, stats) for each in broken]
 
 
-def _row(site: Site, broken: Broken, jobs: dict[str, list[Job]], stats: dict[str, Any]) -> Row:
-    orders = broken.orders
-    wrong = wrongs(site.http, orders, jobs, stats)
+def _row(site: Site, broken: ScenarioRun, jobs: dict[str, list[Job]], stats: dict[str, Any]) -> Row:
+    submissions = broken.submissions
+    wrong = find_problems(site.http, submissions, jobs, stats)
     return Row(
         scenario=broken.scenario.name,
-        documents=len(orders),
+        documents=len(submissions),
         faults=broken.struck.faults,
         lost=len(wrong),
-        paid_twice=sum(payments(order, jobs, stats) > 1 for order in orders),
+        paid_twice=sum(payments(submission, jobs, stats) > 1 for submission in submissions),
         over_budget=broken.admitted.over_budget(stats),
         forged=broken.forgeries.accepted,
         recovery_s=broken.recovery_s,
-        most_recovery_s=broken.scenario.most_recovery_s,
+        max_recovery_s=broken.scenario.max_recovery_s,
         remarks=tuple(wrong),
     )

@@ -1,4 +1,4 @@
-"""What is broken. Each scenario puts right what it broke, and says when it did."""
+"""Fault scenarios. Each one repairs what it broke and reports when it did."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ USUAL_S: Final = 30.0
 RESTARTED_S: Final = 60.0
 """Where a node of RabbitMQ was started again; its own start counts."""
 PROVIDER_S: Final = 60.0
-"""How long it may take until the provider's faults strike somebody."""
+"""Maximum wait for an injected provider fault to hit a request."""
 STILL_S: Final = 0.3
-"""Nobody who runs holds a lock for so long, or waits for the provider's answer."""
+"""A running worker never holds a lock or waits for the provider this long."""
 TEN_MINUTES_S: Final = 600.0
 BEYOND_LEASE_S: Final = LEASE.total_seconds() + 5
 BEYOND_CALL_S: Final = MAX_CREATE_CALL_S + 2 * float(SETTINGS["PARSEGATE_DOUBT_SECONDS"]) + 5
@@ -43,7 +43,7 @@ IN_A_PAID_CALL: Final = "SELECT 1 FROM attempt WHERE state = 'submitting' AND cl
 
 
 @dataclass(frozen=True)
-class Struck:
+class FaultReport:
     """What was done.
 
     Args:
@@ -71,13 +71,13 @@ class Scenario(Generic[_S]):
     """
 
     name: str
-    strike: Callable[[_S, float, Random], Struck]
-    most_recovery_s: float = USUAL_S
+    strike: Callable[[_S, float, Random], FaultReport]
+    max_recovery_s: float = USUAL_S
 
 
-def again_and_again(
+def repeat_fault(
     strike: Callable[[], datetime], seconds: float, random: Random, shortest_s: float, longest_s: float
-) -> Struck:
+) -> FaultReport:
     """Strike after a while, and after another, until the time is over; once at least.
 
     Args:
@@ -88,7 +88,7 @@ def again_and_again(
         time.sleep(random.uniform(shortest_s, longest_s))
         healed_at, faults = strike(), faults + 1
         if time.monotonic() >= end:
-            return Struck(faults, healed_at)
+            return FaultReport(faults, healed_at)
 
 
 def now() -> datetime:
@@ -102,18 +102,18 @@ def kill_one(programs: list[Program], random: Random) -> datetime:
     return now()
 
 
-def kill_processes(site: Distributed, seconds: float, random: Random) -> Struck:
+def kill_processes(site: Distributed, seconds: float, random: Random) -> FaultReport:
     """A worker, the gateway and the clock, in turn."""
     commands = cycle(("worker", "gateway", "clock"))
-    return again_and_again(lambda: kill_one(site.supervisor.running(next(commands)), random), seconds, random, 1, 2)
+    return repeat_fault(lambda: kill_one(site.supervisor.running(next(commands)), random), seconds, random, 1, 2)
 
 
-def kill_everything(site: Site, seconds: float, random: Random) -> Struck:
+def kill_everything(site: Site, seconds: float, random: Random) -> FaultReport:
     """The one process of an embedded installation, at any moment, its own start included."""
-    return again_and_again(lambda: kill_one(site.supervisor.running("up"), random), 3 * seconds, random, 0.5, 5)
+    return repeat_fault(lambda: kill_one(site.supervisor.running("up"), random), 3 * seconds, random, 0.5, 5)
 
 
-def stop_broker(site: Distributed, seconds: float, random: Random) -> Struck:
+def stop_broker(site: Distributed, seconds: float, random: Random) -> FaultReport:
     """RabbitMQ says goodbye, and refuses connections."""
 
     def strike() -> datetime:
@@ -122,19 +122,19 @@ def stop_broker(site: Distributed, seconds: float, random: Random) -> Struck:
         site.rabbitmq.start_app()
         return healed_at
 
-    return again_and_again(strike, seconds, random, 1, 3)
+    return repeat_fault(strike, seconds, random, 1, 3)
 
 
-def leave_without_broker(site: Distributed, seconds: float, random: Random) -> Struck:
-    """RabbitMQ is away for as long as somebody needs who is called at night."""
+def leave_without_broker(site: Distributed, seconds: float, random: Random) -> FaultReport:
+    """Keep RabbitMQ down for ten minutes, about the response time of an on-call engineer."""
     site.rabbitmq.stop_app()
     time.sleep(TEN_MINUTES_S)
     healed_at = now()
     site.rabbitmq.start_app()
-    return Struck(1, healed_at)
+    return FaultReport(1, healed_at)
 
 
-def kill_broker(site: Distributed, seconds: float, random: Random) -> Struck:
+def kill_broker(site: Distributed, seconds: float, random: Random) -> FaultReport:
     """The power of RabbitMQ's node is cut."""
 
     def strike() -> datetime:
@@ -143,10 +143,10 @@ def kill_broker(site: Distributed, seconds: float, random: Random) -> Struck:
         site.rabbitmq.launch()
         return healed_at
 
-    return again_and_again(strike, seconds, random, 1, 3)
+    return repeat_fault(strike, seconds, random, 1, 3)
 
 
-def kill_database(site: Distributed, seconds: float, random: Random) -> Struck:
+def kill_database(site: Distributed, seconds: float, random: Random) -> FaultReport:
     """PostgreSQL recovers from its log: after an immediate shutdown and after SIGKILL, in turns."""
     ends = cycle((site.postgres.stop_immediately, site.postgres.kill))
 
@@ -156,39 +156,39 @@ def kill_database(site: Distributed, seconds: float, random: Random) -> Struck:
         site.postgres.launch()
         return healed_at
 
-    return again_and_again(strike, seconds, random, 1, 3)
+    return repeat_fault(strike, seconds, random, 1, 3)
 
 
-def event_is_answered(site: Distributed, status: int) -> bool:
+def webhook_returns(site: Distributed, status: int) -> bool:
     """Whether the gateway answers a rightly signed event so. It is about a job that nobody knows."""
     body, job_id = json.dumps({"event_type": "parse.running"}).encode(), str(UUID(int=0, version=4))
     headers = {"LC-Signature": sign(job_id, body, SECRET_KEY)}
     return site.http.post(f"/webhooks/llamaparse/{job_id}", content=body, headers=headers).status_code == status
 
 
-def alarm(raised: tuple[str, str], cleared: tuple[str, str]) -> Callable[[Distributed, float, Random], Struck]:
+def alarm(raised: tuple[str, str], cleared: tuple[str, str]) -> Callable[[Distributed, float, Random], FaultReport]:
     """RabbitMQ takes nothing in: events are answered 503, and 204 afterwards.
 
     Args:
         raised, cleared: what `rabbitmqctl` is told.
     """
 
-    def strike(site: Distributed, seconds: float, random: Random) -> Struck:
+    def strike(site: Distributed, seconds: float, random: Random) -> FaultReport:
         site.rabbitmq.control(*raised)
-        until(lambda: event_is_answered(site, 503), USUAL_S)
+        until(lambda: webhook_returns(site, 503), USUAL_S)
         time.sleep(seconds)
-        assert event_is_answered(site, 503)
+        assert webhook_returns(site, 503)
         healed_at = now()
         site.rabbitmq.control(*cleared)
-        until(lambda: event_is_answered(site, 204), USUAL_S)
-        return Struck(1, healed_at)
+        until(lambda: webhook_returns(site, 204), USUAL_S)
+        return FaultReport(1, healed_at)
 
     return strike
 
 
 def freeze_worker(
     caught_in: str, frozen_s: float, *, then_ends: bool = False
-) -> Callable[[Distributed, float, Random], Struck]:
+) -> Callable[[Distributed, float, Random], FaultReport]:
     """A worker stands still, where somebody is to be caught if that can be had: the others go on.
 
     When its lease is long over it goes on too, with what it was about to do.
@@ -199,7 +199,7 @@ def freeze_worker(
         then_ends: it finishes what it had in hand and ends, so that it can do nothing after the count.
     """
 
-    def strike(site: Distributed, seconds: float, random: Random) -> Struck:
+    def strike(site: Distributed, seconds: float, random: Random) -> FaultReport:
         end = time.monotonic() + seconds
         while True:
             time.sleep(random.uniform(0.05, 0.3))
@@ -219,7 +219,7 @@ def freeze_worker(
             if then_ends:
                 worker.stop()
 
-        return Struck(1, now(), thaw, remark=" (caught in the act)" if is_caught else " (NOT caught in the act)")
+        return FaultReport(1, now(), thaw, remark=" (caught in the act)" if is_caught else " (NOT caught in the act)")
 
     return strike
 
@@ -230,34 +230,34 @@ def finds(database_url: str, query: str) -> bool:
         return connection.execute(query, (timedelta(seconds=STILL_S),)).fetchone() is not None
 
 
-def cut_provider(site: Distributed, seconds: float, random: Random) -> Struck:
+def cut_provider(site: Distributed, seconds: float, random: Random) -> FaultReport:
     """Connections to the provider are reset, and new ones refused."""
     time.sleep(random.uniform(0.5, 1))
     site.line.cut()
     time.sleep(seconds)
     healed_at = now()
-    site.line.mend()
-    return Struck(1, healed_at)
+    site.line.resume()
+    return FaultReport(1, healed_at)
 
 
-def provider_faults(**rates: float) -> Callable[[Site, float, Random], Struck]:
+def provider_faults(**rates: float) -> Callable[[Site, float, Random], FaultReport]:
     """The simulator's own faults, by their names with underscores."""
     wanted = {name.replace("_", "-"): rate for name, rate in rates.items()}
 
-    def strike(site: Site, seconds: float, random: Random) -> Struck:
+    def strike(site: Site, seconds: float, random: Random) -> FaultReport:
         before = site.struck()
         site.simulator.put("/_sim/faults", json=wanted).raise_for_status()
         time.sleep(seconds)
         until(lambda: site.struck() > before, PROVIDER_S)
         healed_at = now()
         site.simulator.put("/_sim/faults", json=dict.fromkeys(wanted, 0)).raise_for_status()
-        return Struck(site.struck() - before, healed_at)
+        return FaultReport(site.struck() - before, healed_at)
 
     return strike
 
 
-def two_clocks(site: Distributed, seconds: float, random: Random) -> Struck:
-    """A second clock beside the first from now on. No webhook comes for a while, so that both have much to do."""
+def two_schedulers(site: Distributed, seconds: float, random: Random) -> FaultReport:
+    """Start a second scheduler, and drop webhooks for a while so that both have work."""
     clock = site.supervisor.start("clock", environment=site.settings)
     struck = provider_faults(webhook_lost=1)(site, seconds, random)
     clock.wait_for("ready")
@@ -275,7 +275,7 @@ DISTRIBUTED: Final = (
         alarm(("set_vm_memory_high_watermark", "0"), ("set_vm_memory_high_watermark", "0.6")),
     ),
     Scenario("worker frozen", freeze_worker(WITH_A_LOCK, BEYOND_LEASE_S)),
-    Scenario("two schedulers", two_clocks),
+    Scenario("two schedulers", two_schedulers),
     Scenario("webhooks lost", provider_faults(webhook_lost=1)),
     Scenario("webhooks twice and late", provider_faults(webhook_doubled=1, webhook_late=1)),
     Scenario("provider down", cut_provider),

@@ -1,4 +1,4 @@
-"""Installations to be broken, each with servers of its own."""
+"""Installations for fault injection, each with its own servers."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ import httpx
 from tests.chaos.supervisor import Supervisor
 from tests.support.system.installation import SECRET_KEY, start_processes
 from tests.support.system.servers import Postgres, RabbitMQ, Server, free_port
-from tests.support.system.tcp_proxy import Line, line_to
+from tests.support.system.tcp_proxy import TcpProxy, proxy_to
 from tests.support.time_zone import noon_zone
 from tests.support.waiting import until
 
 DAILY: Final = "global/day"
 BUDGET_S: Final = 60.0
 """How long the gateway may need until it takes a new limit."""
-PACE: Final = 5
+DOCUMENTS_PER_S: Final = 5
 """Documents a second that go to the provider: its published limit, but without its bursts."""
 SETTINGS: Final = {
     "PARSEGATE_DAILY_BUDGET_USD": "0.00125",
     "PARSEGATE_BUDGET_TIMEZONE": noon_zone(),
-    "PARSEGATE_PARSE_LIMIT": f"{PACE}/1",
+    "PARSEGATE_PARSE_LIMIT": f"{DOCUMENTS_PER_S}/1",
     "PARSEGATE_UPLOAD_LIMIT": "100/1",
     # Above the simulator's 3 s after which a job is made whose creation seemed to fail, and the 5 s that its list lags.
     "PARSEGATE_DOUBT_SECONDS": "10",
@@ -56,8 +56,8 @@ class Site:
 
     def taken(self) -> float:
         """Credits of the day's budget that are spent or reserved."""
-        said = self.http.get("/v1/budget").raise_for_status().json()["budgets"]
-        [daily] = [budget for budget in said if budget["budget"] == DAILY]
+        budgets = self.http.get("/v1/budget").raise_for_status().json()["budgets"]
+        [daily] = [budget for budget in budgets if budget["budget"] == DAILY]
         return float(daily["spent_credits"] + daily["reserved_credits"])
 
     def limit(self, credits: float) -> None:
@@ -94,7 +94,7 @@ class Distributed(Site):
     settings: dict[str, str]
     rabbitmq: RabbitMQ
     postgres: Postgres
-    line: Line
+    line: TcpProxy
 
 
 def start_together(*servers: Server) -> None:
@@ -139,7 +139,7 @@ def processes_over(folder: Path, rabbitmq: RabbitMQ, postgres: Postgres, amqp_ur
     """The processes of a distributed installation."""
     port = free_port()
     with ExitStack() as stack:
-        line = stack.enter_context(line_to(port))
+        line = stack.enter_context(proxy_to(port))
         supervisor = stack.enter_context(Supervisor(folder))
         started = start_processes(
             supervisor.start,

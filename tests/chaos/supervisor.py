@@ -11,7 +11,7 @@ from tests.support.system.processes import Program
 
 KEPT: Final = frozenset({"gateway", "worker", "clock", "up"})
 """The commands that run until they are told to end."""
-LOOK_S: Final = 0.05
+POLL_S: Final = 0.05
 
 
 @dataclass
@@ -60,12 +60,12 @@ class Supervisor:
         return program
 
     def running(self, command: str) -> list[Program]:
-        """The programs of this command as they are now; who kills one finds another in its place soon."""
+        """The current processes of this command. A killed one is soon replaced."""
         with self._lock:
             return [kept.program for kept in self._kept if kept.arguments[0] == command]
 
     def _watch(self) -> None:
-        while not self._over.wait(LOOK_S):
+        while not self._over.wait(POLL_S):
             with self._lock:
                 for kept in self._kept:
                     if kept.program.process.poll() is not None:

@@ -1,4 +1,4 @@
-"""What became of the documents, by what stands outside Parsegate: the provider's counts, and their own text."""
+"""Verify outcomes independently of Parsegate, from the provider's counters and the documents' known text."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 import httpx
 
-from tests.chaos.orders import Order
+from tests.chaos.orders import Submission
 from tests.support.samples.fifty_documents import judge
 
 Job = Mapping[str, Any]
@@ -38,14 +38,14 @@ class Row:
     over_budget: float
     forged: int
     recovery_s: float
-    most_recovery_s: float
+    max_recovery_s: float
     remarks: tuple[str, ...] = ()
 
     @property
     def is_clean(self) -> bool:
         """True if every promise was kept."""
         kept = not (self.lost or self.paid_twice or self.over_budget or self.forged)
-        return kept and self.recovery_s <= self.most_recovery_s
+        return kept and self.recovery_s <= self.max_recovery_s
 
 
 def jobs_since(http: httpx.Client, begun_at: datetime) -> Iterator[Job]:
@@ -61,14 +61,16 @@ def jobs_since(http: httpx.Client, begun_at: datetime) -> Iterator[Job]:
         cursor = page["next_cursor"]
 
 
-def going_at(jobs: Sequence[Job], ways: Sequence[Set[str]], paid: Set[str], healed_at: datetime) -> datetime | None:
+def recovered_at(
+    jobs: Sequence[Job], transports: Sequence[Set[str]], paid: Set[str], healed_at: datetime
+) -> datetime | None:
     """When, after the faults, each way in had taken an order, and a document was both paid for and completed.
 
     Args:
         ways: for each, the ids of the documents that come by it.
         paid: the ids of the jobs that the provider had already: their results show nothing of the steps before.
     """
-    steps = [[job["created_at"] for job in jobs if job["document_id"] in way] for way in ways]
+    steps = [[job["created_at"] for job in jobs if job["document_id"] in way] for way in transports]
     steps.append([job["finished_at"] for job in jobs if job["state"] == "completed" and job["job_id"] not in paid])
     later = [[moment for moment in map(datetime.fromisoformat, step) if moment > healed_at] for step in steps]
     return max(min(step) for step in later) if all(later) else None
@@ -79,28 +81,30 @@ def has_ended(job: Job, stats: Mapping[str, Any]) -> bool:
     return job["finished_at"] is not None and job["credits"] == stats["credits_by_job"].get(job["job_id"], 0)
 
 
-def wrongs(http: httpx.Client, orders: Sequence[Order], jobs: Mapping[str, Sequence[Job]], stats: Any) -> list[str]:
+def find_problems(
+    http: httpx.Client, submissions: Sequence[Submission], jobs: Mapping[str, Sequence[Job]], stats: Any
+) -> list[str]:
     """What is wrong with the documents that are lost, a sentence each.
 
     Args:
         jobs: by document id.
     """
     found = []
-    for order in orders:
-        made = jobs.get(str(order.document_id), ())
+    for submission in submissions:
+        made = jobs.get(str(submission.document_id), ())
         if len(made) != 1:
-            found.append(f"{order.document.filename}: {len(made)} jobs")
+            found.append(f"{submission.document.filename}: {len(made)} jobs")
         elif not has_ended(made[0], stats):
-            found.append(f"{order.document.filename}: not ended: {made[0]['state']}, {made[0]['message']}")
+            found.append(f"{submission.document.filename}: not ended: {made[0]['state']}, {made[0]['message']}")
         else:
             try:
-                judge(http, order.document, made[0])
+                judge(http, submission.document, made[0])
             except AssertionError as wrong:
-                found.append(f"{order.document.filename}: {wrong}"[:300])
+                found.append(f"{submission.document.filename}: {wrong}"[:300])
     return found
 
 
-def payments(order: Order, jobs: Mapping[str, Sequence[Job]], stats: Mapping[str, Any]) -> int:
+def payments(submission: Submission, jobs: Mapping[str, Sequence[Job]], stats: Mapping[str, Any]) -> int:
     """How many jobs the provider made for a document."""
     made = stats["by_parsegate_job"]
-    return sum(int(made.get(job["job_id"], 0)) for job in jobs.get(str(order.document_id), ()))
+    return sum(int(made.get(job["job_id"], 0)) for job in jobs.get(str(submission.document_id), ()))

@@ -1,4 +1,4 @@
-"""The ledger against a model of itself: random histories on both databases, every invariant after every step."""
+"""Compares the ledger with an in-memory model over random histories, checking every invariant after every step."""
 
 from __future__ import annotations
 
@@ -33,20 +33,20 @@ from models.money import budgets, ledger, ledger_check
 from models.money.ledger import Refusal
 from models.tables import TABLES, Attempt, BudgetWindow, LedgerEntry
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 
 ZONE: Final = ZoneInfo("Europe/Berlin")
 START: Final = datetime(2026, 10, 24, 20, 0, tzinfo=UTC)
-"""Shortly before the end of daylight saving, so that a day of 25 hours is among those that are lived through."""
+"""Shortly before daylight saving time ends, so histories include a 25-hour day."""
 TENANTS: Final = ("acme", "globex")
 USERS: Final = (UUID(int=1), UUID(int=2))
 TOKENS: Final = ("uploads", "reports")
 EXAMPLES: Final = {"sqlite": 110, "postgresql": 40}
 STEPS: Final = 50
 PRICES: Final = (Decimal("0.00125"), Decimal("0.000625"), Decimal("0.0025"))
-"""Dollars for a credit; halves and doubles, so that no limit is rounded."""
-LEAST_SHARE: Final = 0.6
-"""Of the most steps that there can be, so many are made: hypothesis ends some histories early."""
+"""USD per credit. Halves and doubles avoid rounding of limits."""
+MIN_STEP_RATIO: Final = 0.6
+"""Minimum share of the possible steps that must run. Hypothesis ends some histories early."""
 
 amounts = st.integers(0, 40).map(lambda number: Millicredits(number * 1000))
 limits = st.one_of(st.none(), st.integers(0, 120).map(lambda number: Millicredits(number * 1000)))
@@ -57,8 +57,8 @@ class _RolledBack(Exception):
 
 
 @dataclass
-class Held:
-    """What the model knows of one attempt."""
+class ModelAttempt:
+    """The model's state for one attempt."""
 
     amount: int
     windows: dict[str, str] = field(default_factory=dict)
@@ -68,7 +68,7 @@ class Held:
 
 @dataclass(frozen=True)
 class Limit:
-    """A limit, the dollars of which it was made, and what is granted on top until a moment."""
+    """A limit, its USD amount if set in dollars, and a temporary extra allowance."""
 
     amount: int | None
     usd: Decimal | None = None
@@ -80,7 +80,7 @@ class Limit:
 
 
 class Ledger(RuleBasedStateMachine):
-    """Balances as a person would keep them with pencil and paper, beside the real ones."""
+    """Tracks the expected balances in memory alongside the real ledger."""
 
     empty: ClassVar[Callable[[], None]]
     judged: ClassVar[int]
@@ -94,12 +94,12 @@ class Ledger(RuleBasedStateMachine):
         self.opened: dict[tuple[str, str], Limit] = {}
         self.reserved: dict[tuple[str, str], int] = {}
         self.spent: dict[tuple[str, str], int] = {}
-        self.held: dict[UUID, Held] = {}
+        self.held: dict[UUID, ModelAttempt] = {}
         budgets.configure_daily_budget(limit, str(limit), now=self.now, zone=ZONE)
         self.change(str(GLOBAL_DAY), amount=limit)
 
     def change(self, budget: str, **changes: Any) -> None:
-        """A limit holds for the window that is open and those after it; what has passed keeps its own."""
+        """A change applies to the current and later windows. Past windows keep their limit."""
         self.limits[budget] = replace(self.limits.get(budget, Limit(None)), **changes)
         self.open(budget)
         for place, limit in self.opened.items():
@@ -117,7 +117,7 @@ class Ledger(RuleBasedStateMachine):
     def all_fit(self, concerned: Iterable[str], amount: int) -> bool:
         """Whether every budget has room; windows that a refused reservation opened are gone with it."""
         known = dict(self.opened)
-        # Nothing has room everywhere, also where a budget is overdrawn; it opens the windows all the same.
+        # A zero amount always fits, even in an overdrawn budget, and still opens the windows.
         fit = all(self.fits(budget, amount) or not amount for budget in concerned)
         self.opened = self.opened if fit else known
         return fit
@@ -134,8 +134,8 @@ class Ledger(RuleBasedStateMachine):
         amount=amounts,
     )
     def reserve(self, tenant: str, user: UUID, token: str | None, amount: Millicredits) -> None:
-        order = an_order(tenant=tenant, user_id=user)
-        job = records.accept_submission(order, who="t", now=self.now, due_at=self.now, token=token).job
+        submission = make_submission(tenant=tenant, user_id=user)
+        job = records.accept_submission(submission, who="t", now=self.now, due_at=self.now, token=token).job
         keys = applicable_budgets(tenant, user, token)
         concerned = [str(key) for key in keys if str(key) in self.limits]
         refusal, attempt_id = _reserve(job, amount, keys, self.now)
@@ -144,13 +144,13 @@ class Ledger(RuleBasedStateMachine):
             assert not self.all_fit([str(refusal.key)], amount)
             assert refusal.window.starts_at <= self.now < refusal.window.ends_at
             return
-        held = self.held[attempt_id] = Held(amount)
+        held = self.held[attempt_id] = ModelAttempt(amount)
         for budget in concerned:
             place = budget, self.window_of(budget)
             held.windows[budget] = place[1]
             self.reserved[place] = self.reserved.get(place, 0) + amount
 
-    def some_held(self, data: st.DataObject) -> tuple[Attempt, Held]:
+    def draw_open_attempt(self, data: st.DataObject) -> tuple[Attempt, ModelAttempt]:
         open_ids = [attempt_id for attempt_id, held in self.held.items() if not held.settled]
         attempt_id = data.draw(st.sampled_from(open_ids))
         return attempts.get_attempt(attempt_id), self.held[attempt_id]
@@ -161,7 +161,7 @@ class Ledger(RuleBasedStateMachine):
     @precondition(has_open)
     @rule(data=st.data(), billed=amounts, twice=st.booleans(), assumed=st.booleans())
     def settle(self, data: st.DataObject, billed: Millicredits, twice: bool, assumed: bool) -> None:
-        attempt, held = self.some_held(data)
+        attempt, held = self.draw_open_attempt(data)
         held.assumed = assumed
         assert arrange.settle(attempt, billed, now=self.now, why="billed", assumed=assumed)
         assert not (twice and arrange.settle(attempt, billed, now=self.now, why="billed again"))
@@ -176,7 +176,7 @@ class Ledger(RuleBasedStateMachine):
     @precondition(has_assumed)
     @rule(data=st.data(), billed=amounts, twice=st.booleans())
     def correct(self, data: st.DataObject, billed: Millicredits, twice: bool) -> None:
-        """What was assumed is known after all: in each window in which it stands."""
+        """Replace an assumed cost with the actual one in every window that counts it."""
         known = [attempt_id for attempt_id, held in self.held.items() if held.assumed]
         attempt = attempts.get_attempt(data.draw(st.sampled_from(known)))
         held, change = self.held[attempt.attempt_id], billed - (attempt.billed or 0)
@@ -189,8 +189,8 @@ class Ledger(RuleBasedStateMachine):
 
     @precondition(has_open)
     @rule(data=st.data())
-    def give_back(self, data: st.DataObject) -> None:
-        attempt, held = self.some_held(data)
+    def release(self, data: st.DataObject) -> None:
+        attempt, held = self.draw_open_attempt(data)
         assert arrange.never_made(attempt, AttemptState.OPEN, why="nothing was made", now=self.now)
         assert not arrange.settle(attempt, Millicredits(1), now=self.now, why="too late")
         for place in held.windows.items():
@@ -200,8 +200,8 @@ class Ledger(RuleBasedStateMachine):
     @precondition(has_open)
     @rule(data=st.data())
     def send(self, data: st.DataObject) -> None:
-        """The hold moves to the window in which it is sent, or is refused there and stays where it was."""
-        attempt, held = self.some_held(data)
+        """The reservation moves to the current window, or stays in place if that window has no room."""
+        attempt, held = self.draw_open_attempt(data)
         late = {budget for budget, window in held.windows.items() if window != self.window_of(budget)}
         may = self.all_fit(late, held.amount)
         assert (_move(attempt.attempt_id, held.amount, self.now) is None) == may
@@ -247,7 +247,7 @@ class Ledger(RuleBasedStateMachine):
 
     @rule(price=st.sampled_from(PRICES))
     def reprice(self, price: Decimal) -> None:
-        """Dollars buy another number of credits from now on; a window that is open only ever loses some."""
+        """A new price changes limits set in USD. The limit of an open window can only decrease."""
         self.price, changed = price, False
         for budget, limit in self.limits.items():
             amount = limit.amount if limit.usd is None else from_usd(limit.usd, price)
@@ -272,24 +272,24 @@ class Ledger(RuleBasedStateMachine):
         self.now += timedelta(hours=hours)
 
     @invariant()
-    def a_step_was_judged(self) -> None:
+    def count_step(self) -> None:
         type(self).judged += 1
 
     @invariant()
-    def balances_are_those_of_the_model(self) -> None:
+    def balances_match_the_model(self) -> None:
         for row in BudgetWindow.select():
             place = row.budget, row.window_name
             assert (row.reserved, row.spent) == (self.reserved.get(place, 0), self.spent.get(place, 0)), place
 
     @invariant()
-    def everything_adds_up(self) -> None:
+    def ledger_is_consistent(self) -> None:
         assert ledger_check.find_ledger_inconsistencies() == []
         for entry in LedgerEntry.select().where(LedgerEntry.kind == "reserve", ~LedgerEntry.carried):
             assert entry.limit_then is None or entry.reserved_after + entry.spent_after <= entry.limit_then
 
 
 def _reserve(job: Any, amount: Millicredits, keys: Any, now: datetime) -> tuple[Refusal | None, UUID]:
-    """As admission does it: the attempt and its reservation, or neither."""
+    """Create the attempt and its reservation atomically, as admission does."""
     refusal: Refusal | None = None
     attempt_id = uuid4()
     try:
@@ -322,7 +322,7 @@ def _move(attempt_id: UUID, amount: int, now: datetime) -> Refusal | None:
 
 @contextmanager
 def emptied(kind: str, folder: Path) -> Iterator[Callable[[], None]]:
-    """A migrated database, and how to empty it: what is append-only can't be deleted row by row."""
+    """Yield a function that empties a migrated database. Append-only tables do not allow row deletes."""
     with state_of(kind, folder) as url:
         names = ", ".join(f'"{table._meta.table_name}"' for table in TABLES)
 
@@ -335,7 +335,7 @@ def emptied(kind: str, folder: Path) -> Iterator[Callable[[], None]]:
                 path.unlink(missing_ok=True)
             (folder / "state.db").write_bytes(template)
             database.connect()
-            # Nothing here survives a power cut: the books are judged, not the disk.
+            # Durability is not under test.
             database.execute_sql("PRAGMA synchronous = off")
 
         if kind == "sqlite":
@@ -346,11 +346,11 @@ def emptied(kind: str, folder: Path) -> Iterator[Callable[[], None]]:
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_ledger_keeps_its_books(kind: str, tmp_path: Path) -> None:
-    with emptied(kind, tmp_path) as begin_anew:
+def test_ledger_matches_the_model(kind: str, tmp_path: Path) -> None:
+    with emptied(kind, tmp_path) as reset_database:
 
         class Machine(Ledger):
-            empty = staticmethod(begin_anew)
+            empty = staticmethod(reset_database)
             judged = 0
 
         run_state_machine_as_test(
@@ -362,4 +362,4 @@ def test_the_ledger_keeps_its_books(kind: str, tmp_path: Path) -> None:
                 suppress_health_check=list(HealthCheck),
             ),
         )
-        assert Machine.judged >= EXAMPLES[kind] * STEPS * LEAST_SHARE
+        assert Machine.judged >= EXAMPLES[kind] * STEPS * MIN_STEP_RATIO

@@ -1,4 +1,4 @@
-"""The limiter against a model of the provider's windows: random histories on both databases, time set by the test."""
+"""Checks the rate limiter against a model of the provider's windows, with random histories and a fake clock."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ from models.ratelimit.overrides import prepare_overrides
 from models.ratelimit.permits import GRACE, MAX_CALL_ESTIMATE
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 
 START: Final = datetime(2026, 11, 24, 12, tzinfo=UTC)
 EXAMPLES: Final = {"sqlite": 130, "postgresql": 80}
 STEPS: Final = 50
-LEAST_SHARE: Final = 0.6
-"""Of the most steps that there can be, so many are made: hypothesis ends some histories early."""
+MIN_STEP_RATIO: Final = 0.6
+"""Minimum share of the possible steps that must run. Hypothesis ends some histories early."""
 HOLDERS: Final = [UUID(int=number) for number in range(12)]
 SECOND: Final = timedelta(seconds=1)
 STATE: Final = (
@@ -69,7 +69,7 @@ class Call:
 
 
 class Windows(RuleBasedStateMachine):
-    """Calls as the provider may see them, at its worst for us."""
+    """Models the worst case for when calls arrive at the provider."""
 
     judged: ClassVar[int]
 
@@ -99,7 +99,7 @@ class Windows(RuleBasedStateMachine):
         return self.true + self.skew
 
     @rule(by=steps)
-    def time_goes_on(self, by: timedelta) -> None:
+    def advance_time(self, by: timedelta) -> None:
         self.true += by
         for call in self.calls:
             given_up = call.start + ABANDONED_AFTER[call.route]
@@ -107,34 +107,34 @@ class Windows(RuleBasedStateMachine):
                 call.end = given_up
 
     @rule(route=routes, holder=st.sampled_from(HOLDERS))
-    def somebody_asks(self, route: Route, holder: UUID) -> None:
+    def request_permit(self, route: Route, holder: UUID) -> None:
         if any(call.holder == holder and call.route is route and call.end is None for call in self.calls):
             return
         before = self.waiting(route)
         row = Pace.get(Pace.name == route)
         answer = self.limiter.acquire(route, holder)
         if isinstance(answer, Granted):
-            self.goes(route, holder, answer.permit_id, before)
-            self.tries_alone(row, answer.permit_id)
+            self.check_granted(route, holder, answer.permit_id, before)
+            self.check_single_probe(row, answer.permit_id)
         else:
             assert answer.at > self.now
             assert answer.why
-            (slot,) = [slot for slot in self.waiting(route) if slot.holder == holder]
-            assert self.asked.setdefault((route, holder), slot.slot_id) == slot.slot_id
+            (permit,) = [permit for permit in self.waiting(route) if permit.holder == holder]
+            assert self.asked.setdefault((route, holder), permit.slot_id) == permit.slot_id
 
-    def goes(self, route: Route, holder: UUID, slot_id: int, before: list[Slot]) -> None:
-        """No window at the provider can hold more than it allows, wherever between start and end calls arrived."""
+    def check_granted(self, route: Route, holder: UUID, slot_id: int, before: list[Slot]) -> None:
+        """No provider window may exceed its limit, whenever each call arrived between its start and end."""
         mine = self.asked.pop((route, holder), None)
         assert mine in {None, slot_id}
-        first = [slot for slot in before if slot.slot_id < slot_id and slot.at > self.now - GRACE]
+        first = [permit for permit in before if permit.slot_id < slot_id and permit.at > self.now - GRACE]
         for rate in self.limits[route]:
             assert self.within(rate, route) + len(first) + 1 <= rate.count
         for rate in self.hourly:
             assert self.within(rate, None) + 1 <= rate.count
         self.calls.append(Call(route, holder, slot_id, self.true))
 
-    def tries_alone(self, before: Pace, slot_id: int) -> None:
-        """No call starts in a pause. An open breaker lets one call try at a time, and none before its moment."""
+    def check_single_probe(self, before: Pace, slot_id: int) -> None:
+        """No call starts during a pause. An open breaker allows one probe at a time, and none before `probe_at`."""
         row = Pace.get(Pace.name == before.name)
         assert row.hold_until is None or row.hold_until <= self.now
         if row.broken_at is None:
@@ -159,7 +159,7 @@ class Windows(RuleBasedStateMachine):
 
     @precondition(lambda self: any(call.end is None for call in self.calls))
     @rule(data=st.data(), how=st.sampled_from(["ok", "ok", "ok", "failed", "failed", "busy", "refused", "unused"]))
-    def a_call_ends(self, data: st.DataObject, how: str) -> None:
+    def end_call(self, data: st.DataObject, how: str) -> None:
         call = data.draw(st.sampled_from([call for call in self.calls if call.end is None]))
         if how == "unused":
             self.limiter.release(call.slot_id)
@@ -178,62 +178,62 @@ class Windows(RuleBasedStateMachine):
             assert row.probe_at is None or row.probe_at > self.now
 
     @rule()
-    def somebody_mends_the_key(self) -> None:
+    def replace_api_key(self) -> None:
         self.limiter.close_breakers(unless_key="another")
         assert not Pace.select().where(Pace.refused_key.is_null(False)).exists()
 
     @rule(holder=st.sampled_from(HOLDERS))
-    def somebody_is_cancelled(self, holder: UUID) -> None:
-        """The slot of who will not come returns by itself."""
+    def cancel_holder(self, holder: UUID) -> None:
+        """A cancelled holder's permit is released automatically."""
         Attempt.update(state=AttemptState.CANCELLED).where(Attempt.attempt_id == holder).execute()
         self.limiter.maintain()
         for route in Route:
             self.asked.pop((route, holder), None)
-            assert holder not in [slot.holder for slot in self.waiting(route)]
+            assert holder not in [permit.holder for permit in self.waiting(route)]
         Attempt.update(state=AttemptState.OPEN).where(Attempt.attempt_id == holder).execute()
 
     @rule(by=st.sampled_from([1, 30, 3600]))
-    def the_databases_clock_is_set_back(self, by: int) -> None:
+    def set_database_clock_back(self, by: int) -> None:
         self.limiter.maintain()
         self.skew -= timedelta(seconds=by)
 
     @rule(text=st.sampled_from(["1/10", "2/10", "5/10,6/20", "default"]))
-    def somebody_sets_the_limit(self, text: str) -> None:
+    def override_limit(self, text: str) -> None:
         self.other.reconfigure(prepare_overrides({"parse": text}, "test"))
         self.limits[Route.CREATE] = self.limiter.limits.routes[Route.CREATE] if text == "default" else parse_rates(text)
 
     @invariant()
-    def a_step_was_judged(self) -> None:
+    def count_step(self) -> None:
         Windows.judged += 1
 
     @invariant()
-    def one_slot_each(self) -> None:
-        found = [(slot.route, slot.holder) for route in Route for slot in self.waiting(route)]
+    def one_permit_per_holder(self) -> None:
+        found = [(permit.route, permit.holder) for route in Route for permit in self.waiting(route)]
         assert len(found) == len(set(found))
         assert Slot.select().count() <= len(found) + len(self.calls)
 
     @invariant()
-    def every_change_is_told(self) -> None:
-        """Whoever listens knows which breakers are open, and it is a matter of time until one may be tried."""
-        told = {change.route: change.after for change in self.changes}
+    def breaker_changes_are_reported(self) -> None:
+        """Listeners know which breakers are open, and every open breaker is probed eventually."""
+        reported = {change.route: change.after for change in self.changes}
         for row in Pace.select().where(Pace.name.in_(list(Route))):
-            assert (row.broken_at is not None) == (row.name in told and told[Route(row.name)].is_open)
+            assert (row.broken_at is not None) == (row.name in reported and reported[Route(row.name)].is_open)
             if row.probe_at is not None and not self.skew:
                 assert row.probe_at <= self.now + REFUSED_OPEN
 
     @rule(route=routes)
-    def who_waits_is_promised_the_right_time(self, route: Route) -> None:
-        """What was returned is used by the first who waits, and a clock that went back makes nobody wait long."""
+    def check_scheduled_times(self, route: Route) -> None:
+        """The first waiter gets freed capacity, and setting the clock back does not cause long waits."""
         self.limiter.maintain()
-        slots = self.waiting(route)
-        waiting = [slot.at for slot in slots if slot.at > self.now]
-        if not waiting or len(waiting) != len(slots):
+        permits = self.waiting(route)
+        waiting = [permit.at for permit in permits if permit.at > self.now]
+        if not waiting or len(waiting) != len(permits):
             return
         assert all(later > earlier - MIN_RESCHEDULE for earlier, later in pairwise(waiting))
         broken = Pace.get(Pace.name == route).broken_at is not None
         longest = max(rate.seconds for rate in (*self.limits[route], *self.hourly, Rate(1, 10)))
         longest = max(longest, REFUSED_OPEN // SECOND if broken else 0, PROBE_PAUSE // SECOND)
-        # A window begins when the call that fills it ends: one under way is taken to last as long as the others.
+        # A window starts when the call that fills it ends. A call in progress is assumed to last as long as the others.
         under_way = MAX_CALL_ESTIMATE if any(call.end is None for call in self.calls) else timedelta()
         assert waiting[0] <= self.now + (longest + 1) * SECOND + under_way
         has_room = all(self.within(rate, route) < rate.count for rate in self.limits[route]) and all(
@@ -246,7 +246,7 @@ class Windows(RuleBasedStateMachine):
 def make_holders() -> None:
     """Attempts that are about to be sent, each of a job of its own."""
     for holder in HOLDERS:
-        job = records.accept_submission(an_order(), who="test", now=START, due_at=START).job
+        job = records.accept_submission(make_submission(), who="test", now=START, due_at=START).job
         Job.update(state=JobState.RESERVED).where(Job.job_id == job.job_id).execute()
         Attempt.create(
             attempt_id=holder,
@@ -261,10 +261,10 @@ def make_holders() -> None:
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("kind", KINDS)
-def test_no_window_ever_holds_more(kind: str, tmp_path: Path) -> None:
+def test_no_window_ever_exceeds_its_limit(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path):
         if kind == "sqlite":
-            # Nothing here survives a power cut: the pace is judged, not the disk.
+            # Durability is not under test.
             database.execute_sql("PRAGMA synchronous = off")
         make_holders()
         Windows.judged = 0
@@ -278,4 +278,4 @@ def test_no_window_ever_holds_more(kind: str, tmp_path: Path) -> None:
                 suppress_health_check=list(HealthCheck),
             ),
         )
-        assert Windows.judged >= EXAMPLES[kind] * STEPS * LEAST_SHARE
+        assert Windows.judged >= EXAMPLES[kind] * STEPS * MIN_STEP_RATIO

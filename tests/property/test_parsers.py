@@ -1,4 +1,4 @@
-"""Whatever a stranger sends is read, or refused by an error of our own tree, soon, by every parser of what comes in."""
+"""Every parser of untrusted input either accepts it or raises a Parsegate error, in bounded time."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ from llamaparse.schemas import Deleted, File, Job, JobPage, ParseResult, Version
 
 JOB: Final = "0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001"
 KEY: Final = bytes(range(32))
-SOON_S: Final = 2.0
-"""Of this thread's own time: a hundred times what it takes, on a busy machine too."""
-LARGE_S: Final = 1.5
+TIME_LIMIT_S: Final = 2.0
+"""Thread CPU time. About 100 times the usual duration, so it also holds on a busy machine."""
+LARGE_TIME_LIMIT_S: Final = 1.5
 checked = settings(max_examples=500, deadline=None, derandomize=True)
 
 ARTIFACT: Final = {
@@ -60,7 +60,7 @@ _JOB_ROW: Final = {
     **{"id": "pjb-1", "project_id": "p", "status": "FAILED", "created_at": "2026-01-02T03:04:05Z", "tier": "fast"},
     **{"error_message": "TIMEOUT", "usage": {"credits": 3.5}, "user_metadata": {"parsegate_job": JOB}},
 }
-ANSWERS: Final[list[Any]] = [
+RESPONSES: Final[list[Any]] = [
     _JOB_ROW,
     {"items": [_JOB_ROW], "next_page_token": "t"},
     {
@@ -87,25 +87,25 @@ MESSAGES: Final[list[Any]] = [
 
 
 def check_storable(said: Mapping[str, Any]) -> None:
-    """No database and no reader of UTF-8 refuses it."""
+    """Assert that the payload is valid UTF-8 JSON that both databases can store."""
     text = json.dumps(dict(said), allow_nan=False, ensure_ascii=False)
     text.encode()
     assert "\\u0000" not in text
 
 
 def read_003(body: bytes) -> None:
-    """A result that is read can be stored, and is the same afterwards."""
+    """A parsed result must survive a round trip through storage."""
     event = parse_003(body)
     if event.result is not None:
         assert decode_pages(encode_pages(event.result, Provenance.REAL, truncated=False)) == event.result
-    said = {"job_id": JOB, "status": event.status.value, "parse_job_id": event.parse_job_id, "error": event.error}
-    named = {name: value for name, value in said.items() if value is not None}
+    payload = {"job_id": JOB, "status": event.status.value, "parse_job_id": event.parse_job_id, "error": event.error}
+    named = {name: value for name, value in payload.items() if value is not None}
     assert validate_message(Message("ingest_003", named, "m", 1).encode(), "result-ingest").kwargs == named
     check_storable(named)
 
 
 def read_message(body: bytes) -> None:
-    """What is let in can be sent again; nothing gets into a queue that is not its own."""
+    """An accepted message must survive re-encoding and be valid only on its own queue."""
     taken = dict[str, Message]()
     problems = list[ParsegateError]()
     for queue in QUEUES:
@@ -126,7 +126,7 @@ SHAPES: Final[list[type[BaseModel]]] = [Job, JobPage, ParseResult, File, Deleted
 
 
 def texts_of(read: object) -> Iterator[str]:
-    """Every text in the fields that we know of; the others stay what they are, and are stored as JSON."""
+    """Yield every string in the declared fields. Unknown fields are stored unchanged as JSON."""
     if isinstance(read, str):
         yield read
     elif isinstance(read, BaseModel):
@@ -140,8 +140,8 @@ def texts_of(read: object) -> Iterator[str]:
             yield from texts_of(part)
 
 
-def read_answer(body: bytes) -> None:
-    """As the client reads one, by each status and as each shape, of a call that was paid for and of another."""
+def read_response(body: bytes) -> None:
+    """Parse a response as the client does, with every status and model, for billable and free calls."""
     raised = list[ParsegateError]()
     for paid in (False, True):
         rules = ResponsePolicy(paid=paid, secrets=("llx-secret",))
@@ -167,14 +167,14 @@ def read_answer(body: bytes) -> None:
 
 
 class NoToken:
-    """What `gateway.http.auth` says of a request to a route that needs no token."""
+    """Sets the request context as the auth middleware does for a public route."""
 
     async def process_request(self, req: Any, resp: Any) -> None:
         req.context.look_again = None
 
 
-class Entrance:
-    """The provider's route as it is served, with nothing behind it."""
+class WebhookRoute:
+    """The provider's webhook route with mocked dependencies."""
 
     def __init__(self) -> None:
         self.sent = list[Message]()
@@ -195,13 +195,13 @@ class Entrance:
         self.app.add_route("/{job_id}", webhook)
 
     async def post(self, body: bytes) -> httpx.Response:
-        """The answer to a body that is signed as it must be."""
+        """Post a correctly signed body."""
         signed = {"LC-Signature": lc_signature(job_secret(KEY, JOB), body)}
         async with httpx.AsyncClient(transport=httpx.ASGITransport(self.app), base_url="http://gateway") as client:
             return await client.post(f"/{JOB}", content=body, headers=signed)
 
     def __call__(self, body: bytes) -> None:
-        """What goes on to the workers is let in by them."""
+        """Every message that the route publishes must pass worker validation."""
         self.sent.clear()
         answer = asyncio.run(self.post(body))
         assert answer.status_code in {204, 400}, answer.text
@@ -216,25 +216,25 @@ class Entrance:
 Parser = Callable[[bytes], object]
 PARSERS: Final[dict[str, tuple[Parser, list[Any]]]] = {
     "003": (read_003, EVENTS_003),
-    "event": (Entrance(), EVENTS),
+    "event": (WebhookRoute(), EVENTS),
     "message": (read_message, MESSAGES),
-    "answer": (read_answer, ANSWERS),
+    "answer": (read_response, RESPONSES),
 }
-"""With bodies that are right."""
+"""Each parser with examples of valid bodies."""
 
 
 @pytest.fixture(autouse=True, scope="module")
 def frozen_again() -> Iterator[None]:
-    """`soon` also thaws what `tests.conftest` has frozen."""
+    """`cpu_time_limit` also unfreezes the objects that `tests.conftest` froze."""
     yield
     gc.collect()
     gc.freeze()
 
 
 @contextmanager
-def soon(seconds: float) -> Iterator[None]:
-    """Read, or refused by an error of the tree, in so much of this thread's own time. Any other error is the test's."""
-    # Else the collector would go through what thousands of other tests left in this process, in the reader's time.
+def cpu_time_limit(seconds: float) -> Iterator[None]:
+    """Assert that the block finishes or raises a known error within `seconds` of thread CPU time."""
+    # Otherwise garbage collection of objects left by other tests would count toward the parser's time.
     gc.freeze()
     try:
         began = time.thread_time()
@@ -245,7 +245,7 @@ def soon(seconds: float) -> Iterator[None]:
         gc.unfreeze()
 
 
-ODD: Final = [
+EDGE_CASES: Final = [
     *(
         "null",
         "true",
@@ -266,9 +266,9 @@ ODD: Final = [
     *("[]", "{}", "[[]]", '[{"page":1},{"page":1}]', '{"pages":[]}', "[" * 70 + "]" * 70, "[" * 3000, '{"a":' * 3000),
     *(json.dumps(text) for text in (JOB, JOB.upper(), "parsed", "FAILED", "é" * 300, "İ", "0" * 5000, "file:///a")),
 ]
-"""Texts in the place of a JSON value, JSON or not."""
+"""Valid and invalid JSON fragments to substitute for a value."""
 texts = st.recursive(
-    st.sampled_from(ODD) | st.text().map(json.dumps) | st.integers().map(str) | st.floats().map(json.dumps),
+    st.sampled_from(EDGE_CASES) | st.text().map(json.dumps) | st.integers().map(str) | st.floats().map(json.dumps),
     lambda inner: (
         st.lists(inner, max_size=3).map(lambda parts: f"[{','.join(parts)}]")
         | st.lists(st.tuples(st.sampled_from([*KWARGS, "md", "a"]), inner), max_size=3).map(
@@ -279,32 +279,32 @@ texts = st.recursive(
 )
 
 
-def places(said: Any, way: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
-    """The way to each value in a value."""
-    yield way
+def json_paths(said: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
+    """Yield the path to every nested value."""
+    yield path
     inner = said.items() if isinstance(said, dict) else enumerate(said) if isinstance(said, list) else ()
     for name, value in inner:
-        yield from places(value, (*way, name))
+        yield from json_paths(value, (*path, name))
 
 
-def put(said: Any, way: tuple[Any, ...], text: str) -> Any:
-    """A value with another one in a place."""
-    if not way:
+def put(said: Any, path: tuple[Any, ...], text: str) -> Any:
+    """Return a copy with the value at `path` replaced."""
+    if not path:
         return text
     copied = dict(said) if isinstance(said, dict) else list(said)
-    copied[way[0]] = put(said[way[0]], way[1:], text)
+    copied[path[0]] = put(said[path[0]], path[1:], text)
     return copied
 
 
 @st.composite
-def bodies(draw: st.DrawFn, right: list[Any]) -> bytes:
-    """A right body with something odd in a place, or something odd alone; plain, or in strings in strings."""
+def bodies(draw: st.DrawFn, valid: list[Any]) -> bytes:
+    """Generate an edge case, alone or inside a valid body, optionally wrapped in JSON strings."""
     if draw(st.integers(0, 9)) == 0:
         return draw(st.binary(max_size=300))
-    text = draw(st.sampled_from(ODD) | texts)
+    text = draw(st.sampled_from(EDGE_CASES) | texts)
     if draw(st.integers(0, 5)):
-        said = draw(st.sampled_from(right))
-        hole = json.dumps(put(said, draw(st.sampled_from([*places(said)])), "HERE"))
+        payload = draw(st.sampled_from(valid))
+        hole = json.dumps(put(payload, draw(st.sampled_from([*json_paths(payload)])), "HERE"))
         text = hole.replace('"HERE"', text)
     for _ in range(draw(st.sampled_from([0, 0, 1, 1, 2]))):
         text = json.dumps(text, ensure_ascii=draw(st.booleans()))
@@ -317,21 +317,21 @@ def bodies(draw: st.DrawFn, right: list[Any]) -> bytes:
 @pytest.mark.parametrize("name", PARSERS)
 @checked
 @given(st.data())
-def test_whatever_comes_is_read_or_refused_soon(name: str, data: st.DataObject) -> None:
-    parse, right = PARSERS[name]
-    body = data.draw(bodies(right))
-    with soon(SOON_S):
+def test_arbitrary_input_is_parsed_or_rejected_quickly(name: str, data: st.DataObject) -> None:
+    parse, valid = PARSERS[name]
+    body = data.draw(bodies(valid))
+    with cpu_time_limit(TIME_LIMIT_S):
         parse(body)
 
 
 @pytest.mark.parametrize("name", PARSERS)
-def test_what_is_right_is_read(name: str) -> None:
-    """Otherwise all that the tests around this one show is that everything is refused."""
-    parse, right = PARSERS[name]
-    for said in right[:3]:
-        parse(json.dumps(said).encode())
+def test_valid_input_is_parsed(name: str) -> None:
+    """Without this, the other tests would pass if every input were rejected."""
+    parse, valid = PARSERS[name]
+    for payload in valid[:3]:
+        parse(json.dumps(payload).encode())
     if name in {"003", "event"}:
-        parse(json.dumps(json.dumps(right[0])).encode())
+        parse(json.dumps(json.dumps(valid[0])).encode())
 
 
 def filled(text: str, part: str, size: int) -> bytes:
@@ -341,8 +341,8 @@ def filled(text: str, part: str, size: int) -> bytes:
 
 
 def large(size: int) -> dict[str, bytes]:
-    """Bodies of that many bytes at most that ask for much."""
-    order = {**MESSAGES[0], "kwargs": {**MESSAGES[0]["kwargs"], "tags": ["HERE"]}}
+    """Return bodies of at most `size` bytes that are expensive to parse."""
+    submission = {**MESSAGES[0], "kwargs": {**MESSAGES[0]["kwargs"], "tags": ["HERE"]}}
     pages = '{"job":{},"markdown":{"pages":[HERE]},"text":{"pages":[{}]}}'
     return {
         "deep": b"[" * size,
@@ -363,8 +363,8 @@ def large(size: int) -> dict[str, bytes]:
         "artifacts": filled('{"artifacts":[HERE]}', '{"type":"a","content":""}', size),
         "rows": filled('{"items":[HERE]}', "{}", size),
         "pages of a result": filled(pages, "{}", size),
-        "tags": filled(json.dumps(order).replace('"HERE"', "HERE"), '"a"', size),
-        "tags that are none": filled(json.dumps(order).replace('"HERE"', "HERE"), "1", size),
+        "tags": filled(json.dumps(submission).replace('"HERE"', "HERE"), '"a"', size),
+        "tags that are none": filled(json.dumps(submission).replace('"HERE"', "HERE"), "1", size),
         "unfinished": b'{"event_id":"' + b"\xc3\xa9" * (size // 2 - 10),
         "white": b" " * size,
         "NULs": b"\0" * size,
@@ -372,7 +372,7 @@ def large(size: int) -> dict[str, bytes]:
 
 
 def one_shape(shape: type[BaseModel]) -> Parser:
-    """Reads an answer as what was asked for."""
+    """Return a parser for responses of this model."""
     rules = ResponsePolicy(paid=False, secrets=("llx-secret",))
 
     def read(body: bytes) -> None:
@@ -392,18 +392,18 @@ LARGE: Final[dict[str, Parser]] = {
 
 
 @pytest.mark.parametrize("name", LARGE)
-def test_what_is_large_is_read_or_refused_soon(name: str) -> None:
+def test_large_input_is_parsed_or_rejected_quickly(name: str) -> None:
     for what, body in large(MAX_EVENT_BYTES).items():
         assert MAX_EVENT_BYTES * 3 // 4 < len(body) <= MAX_EVENT_BYTES or what in {"names", "a text of texts"}, what
-        with soon(LARGE_S):
+        with cpu_time_limit(LARGE_TIME_LIMIT_S):
             LARGE[name](body)
 
 
-def test_an_artifact_of_the_right_length_and_hash_alone_is_read() -> None:
-    """The example above is right by its own words, and each of them counts."""
+def test_artifact_must_match_its_length_and_hash() -> None:
+    """Changing any one of content, hash or length invalidates the example artifact."""
     read_003(json.dumps(EVENTS_003[0]).encode())
     for name in ("content", "sha256", "bytes"):
-        spoilt = {**EVENTS_003[0], "artifacts": [{**ARTIFACT, name: "é "}]}
+        corrupted = {**EVENTS_003[0], "artifacts": [{**ARTIFACT, name: "é "}]}
         with pytest.raises(Malformed003) as refused:
-            read_003(json.dumps(spoilt).encode())
+            read_003(json.dumps(corrupted).encode())
         assert refused.value.reason == "digest_mismatch"

@@ -1,4 +1,4 @@
-"""No mutation of a signed message verifies. Each right signature is made here anew, from what the interface says."""
+"""No mutation of a signed message verifies. Expected signatures are computed independently from the specification."""
 
 from __future__ import annotations
 
@@ -42,18 +42,18 @@ values = st.recursive(
 objects = st.dictionaries(letters | st.sampled_from(["job_id", "data", "status"]), values, max_size=4)
 
 
-def written(said: object, *, in_a_string: bool = False) -> bytes:
+def encode_body(said: object, *, in_a_string: bool = False) -> bytes:
     """JSON, or the JSON string that holds it: the two forms of a body."""
     text = json.dumps(said, ensure_ascii=False)
     return (json.dumps(text) if in_a_string else text).encode()
 
 
-bodies = st.builds(written, objects, in_a_string=st.booleans())
+bodies = st.builds(encode_body, objects, in_a_string=st.booleans())
 
 
 @dataclass(frozen=True)
 class Sent:
-    """What comes in: the job in the route, every header of the scheme's name, and the body."""
+    """An incoming webhook: the job id in the route, all signature headers and the body."""
 
     job_id: str
     headers: tuple[bytes, ...]
@@ -61,8 +61,8 @@ class Sent:
 
 
 @st.composite
-def spoilt(draw: st.DrawFn, raw: bytes) -> bytes:
-    """One thing done to bytes: a bit flipped, cut, longer, a byte in or out, or a part moved."""
+def corrupted(draw: st.DrawFn, raw: bytes) -> bytes:
+    """Apply one mutation: flip a bit, truncate, extend, insert, delete or rotate."""
     at = draw(st.integers(0, max(len(raw) - 1, 0)))
     more = draw(st.binary(min_size=1, max_size=3))
     flipped = raw[:at] + bytes(byte ^ 1 << draw(st.integers(0, 7)) for byte in raw[at : at + 1]) + raw[at + 1 :]
@@ -70,8 +70,8 @@ def spoilt(draw: st.DrawFn, raw: bytes) -> bytes:
     return draw(st.sampled_from([*changes, raw[:at] + raw[at + 1 :], raw[at:] + raw[:at], raw + raw]))
 
 
-def around(raw: bytes) -> st.SearchStrategy[bytes]:
-    """The bytes with what many a reader overlooks before or after them."""
+def padded(raw: bytes) -> st.SearchStrategy[bytes]:
+    """Add a prefix or suffix that lenient parsers ignore."""
     nothing = st.sampled_from([b" ", b"\n", b"\r\n", b"\t", b"\0", b"\xef\xbb\xbf", b"\xa0", b"\x85"])
     return st.tuples(nothing, st.booleans()).map(lambda drawn: drawn[0] + raw if drawn[1] else raw + drawn[0])
 
@@ -94,14 +94,14 @@ HEADER_CHANGES: Final[Sequence[Callable[[bytes], bytes]]] = (
 )
 
 
-def same_to_json(body: bytes) -> Iterator[bytes]:
-    """The body as others would write what is in it."""
-    said = json.loads(body)
-    yield json.dumps(said, separators=(",", ":")).encode()
-    yield json.dumps(said, indent=2).encode()
-    yield json.dumps(said, sort_keys=True, ensure_ascii=False).encode()
-    yield written(said, in_a_string=True)
-    yield json.loads(body).encode() if isinstance(said, str) else body + b"\n"
+def equivalent_encodings(body: bytes) -> Iterator[bytes]:
+    """Yield other serializations of the same content."""
+    payload = json.loads(body)
+    yield json.dumps(payload, separators=(",", ":")).encode()
+    yield json.dumps(payload, indent=2).encode()
+    yield json.dumps(payload, sort_keys=True, ensure_ascii=False).encode()
+    yield encode_body(payload, in_a_string=True)
+    yield json.loads(body).encode() if isinstance(payload, str) else body + b"\n"
     yield b"\xef\xbb\xbf" + body
     yield body.decode().encode("utf-16")
     yield body.replace(b" ", b"")
@@ -122,10 +122,10 @@ def mutated(draw: st.DrawFn, sent: Sent, other: Sent, forged: Callable[[Sent], S
         changes: list[st.SearchStrategy[dict[str, Any]]] = [
             st.sampled_from([sent.job_id.upper(), sent.job_id.replace("-", ""), sent.job_id + " ", other.job_id, ""])
             .map(lambda job_id: {"job_id": job_id}),
-            st.sampled_from([other.body, *same_to_json(body)]).map(lambda body: {"body": body}),
-            spoilt(sent.body).map(lambda body: {"body": body}),
-            around(sent.body).map(lambda body: {"body": body}),
-            spoilt(now).map(lambda header: {"headers": (header,)}),
+            st.sampled_from([other.body, *equivalent_encodings(body)]).map(lambda body: {"body": body}),
+            corrupted(sent.body).map(lambda body: {"body": body}),
+            padded(sent.body).map(lambda body: {"body": body}),
+            corrupted(now).map(lambda header: {"headers": (header,)}),
             st.sampled_from([change(header) for change in HEADER_CHANGES]).map(lambda header: {"headers": (header,)}),
             st.sampled_from([other.headers, (), (now, now), (now, b""), (b"", now), (*other.headers, now)])
             .map(lambda headers: {"headers": headers}),
@@ -136,7 +136,7 @@ def mutated(draw: st.DrawFn, sent: Sent, other: Sent, forged: Callable[[Sent], S
 
 
 def check_all(data: st.DataObject, sign: Callable[[int, str, bytes], bytes], **world: Any) -> None:
-    """What was signed verifies, by each secret in force; what was made of it does not, unless it is the same again."""
+    """Messages signed with any active secret verify, and their mutations do not."""
     pairs, verify = world["pairs"], world["verify"]
     right = [
         Sent(job_id, (sign(number, job_id, body),), body)
@@ -166,7 +166,7 @@ def secret_of(key: bytes, job_id: str, purpose: str = "parsegate-webhook:") -> b
     st.data(), st.lists(keys, min_size=2, max_size=4, unique=True), st.lists(ids, min_size=2, max_size=2, unique=True)
 )
 def test_no_mutation_of_an_event_verifies(data: st.DataObject, keys: list[bytes], jobs: list[str]) -> None:
-    """``LC-Signature`` with the job's derived secret, by several keys while they are rotated; the last one is out."""
+    """`LC-Signature` with the job's derived secret during key rotation. The last key is retired."""
 
     def sign(number: int, job_id: str, body: bytes) -> bytes:
         return PREFIX + mac(secret_of(keys[number], job_id), body)
@@ -198,28 +198,28 @@ def test_no_mutation_of_an_event_verifies(data: st.DataObject, keys: list[bytes]
 @checked
 @given(st.data(), st.lists(letters.filter(bool), min_size=2, max_size=4, unique=True))
 def test_no_mutation_of_a_003_event_verifies(data: st.DataObject, secrets: list[str]) -> None:
-    """The older scheme, in which a signature is bound to its body alone; the last secret is out."""
-    in_force, whole = secrets[:-1], ",".join(secrets[:-1])
-    assume(secrets[-1].encode() not in {b"", *(secret.encode() for secret in in_force)})
+    """The older scheme, which signs only the body. The last secret is retired."""
+    active, whole = secrets[:-1], ",".join(secrets[:-1])
+    assume(secrets[-1].encode() not in {b"", *(secret.encode() for secret in active)})
 
     def forged(sent: Sent) -> list[bytes]:
         wrong = {secrets[-1], whole, "", f"{secrets[0]} ", secrets[0] * 2, sent.body.decode(errors="replace")}
-        made = [mac(secret.encode(), sent.body) for secret in sorted(wrong - {*in_force})]
+        made = [mac(secret.encode(), sent.body) for secret in sorted(wrong - {*active})]
         return [*made, sha256(secrets[0].encode() + sent.body).hexdigest().encode()]
 
     check_all(
         data,
         lambda number, _, body: mac(secrets[number].encode(), body),
         pairs=[("", data.draw(bodies)) for _ in range(2)],
-        in_force=len(in_force),
-        verify=lambda sent: verify_003(in_force, sent.headers, sent.body),
+        in_force=len(active),
+        verify=lambda sent: verify_003(active, sent.headers, sent.body),
         forged=forged,
         by_job=False,
     )
 
 
 @dataclass(frozen=True)
-class Told:
+class SignedEvent:
     """An outgoing event (Standard Webhooks) as a receiver reads it."""
 
     message_id: str
@@ -229,32 +229,32 @@ class Told:
 
     @property
     def signed(self) -> bytes:
-        """What its signatures are of."""
+        """The bytes that the signatures cover."""
         return f"{self.message_id}.{self.stamp}.".encode() + self.body
 
     @property
     def headers(self) -> dict[str, str]:
-        """As they are sent."""
-        said = " ".join(f"{scheme},{b64encode(signature).decode()}" for scheme, signature in self.signatures)
-        return {"webhook-id": self.message_id, "webhook-timestamp": str(self.stamp), "webhook-signature": said}
+        """The HTTP headers as sent."""
+        header = " ".join(f"{scheme},{b64encode(signature).decode()}" for scheme, signature in self.signatures)
+        return {"webhook-id": self.message_id, "webhook-timestamp": str(self.stamp), "webhook-signature": header}
 
 
 @dataclass(frozen=True)
 class Receiver:
-    """Who holds the shared secret of a tenant, and the public key, by one secret key."""
+    """A receiver with a tenant's shared secret and the public key, both derived from one secret key."""
 
     key: bytes
     tenant: str
 
-    def takes_v1(self, told: Told) -> bool:
-        """By the reference package."""
+    def accepts_v1(self, told: SignedEvent) -> bool:
+        """Verify with the reference Standard Webhooks package."""
         with suppress(WebhookVerificationError, ValueError):
             Webhook(callback_secret(self.key, self.tenant)).verify(told.body, told.headers)
             return True
         return False
 
-    def takes_v1a(self, told: Told) -> bool:
-        """By libsodium."""
+    def accepts_v1a(self, told: SignedEvent) -> bool:
+        """Verify with libsodium."""
         public = VerifyKey(b64decode(event_public_key(self.key).removeprefix("whpk_")))
         for signature in [signature for scheme, signature in told.signatures if scheme == "v1a"]:
             with suppress(BadSignatureError, ValueError):
@@ -262,8 +262,8 @@ class Receiver:
                 return True
         return False
 
-    def right(self, told: Told) -> dict[str, bytes]:
-        """The signature of each scheme, made by the words of the interface and the specification."""
+    def right(self, told: SignedEvent) -> dict[str, bytes]:
+        """Compute each scheme's expected signature from the specification."""
         shared = blake2b(f"parsegate-callback:{self.tenant}".encode(), key=self.key, digest_size=32).digest()
         seed = blake2b(b"parsegate-ed25519:events", key=self.key, digest_size=32).digest()
         return {
@@ -272,27 +272,29 @@ class Receiver:
         }
 
 
-def told(keys: Sequence[bytes], tenant: str, message_id: str, at: datetime, body: bytes) -> Told:
-    """An event as it is sent."""
+def sign_event(keys: Sequence[bytes], tenant: str, message_id: str, at: datetime, body: bytes) -> SignedEvent:
+    """Sign an event with the production code."""
     headers = standard_webhook_headers(keys, tenant, message_id, at, body)
-    pairs = [said.split(",") for said in headers["webhook-signature"].split(" ")]
+    pairs = [entry.split(",") for entry in headers["webhook-signature"].split(" ")]
     made = tuple((scheme, b64decode(signature, validate=True)) for scheme, signature in pairs)
-    event = Told(headers["webhook-id"], int(headers["webhook-timestamp"]), body, made)
+    event = SignedEvent(headers["webhook-id"], int(headers["webhook-timestamp"]), body, made)
     assert event.headers == headers
     return event
 
 
-def changed(event: Told, other: Told) -> st.SearchStrategy[Told]:
-    """An event with one thing done to it."""
+def changed(event: SignedEvent, other: SignedEvent) -> st.SearchStrategy[SignedEvent]:
+    """Generate the event with one mutation."""
     first, stamp, id_ = event.signatures, event.stamp, event.message_id
     odd = "V1", "v2", "v1b", "", "sha256"
     numbers = st.integers(0, len(first) - 1)
 
-    def with_signature(number: int, scheme: str, signature: bytes) -> Told:
+    def with_signature(number: int, scheme: str, signature: bytes) -> SignedEvent:
         return replace(event, signatures=(*first[:number], (scheme, signature), *first[number + 1 :]))
 
     one = numbers.flatmap(
-        lambda number: st.builds(with_signature, st.just(number), st.just(first[number][0]), spoilt(first[number][1]))
+        lambda number: st.builds(
+            with_signature, st.just(number), st.just(first[number][0]), corrupted(first[number][1])
+        )
     )
     crossed = numbers.flatmap(
         lambda number: st.sampled_from(["v1", "v1a", *odd]).map(
@@ -300,9 +302,9 @@ def changed(event: Told, other: Told) -> st.SearchStrategy[Told]:
         )
     )
     return st.one_of(
-        spoilt(event.body).map(lambda body: replace(event, body=body)),
-        around(event.body).map(lambda body: replace(event, body=body)),
-        st.sampled_from([other.body, *same_to_json(event.body)]).map(lambda body: replace(event, body=body)),
+        corrupted(event.body).map(lambda body: replace(event, body=body)),
+        padded(event.body).map(lambda body: replace(event, body=body)),
+        st.sampled_from([other.body, *equivalent_encodings(event.body)]).map(lambda body: replace(event, body=body)),
         st.integers(-200, 200).map(lambda seconds: replace(event, stamp=stamp + seconds)),
         st.sampled_from([other.message_id, id_.upper(), id_ + " ", id_[:-1], f"{id_}.{stamp}", "", f"{id_}."])
         .map(lambda message_id: replace(event, message_id=message_id)),
@@ -321,30 +323,30 @@ def changed(event: Told, other: Told) -> st.SearchStrategy[Told]:
     st.lists(letters, min_size=2, max_size=2, unique=True),
 )
 def test_no_mutation_of_an_outgoing_event_verifies(data: st.DataObject, keys: list[bytes], tenants: list[str]) -> None:
-    """A receiver takes what bears the very signature that is right for it, its tenant and its key, and nothing else."""
+    """A receiver accepts only the exact signature for its tenant and key."""
     at = datetime.now(UTC) + timedelta(seconds=data.draw(st.integers(-200, 200)))
     names = data.draw(st.lists(ids, min_size=2, max_size=2, unique=True))
     events = [
-        told(keys[:-1], tenant, name, at, written(data.draw(objects)))
+        sign_event(keys[:-1], tenant, name, at, encode_body(data.draw(objects)))
         for tenant, name in zip(tenants, names, strict=True)
     ]
     for event, tenant in zip(events, tenants, strict=True):
         for receiver in [Receiver(key, tenant) for key in keys[:-1]]:
-            assert receiver.takes_v1(event)
-            assert receiver.takes_v1a(event)
+            assert receiver.accepts_v1(event)
+            assert receiver.accepts_v1a(event)
     bad = data.draw(changed(*events))
     contents = {event.signed for event in events}
     for receiver in [Receiver(key, tenant) for key in keys for tenant in tenants]:
         right = receiver.right(bad)
-        is_said = bad.signed in contents
-        assert receiver.takes_v1(bad) is (is_said and ("v1", right["v1"]) in bad.signatures)
-        assert receiver.takes_v1a(bad) is (is_said and ("v1a", right["v1a"]) in bad.signatures)
+        is_authentic = bad.signed in contents
+        assert receiver.accepts_v1(bad) is (is_authentic and ("v1", right["v1"]) in bad.signatures)
+        assert receiver.accepts_v1a(bad) is (is_authentic and ("v1a", right["v1a"]) in bad.signatures)
 
 
 @checked
 @given(keys, letters, ids, objects, st.integers(310, 10**8), st.sampled_from([-1, 1]))
-def test_an_event_of_another_time_verifies_no_more(
+def test_event_outside_the_timestamp_tolerance_does_not_verify(
     key: bytes, tenant: str, name: str, said: dict[str, Any], seconds: int, way: int
 ) -> None:
     at = datetime.now(UTC) + timedelta(seconds=seconds) * way
-    assert not Receiver(key, tenant).takes_v1(told([key], tenant, name, at, written(said)))
+    assert not Receiver(key, tenant).accepts_v1(sign_event([key], tenant, name, at, encode_body(said)))

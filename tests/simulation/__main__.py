@@ -1,4 +1,4 @@
-"""Run histories, or find planted mistakes: `scripts/simulate` says how."""
+"""Run simulated histories or mutation tests. See `scripts/simulate` for usage."""
 
 from __future__ import annotations
 
@@ -11,21 +11,21 @@ from multiprocessing import get_context
 from typing import Final
 
 from tests.simulation.fibers import keep_to_one_core
-from tests.simulation.history import Ended, describe, run_history
+from tests.simulation.history import HistoryResult, describe, run_history
 from tests.simulation.mutants import find_all
 
 LAST_LINES: Final = 40
-"""Of the history of a seed that is broken."""
-EVERY_S: Final = 10.0
-"""Seconds between two lines about how far it is."""
+"""Number of log lines to print for a failing seed."""
+PROGRESS_INTERVAL_S: Final = 10.0
+"""Seconds between progress lines."""
 
 
-def run_all(seeds: Sequence[int], processes: int) -> Iterator[Ended]:
-    """Histories, in any order."""
+def run_all(seeds: Sequence[int], processes: int) -> Iterator[HistoryResult]:
+    """Run the histories and yield their results in any order."""
     if processes == 1:
         yield from map(run_history, seeds)
         return
-    # Each child begins anew: a fork would share this one's connection and threads.
+    # Spawn, because a fork would share this process's connection and threads.
     with get_context("spawn").Pool(processes, keep_to_one_core, maxtasksperchild=500) as pool:
         yield from pool.imap_unordered(run_history, seeds, chunksize=4)
 
@@ -36,9 +36,9 @@ def simulate(seeds: Sequence[int], processes: int, most_broken: int, *, brief: b
     Args:
         brief: do not show the end of a broken history, for which it has to be run once more.
     """
-    begun = told = time.monotonic()
+    begun = reported_at = time.monotonic()
     done = steps = crashes = 0
-    broken: list[Ended] = []
+    broken: list[HistoryResult] = []
     virtual_s = 0.0
     for ended in run_all(seeds, processes):
         done, steps, crashes = done + 1, steps + ended.steps, crashes + ended.crashes
@@ -51,9 +51,9 @@ def simulate(seeds: Sequence[int], processes: int, most_broken: int, *, brief: b
                 print(*run_history(ended.seed, keep_log=True).log[-LAST_LINES:], sep="\n", flush=True)
         if len(broken) >= most_broken:
             break
-        if time.monotonic() - told > EVERY_S:
-            told = time.monotonic()
-            print(f"{done:,} of {len(seeds):,} histories in {told - begun:.0f} s", file=sys.stderr, flush=True)
+        if time.monotonic() - reported_at > PROGRESS_INTERVAL_S:
+            reported_at = time.monotonic()
+            print(f"{done:,} of {len(seeds):,} histories in {reported_at - begun:.0f} s", file=sys.stderr, flush=True)
     print(
         f"{done:,} histories, {steps:,} steps, {crashes:,} crashes, {virtual_s / 86400:.1f} days in "
         f"{time.monotonic() - begun:.0f} s: {len(broken)} broken",
@@ -76,18 +76,21 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--replay", type=int, metavar="SEED", help="print this history, step by step")
     parser.add_argument("--mutants", action="store_true", help="plant each mistake, which the histories must find")
     parser.add_argument("--only", metavar="NAME", help="with --mutants: only this one")
-    said = parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
     if os.environ.get("PYTHONHASHSEED") != "0":
         print("PYTHONHASHSEED must be 0, or histories are not the same twice: use scripts/simulate", file=sys.stderr)
         return 2
-    if said.replay is not None:
-        ended = run_history(said.replay, keep_log=True)
+    if options.replay is not None:
+        ended = run_history(options.replay, keep_log=True)
         print(describe(ended))
         return 1 if ended.broken else 0
-    if said.mutants:
-        return find_all(said.only, said.processes)
-    seeds = [*([] if said.try_first is None else [said.try_first]), *range(said.first, said.first + said.seeds)]
-    return simulate(seeds, said.processes, said.most_broken, brief=said.brief)
+    if options.mutants:
+        return find_all(options.only, options.processes)
+    seeds = [
+        *([] if options.try_first is None else [options.try_first]),
+        *range(options.first, options.first + options.seeds),
+    ]
+    return simulate(seeds, options.processes, options.most_broken, brief=options.brief)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What the production functions stand on, with a pause, a fault or a crash between any two steps."""
+"""Simulated database, store and broker that can pause, fail or crash between any two steps."""
 
 from __future__ import annotations
 
@@ -23,12 +23,15 @@ from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
 
 PAUSE_AT_QUERY: Final = 0.15
-"""How often others may go on before a query outside of transactions: each pause costs as much as the query."""
-THERE_ALL_THE_SAME: Final = 0.5
-"""Of the messages with which something goes wrong: they are not confirmed, and arrive."""
-LOST_WITHOUT_A_WORD: Final = 0.25
-"""Of those too: they are confirmed, and never arrive, as with a queue that is lost. The rest is refused and lost."""
-_NO_BOOKING: Final = (
+"""Probability of yielding before a query outside a transaction. A pause costs as much as the query."""
+UNCONFIRMED_BUT_DELIVERED: Final = 0.5
+"""Share of failed publishes that are not confirmed but still arrive."""
+CONFIRMED_BUT_LOST: Final = 0.25
+"""Share of failed publishes that are confirmed but never arrive, as when a queue is lost.
+
+The rest are rejected and lost.
+"""
+_UNCHECKED_PREFIXES: Final = (
     "SELECT",
     *(
         f'{verb} "{table}" '
@@ -37,7 +40,7 @@ _NO_BOOKING: Final = (
     ),
     *(f'UPDATE "{table}" SET "due_at" = ? WHERE' for table in ("job", "attempt", "delivery")),
 )
-"""How statements begin that change nothing of what the invariants read: neither history nor money."""
+"""Prefixes of statements that change neither history nor money, so invariants need no recheck."""
 
 
 class Faults:
@@ -55,7 +58,7 @@ class Faults:
         return not self.calm and self._random.random() < probability
 
     def happens_anyway(self, probability: float) -> bool:
-        """True with that probability, though all is calm."""
+        """Return True with this probability, even after faults have stopped."""
         return self._random.random() < probability
 
 
@@ -82,7 +85,7 @@ class SimDatabase(SqliteDatabase):
         empty.backup(self._shared)
         self._changes_before = 0
         self.bookings = 0
-        """How many statements have changed something that an invariant may be about."""
+        """Number of statements that may have affected an invariant."""
 
     @property
     def changes(self) -> int:
@@ -90,7 +93,7 @@ class SimDatabase(SqliteDatabase):
         return self._shared.total_changes
 
     def end(self) -> None:
-        """Forget everything."""
+        """Close and discard the database."""
         self._shared.close()
 
     def _connect(self) -> sqlite3.Connection:
@@ -101,13 +104,13 @@ class SimDatabase(SqliteDatabase):
             conn.rollback()
 
     def execute_sql(self, sql: str, params: Any = None) -> Any:
-        """A query."""
+        """Run a query, possibly pausing or failing first."""
         if not self.transaction_depth() and self._faults.happens_anyway(PAUSE_AT_QUERY):
             self._reach("a query")
         before = self._shared.total_changes
         cursor = self._execute_cursor(sql, params)  # type: ignore[attr-defined]
-        # What answers with rows is counted by SQLite only when those were read.
-        if not sql.startswith(_NO_BOOKING) and (self._shared.total_changes != before or cursor.description):
+        # SQLite counts the changes of a statement that returns rows only after the rows are read.
+        if not sql.startswith(_UNCHECKED_PREFIXES) and (self._shared.total_changes != before or cursor.description):
             self.bookings += 1
         return cursor
 
@@ -116,13 +119,13 @@ class SimDatabase(SqliteDatabase):
         return self.execute_sql(sql, parameters)
 
     def begin(self, lock_type: str | None = None) -> None:
-        """A transaction begins."""
+        """Begin a transaction, possibly pausing or failing first."""
         self._reach("a transaction")
         self._changes_before = self.changes
         super().begin(lock_type)
 
     def commit(self) -> None:
-        """A transaction ends well, unless the connection breaks: then it may or may not have."""
+        """Commit. If the connection breaks, the commit may or may not have been applied."""
         self._fibers.check_alive()
         if self.changes == self._changes_before and not self._faults.happens_anyway(PAUSE_AT_QUERY):
             super().commit()
@@ -143,16 +146,16 @@ class SimDatabase(SqliteDatabase):
 
 
 class SimStore(Store):
-    """The store on a local disk, which may be away."""
+    """A local store with injected outages."""
 
     def __init__(self, url: str, fibers: Fibers, faults: Faults) -> None:
         super().__init__(url)
         self._fibers, self._faults = fibers, faults
 
-    def new_writer(self, path: str, **said: Any) -> Any:
+    def new_writer(self, path: str, **kwargs: Any) -> Any:
         """See `Store.new_writer`."""
         self._reach(f"writing {path}")
-        return super().new_writer(path, **said)
+        return super().new_writer(path, **kwargs)
 
     def open(self, path: str) -> Any:
         """See `Store.open`."""
@@ -165,7 +168,7 @@ class SimStore(Store):
         super().link(source, target)
 
     def move_all(self, targets: Any) -> None:
-        """See `Store.move_all`; it is called inside transactions, where nobody else has a turn."""
+        """See `Store.move_all`. It runs inside a transaction, so it does not pause."""
         self._fibers.check_alive()
         super().move_all(targets)
 
@@ -183,11 +186,11 @@ class SimStore(Store):
 
 
 class Parsers:
-    """The local parser without its children."""
+    """Runs the local parser in process, without child processes."""
 
-    def parse(self, content: BinaryIO, filename: str, **said: Any) -> ParsedDocument:
+    def parse(self, content: BinaryIO, filename: str, **kwargs: Any) -> ParsedDocument:
         """See `llamaparse.local.pool.ParserPool.parse`."""
-        return parse_locally(content, filename, **said)
+        return parse_locally(content, filename, **kwargs)
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
         """See `llamaparse.local.pool.ParserPool.count`."""
@@ -201,7 +204,7 @@ class Parsers:
 
 
 @dataclass
-class Letter:
+class QueuedMessage:
     """A message on its way.
 
     Args:
@@ -216,15 +219,15 @@ class Letter:
 
 @dataclass
 class Network:
-    """RabbitMQ, or the in-process broker: it loses, delays, doubles and reorders, and refuses to take what it is given.
+    """A simulated broker that loses, delays, duplicates, reorders and rejects messages.
 
-    RabbitMQ may also be away for minutes: then nobody gets anything, and what is in its queues stays there.
+    It can also be down for minutes. It then delivers nothing but keeps its queues.
     """
 
     fibers: Fibers
     faults: Faults
     random: Random
-    letters: list[Letter] = field(default_factory=list)
+    letters: list[QueuedMessage] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         profile = self.faults.profile
@@ -232,7 +235,7 @@ class Network:
         self._back_at = self._away_at + timedelta(seconds=profile.broker_away_s)
 
     def is_away(self, at: datetime | None = None) -> bool:
-        """Whether it can't be used at a moment, by default now."""
+        """Return whether the broker is down at `at`, which defaults to now."""
         return self._away_at <= (at or self.fibers.now) < self._back_at
 
     def must_be_there(self) -> None:
@@ -245,30 +248,30 @@ class Network:
             raise StoreUnavailable("RabbitMQ is away")
 
     def send(self, message: Message) -> None:
-        """What `Services.send` is."""
+        """Publish a message, with injected failures."""
         profile = self.faults.profile
         if database.transaction_depth():
-            # It would come to others before what it is about is there.
+            # A consumer could receive it before the transaction commits.
             self.fibers.failure = AssertionError(f"{message.actor_name} is sent within a transaction")
         self.fibers.pause(f"sending {message.actor_name}")
         self.must_be_there()
         fails = self.faults.happens(profile.send_fails)
         luck = self.random.random() if fails else 0.0
-        if luck < THERE_ALL_THE_SAME:
+        if luck < UNCONFIRMED_BUT_DELIVERED:
             self.put(message)
-        if fails and luck < 1 - LOST_WITHOUT_A_WORD:
+        if fails and luck < 1 - CONFIRMED_BUT_LOST:
             raise StoreUnavailable("the broker did not confirm it")
 
     def put(self, message: Message, *, at: datetime | None = None, sender_waits: bool = False) -> None:
-        """It is in its queue."""
+        """Enqueue a message, possibly delayed or duplicated."""
         copies = 2 if self.faults.happens(self.faults.profile.send_doubles) else 1
         for _ in range(copies):
             late_s = 0.0 if self.faults.calm else self.random.uniform(0, self.faults.profile.message_late_s)
             comes_at = (at or self.fibers.now) + timedelta(seconds=late_s)
-            self.letters.append(Letter(message, comes_at, sender_waits))
+            self.letters.append(QueuedMessage(message, comes_at, sender_waits))
 
-    def take(self) -> Letter | None:
-        """Any message that has come; the order is nobody's promise."""
+    def take(self) -> QueuedMessage | None:
+        """Remove and return a random due message. Delivery order is not guaranteed."""
         if self.is_away():
             return None
         come = [letter for letter in self.letters if letter.comes_at <= self.fibers.now]
@@ -279,7 +282,7 @@ class Network:
         return letter
 
     def next_at(self) -> datetime | None:
-        """When the next one comes."""
+        """Return when the next message can be delivered."""
         if not self.letters:
             return None
         first = min(letter.comes_at for letter in self.letters)

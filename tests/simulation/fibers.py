@@ -1,7 +1,7 @@
-"""Threads of which one runs at a time, and the scheduler says which: the same seed gives the same history.
+"""Cooperative threads that run one at a time in scheduler order, so the same seed gives the same history.
 
-Threads, and not generators, since the production functions are plain code; what they keep for each thread (a database
-connection, an open transaction, a context) is then apart by itself. A fiber hands over at `Fibers.pause` alone.
+Threads rather than generators let production code run unchanged, with its own per-thread connection, transaction and
+context. A fiber yields only at `Fibers.pause`.
 """
 
 from __future__ import annotations
@@ -17,32 +17,32 @@ from typing import Final
 
 LONG_AGO: Final = datetime(2026, 1, 1, tzinfo=UTC)
 DEADLOCK_S: Final = 60.0
-"""Real seconds after which a fiber that does not hand over is given up: it waits for another one."""
+"""Real seconds after which a fiber that has not yielded is considered deadlocked."""
 
 
 def keep_to_one_core() -> None:
-    """One thread of a history runs at a time: moved from core to core, they need half as much time again."""
+    """Pin this process to one core. Only one thread runs at a time, and moving between cores adds about 50%."""
     cores = sorted(os.sched_getaffinity(0))
     number = int(current_process().name.rpartition("-")[2])  # one that is replaced counts on
     os.sched_setaffinity(0, {cores[number % len(cores)]})
     if os.sched_getscheduler(0) == os.SCHED_OTHER:
-        # Else a thread that is woken runs at once, only to find that who woke it still holds the interpreter's lock.
+        # Otherwise a woken thread runs immediately, only to find that its waker still holds the GIL.
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
 def closed_gate() -> threading.Lock:
-    """Whoever wants to pass waits until another one opens it (`release`); much cheaper than a semaphore."""
+    """Return an acquired lock for use as a signal. It is much cheaper than a semaphore."""
     gate = threading.Lock()
     gate.acquire()
     return gate
 
 
 class Crash(BaseException):
-    """The process is killed: nothing that it would have done next is done."""
+    """Raised in a fiber whose process was killed."""
 
 
 class Process:
-    """What dies, freezes and starts as a whole."""
+    """A group of fibers that start, freeze and die together."""
 
     def __init__(self, name: str) -> None:
         self.name, self.is_dead = name, False
@@ -50,7 +50,7 @@ class Process:
 
 
 class Fiber:
-    """A thread that runs one piece of work after the other, each piece in turns."""
+    """A thread that runs one task at a time and yields at each pause."""
 
     def __init__(self, fibers: Fibers, name: str) -> None:
         self.name = name
@@ -58,7 +58,7 @@ class Fiber:
         self.wakes_at: datetime = LONG_AGO
         self.at = self.task = "idle"
         self.pauses = 0
-        """How far it is with its task."""
+        """Number of pauses so far in the current task."""
         self._fibers, self._turn = fibers, closed_gate()
         self._work: Callable[[], None] | None = None
         self._thread = threading.Thread(target=self._loop, name=name, daemon=True)
@@ -70,13 +70,13 @@ class Fiber:
         return self._work is not None
 
     def begin(self, process: Process, what: str, work: Callable[[], None]) -> None:
-        """Give it work; nothing of it is done before its first turn."""
+        """Assign a task. It starts at the next `resume`."""
         assert self._work is None, f"{self.name} is busy"
         self.process, self._work, self.at, self.wakes_at = process, work, what, LONG_AGO
         self.task, self.pauses = what, 0
 
     def resume(self) -> None:
-        """Let it go on to its next pause, or to the end of its work."""
+        """Run the fiber until its next pause or the end of its task."""
         self._fibers.current = self
         self._turn.release()
         if not self._fibers.back.acquire(timeout=DEADLOCK_S):
@@ -90,7 +90,7 @@ class Fiber:
         self._thread.join()
 
     def hand_over(self) -> None:
-        """Inside: let another one go on."""
+        """Yield to the scheduler. Called from the fiber's own thread."""
         self.pauses += 1
         self._fibers.back.release()
         self._turn.acquire()
@@ -102,7 +102,7 @@ class Fiber:
                 self._fibers.on_end()
                 return
             try:
-                # A thread of a new process knows nothing of what the one before it held.
+                # Use a fresh context, so that nothing leaks from the previous process.
                 Context().run(self._work)
             except Crash:
                 self._fibers.on_end()
@@ -129,7 +129,7 @@ class Fibers:
         self.all: list[Fiber] = []
 
     def clock(self) -> datetime:
-        """The history's present."""
+        """Return the current simulated time."""
         return self.now
 
     def monotonic(self) -> float:
@@ -143,7 +143,7 @@ class Fibers:
 
     @contextmanager
     def outside(self) -> Iterator[None]:
-        """For the judge, when a fiber calls it: no pause and no fault strikes what it reads."""
+        """Disable pauses and faults while a fiber runs invariant checks."""
         fiber, self.current = self.current, None
         try:
             yield
@@ -169,7 +169,7 @@ class Fibers:
         self.check_alive()
 
     def pause_unless_killed(self, at: str) -> None:
-        """As `pause`, where nothing may be raised any more: the next step of a process that was killed is its end."""
+        """Like `pause`, but never raises. A killed process ends at its next step instead."""
         fiber = self.current
         if fiber is not None and not (fiber.process and fiber.process.is_dead):
             fiber.at, fiber.wakes_at = at, self.now
@@ -189,7 +189,7 @@ class Fibers:
             raise Crash
 
     def runnable(self) -> list[Fiber]:
-        """Those that may go on now, in a fixed order."""
+        """Return the fibers that can run now, in a fixed order."""
         return [
             fiber
             for fiber in self.all

@@ -1,4 +1,7 @@
-"""One history: a seed decides who goes on, what gets lost, and who dies; then faults stop, and all must end."""
+"""One simulated run. The seed determines scheduling, message loss and crashes.
+
+Faults then stop, and all jobs must finish.
+"""
 
 from __future__ import annotations
 
@@ -30,24 +33,24 @@ from models.migrations import migrate
 from models.storage.store import Store
 from tests.simulation.adapters import Faults, Network, SimDatabase
 from tests.simulation.fibers import Fiber, Fibers
-from tests.simulation.invariants import Broken, Invariants
+from tests.simulation.invariants import Invariants, InvariantViolation
 from tests.simulation.people import People
-from tests.simulation.processes import INSTANCE, KEY, Host, Surroundings, next_look
+from tests.simulation.processes import INSTANCE, KEY, Host, SharedEnvironment, next_sweep_at
 from tests.simulation.profile import BILL, Profile, draw
 from tests.simulation.provider import BASE_URL, Provider, ProviderJob
 
 SHARED_MEMORY: Final = Path("/dev/shm")
 FAULTY_S: Final = 900.0
-"""How long things go wrong, in the history's seconds."""
+"""Duration of fault injection, in simulated seconds."""
 _MIDNIGHT: Final = datetime(2026, 3, 3, tzinfo=UTC)
-MOST_STEPS: Final = 20_000
-MOST_DAYS: Final = 12
+MAX_STEPS: Final = 20_000
+MAX_DAYS: Final = 12
 STEP_S: Final = 0.02
-MOST_LIKELIER: Final = 6.0
+MAX_FAULT_WEIGHT: Final = 6.0
 
 
 @dataclass
-class Ended:
+class HistoryResult:
     """How a history ended.
 
     Args:
@@ -93,7 +96,9 @@ class History:
         )
         self.provider = Provider(self.fibers, self.random, self.profile, self._made, self._event)
         self.invariants = Invariants(self.provider, self.people, self.profile)
-        self.around = Surroundings(self.settings, self.fibers, self.faults, self.network, self.provider, folder, seed)
+        self.around = SharedEnvironment(
+            self.settings, self.fibers, self.faults, self.network, self.provider, folder, seed
+        )
         self.hosts = list(self._hosts())
         self._checked = 0
         self._reached: Counter[tuple[str, int]] = Counter()
@@ -110,31 +115,31 @@ class History:
         for number in range(profile.clocks):
             yield Host(f"clock{number}", around, has_worker=False, has_clock=True, on_failure=self._failed)
 
-    # What is told by the model and by the workers
+    # Callbacks from the provider model and the workers
 
     def _made(self, made: ProviderJob) -> None:
         self.say(f"the provider makes {made.job_id} ({made.outcome}) for {made.parsegate_job}")
         try:
             with self.fibers.outside():
                 self.invariants.after_made(made, self.fibers.now)
-        except Broken as broken:
-            # It may be raised in a fiber, whose program would take it for its own.
+        except InvariantViolation as broken:
+            # Raising inside a fiber would let production code catch the error.
             self.fibers.failure = broken
 
     def _event(self, made: ProviderJob, comes_at: datetime) -> None:
         if self.network.is_away(comes_at):
             return  # the gateway answers 503, and the provider gives up after three seconds
-        said = {"job_id": made.parsegate_job, "event_id": f"evt-{made.job_id}", "event_type": "parse.success"}
-        kwargs = {**said, "provider_job_id": made.job_id}
+        fields = {"job_id": made.parsegate_job, "event_id": f"evt-{made.job_id}", "event_type": "parse.success"}
+        kwargs = {**fields, "provider_job_id": made.job_id}
         message = Message("ingest_result", kwargs, str(uuid4()), int(self.fibers.now.timestamp() * 1000))
         self.network.put(message, at=comes_at)
 
     def _failed(self, message: Message, error: BaseException) -> None:
         self.say(f"{message.actor_name} raised {error!r}")
         if not isinstance(error, ParsegateError):
-            # Such a message is buried, and its job tried again: nothing is lost, but a mistake it is.
+            # The message is dead-lettered and its job retried. Nothing is lost, but it is still a bug.
             words = "".join(traceback.format_exception(error))
-            self.fibers.failure = Broken(f"{message.actor_name} raised what nobody expects:\n{words}")
+            self.fibers.failure = InvariantViolation(f"{message.actor_name} raised what nobody expects:\n{words}")
 
     # The scheduler
 
@@ -145,13 +150,13 @@ class History:
             Broken: an invariant does not hold.
         """
         configure_budget(self.settings, self.fibers.began)
-        self.people.order_all(self.seed, 200.0)
+        self.people.submit_all(self.seed, 200.0)
         for host in self.hosts:
             host.start()
         while not self._is_over():
             self.steps += 1
-            if self.steps > MOST_STEPS or self.fibers.now - self.fibers.began > timedelta(days=MOST_DAYS):
-                raise Broken(f"it does not end: {self.invariants.what_is_open()}")
+            if self.steps > MAX_STEPS or self.fibers.now - self.fibers.began > timedelta(days=MAX_DAYS):
+                raise InvariantViolation(f"it does not end: {self.invariants.describe_unfinished()}")
             self._step()
             if self.fibers.failure is not None:
                 raise self.fibers.failure
@@ -160,7 +165,7 @@ class History:
                 self.invariants.after_commit()
                 self._checked = self.database.bookings
             self._strike()
-        # What was cut off stays for a day at most; files have the machine's time, not the history's.
+        # Abandoned staging files are kept for at most a day. File times use the real clock.
         Store(str(self.folder / "store")).delete_stale_staged(datetime.now(UTC) + timedelta(hours=25))
         events = None if self.profile.embedded else self.around.events
         self.invariants.at_the_end(self.folder / "store", events)
@@ -176,7 +181,7 @@ class History:
     def _step(self) -> None:
         self.fibers.now += timedelta(seconds=self.random.uniform(0, STEP_S))
         if not self.faults.calm and self.fibers.monotonic() > FAULTY_S:
-            self._calm_down()
+            self._stop_faults()
         self.provider.advance()
         for host in self.hosts:
             if host.running is None and host.starts_at <= self.fibers.now:
@@ -190,17 +195,17 @@ class History:
             self.people.delete_one()
         if self.faults.happens(self.profile.switches_mode):
             self.people.switch_mode()
-        if not self._go_on():
+        if not self._run_next():
             self._skip_time()
 
-    def _calm_down(self) -> None:
+    def _stop_faults(self) -> None:
         self.say("faults stop")
         self.faults.calm = self.provider.calm = True
         for host in self.hosts:
             host.starts_at = self.fibers.now
 
-    def _go_on(self) -> bool:
-        """Let somebody go on, or hand out a message; False if nobody can."""
+    def _run_next(self) -> bool:
+        """Resume a fiber or deliver a message. Return False if neither is possible."""
         runnable = self.fibers.runnable()
         free = [(host, fiber) for host in self.hosts if (fiber := host.free_thread()) is not None]
         if free and (not runnable or self.random.random() < 0.3):
@@ -220,23 +225,23 @@ class History:
         return True
 
     def _is_struck(self, fiber: Fiber) -> bool:
-        """Kill or freeze a process at this point of what it does; the likelier, the less often that was reached."""
+        """Randomly kill or freeze the process at this point. Rarely reached points are more likely."""
         place = fiber.task, fiber.pauses
         self._reached[place] += 1
-        likelier = MOST_LIKELIER / self._reached[place]
+        weight = MAX_FAULT_WEIGHT / self._reached[place]
         host = self._host_of(fiber)
         assert host is not None
         profile = self.profile
-        if self.faults.happens(profile.crash * likelier):
+        if self.faults.happens(profile.crash * weight):
             self._kill(host)
             return True
-        if self.faults.happens(profile.freeze * likelier):
+        if self.faults.happens(profile.freeze * weight):
             self._freeze(host, self.random.uniform(0, profile.longest_freeze_s))
             return True
         return False
 
     def _strike(self) -> None:
-        """Strike who went on last, if this is the moment."""
+        """Kill or freeze the last process that ran, if the profile's trigger has occurred."""
         fiber = self._last
         if self._was_struck or fiber is None or self.profile.struck_at not in self._happened():
             return
@@ -250,11 +255,11 @@ class History:
             self._kill(host)
 
     def _happened(self) -> set[str]:
-        """What a process may be struck at."""
+        """Return the triggers that occurred in this step."""
         return self.invariants.entered | ({BILL} if self.provider.bills == self.profile.struck_bill else set())
 
     def _host_of(self, fiber: Fiber) -> Host | None:
-        """Where it runs; None if that has ended."""
+        """Return the fiber's host, or None if its process has ended."""
         mine = (host for host in self.hosts if host.running is not None and host.running.process is fiber.process)
         return next(mine, None)
 
@@ -270,11 +275,11 @@ class History:
         host.running.process.frozen_until = self.fibers.now + timedelta(seconds=seconds)
 
     def _skip_time(self) -> None:
-        """Nobody can go on: to the next moment in which somebody can."""
-        due_at = next_look()
+        """Advance to the next time at which something can run."""
+        due_at = next_sweep_at()
         if due_at is not None:
-            # One of them; that they meet, too, is for chance.
-            self.random.choice([host for host in self.hosts if host.has_clock]).wake_clock(due_at)
+            # Wake one scheduler. Overlaps between schedulers are left to chance.
+            self.random.choice([host for host in self.hosts if host.has_clock]).wake_scheduler(due_at)
         moments = [fiber.wakes_at for fiber in self.fibers.all if fiber.is_busy]
         moments += [
             host.running.process.frozen_until
@@ -288,7 +293,7 @@ class History:
             self.fibers.now = min(later)
 
     def say(self, what: str) -> None:
-        """Write it down."""
+        """Append a line to the history's log."""
         if self.log is not None:
             self.log.append(f"{self.fibers.monotonic():10.3f} {what}")
 
@@ -321,7 +326,7 @@ def _settings(profile: Profile, folder: Path) -> Settings:
 
 @cache
 def _empty_database() -> sqlite3.Connection:
-    """One with the schema, to be copied."""
+    """Return an empty migrated database to copy from."""
     empty = sqlite3.connect(":memory:")
     with tempfile.TemporaryDirectory(dir=SHARED_MEMORY, prefix="parsegate-simulation-") as name:
         open_database(f"sqlite:///{name}/empty.db")
@@ -332,8 +337,8 @@ def _empty_database() -> sqlite3.Connection:
 
 
 @contextmanager
-def _chance(seed: int) -> Iterator[None]:
-    """Ids by the seed too, and no words in between."""
+def _seeded_ids(seed: int) -> Iterator[None]:
+    """Derive ids from the seed and silence logging."""
     chance = Random(f"{seed} ids")
     with ExitStack() as stack:
         stack.enter_context(mock.patch("os.urandom", chance.randbytes))
@@ -342,13 +347,13 @@ def _chance(seed: int) -> Iterator[None]:
         yield
 
 
-def run_history(seed: int, *, keep_log: bool = False) -> Ended:
+def run_history(seed: int, *, keep_log: bool = False) -> HistoryResult:
     """One history, from its seed alone."""
     folder = Path(tempfile.mkdtemp(dir=SHARED_MEMORY, prefix="parsegate-simulation-"))
     (folder / "sources").mkdir()
     broken: str | None = None
-    # A few documents make no long list: in every other history searches take turns all the same.
-    with _chance(seed), mock.patch.object(search, "LONG_LIST", 1 if seed % 2 else search.LONG_LIST):
+    # Histories have too few documents for a long listing, so lower the threshold for every other seed.
+    with _seeded_ids(seed), mock.patch.object(search, "LONG_LIST", 1 if seed % 2 else search.LONG_LIST):
         history = History(seed, folder, keep_log=keep_log)
         try:
             history.run()
@@ -362,10 +367,10 @@ def run_history(seed: int, *, keep_log: bool = False) -> Ended:
             history.database.end()
             shutil.rmtree(folder, ignore_errors=True)
     virtual_s = history.fibers.monotonic()
-    return Ended(seed, history.steps, history.crashes, virtual_s, broken, history.log or [])
+    return HistoryResult(seed, history.steps, history.crashes, virtual_s, broken, history.log or [])
 
 
-def describe(ended: Ended) -> str:
-    """A history for people."""
+def describe(ended: HistoryResult) -> str:
+    """Format a history's log and outcome."""
     words: Any = ended.broken or "all invariants held"
     return "\n".join([*ended.log, f"seed {ended.seed}: {words}"])

@@ -1,4 +1,4 @@
-"""What must be true after every step, and at the end: by our books, the provider's, and the documents' own."""
+"""Invariants checked after every step and at the end, against the ledger, the provider and the stored results."""
 
 from __future__ import annotations
 
@@ -23,21 +23,17 @@ from tests.simulation.people import People
 from tests.simulation.profile import Profile
 from tests.simulation.provider import Provider, ProviderJob
 
-MOST_DROPPED: Final = 6
-"""After so many paid calls that the provider made nothing of, a document may fail (docs/failure-modes.md)."""
+MAX_DROPPED: Final = 6
+"""A job may fail after the provider drops this many create calls (docs/failure-modes.md)."""
 
 
-class Broken(AssertionError):
+class InvariantViolation(AssertionError):
     """An invariant does not hold."""
 
 
 @dataclass
 class Invariants:
-    """Watches a history.
-
-    Args:
-        people: who ordered the documents, and know what each says.
-    """
+    """Checks one simulation run."""
 
     provider: Provider
     people: People
@@ -49,17 +45,21 @@ class Invariants:
     """The states that jobs have entered since it was cleared."""
 
     def after_made(self, made: ProviderJob, now: datetime) -> None:
-        """The provider has made a job: it must be the only one that its document pays for, and within the budget."""
+        """Check a new provider job: it must be its document's only billable one, and within the budget."""
         mine = [job for job in self.provider.jobs.values() if job.parsegate_job == made.parsegate_job]
         paying = [job for job in mine if job.outcome == "COMPLETED" and job.cancelled_at is None]
         if len(paying) > 1:
-            raise Broken(f"paid twice: {' and '.join(job.job_id for job in paying)} for job {made.parsegate_job}")
+            raise InvariantViolation(
+                f"paid twice: {' and '.join(job.job_id for job in paying)} for job {made.parsegate_job}"
+            )
         running = [job for job in mine if job.status(now) == "RUNNING"]
         if len(running) > 1:
-            raise Broken(f"made twice: {' and '.join(job.job_id for job in running)} for job {made.parsegate_job}")
+            raise InvariantViolation(
+                f"made twice: {' and '.join(job.job_id for job in running)} for job {made.parsegate_job}"
+            )
         attempts = Counter(job.user_metadata["parsegate_attempt"] for job in mine)
         if max(attempts.values()) > 1:
-            raise Broken(f"an attempt was sent twice: {attempts.most_common(1)}")
+            raise InvariantViolation(f"an attempt was sent twice: {attempts.most_common(1)}")
         if self.profile.daily_credits is not None:
             # A call belongs to the day in which it began, also if it lands after midnight.
             days = Counter[date]()
@@ -67,12 +67,12 @@ class Invariants:
                 [attempt] = _SUBMITTED.rows(UUID(job.user_metadata["parsegate_attempt"]))
                 days[attempt.submitted_at.date()] += job.credits
             if max(days.values(), default=0) > self.profile.daily_credits:
-                raise Broken(f"{max(days.values())} credits on a day of {self.profile.daily_credits}")
+                raise InvariantViolation(f"{max(days.values())} credits on a day of {self.profile.daily_credits}")
 
     def after_commit(self) -> None:
-        """Our own books."""
+        """Check state transitions, budget windows and the ledger."""
         for broken in (*self._steps(), *self._windows(), *find_ledger_inconsistencies()):
-            raise Broken(broken)
+            raise InvariantViolation(broken)
 
     def _steps(self) -> Iterator[str]:
         for row in _NEW_STEPS.rows(self.seen_history):
@@ -99,11 +99,11 @@ class Invariants:
                 yield f"{window.budget} {window.window_name} holds more than its limit"
 
     def is_over(self) -> bool:
-        """Whether everything has ended: every job, every attempt's money, every event."""
+        """Whether every job, settlement, delivery and erasure has finished."""
         return not any(unfinished.rows() for unfinished in _UNFINISHED)
 
-    def what_is_open(self) -> str:
-        """For the message about a history that does not end."""
+    def describe_unfinished(self) -> str:
+        """List the unfinished work, for the error about a run that does not end."""
         jobs = [f"{job.job_id} {job.state} due {job.due_at} {job.message}" for job in Job.select() if job.due_at]
         money = [f"{a.attempt_id} {a.state} due {a.due_at}" for a in Attempt.select() if a.settled_at is None]
         return "; ".join(
@@ -111,13 +111,12 @@ class Invariants:
         )
 
     def at_the_end(self, store: Path, events: list[tuple[str, str]] | None) -> None:
-        """No document was lost: each has an end, its own text, and was told of; nothing is left running there.
+        """Check that every job ended with its own text and published an event, and that no provider job still runs.
 
-        Args:
-            events: what came on the events exchange; None if there is none.
+        `events` is what the events exchange received, or None without an exchange.
         """
         for broken in self._ends(store, events):
-            raise Broken(broken)
+            raise InvariantViolation(broken)
 
     def _ends(self, store: Path, events: list[tuple[str, str]] | None) -> Iterator[str]:
         jobs: dict[UUID, list[Any]] = defaultdict(list)
@@ -127,7 +126,7 @@ class Invariants:
             if not jobs[document_id]:
                 yield f"document {document_id} was lost"
             if document_id in self.people.deleted:
-                yield from self._left_of(document_id, store)
+                yield from self._remains_of_deleted(document_id, store)
             for job in jobs[document_id]:
                 yield from self._end_of(job, store, events)
         if self.profile.reuses:
@@ -149,7 +148,7 @@ class Invariants:
             yield "money is still held"
 
     def _same_work(self, jobs: list[Any]) -> Iterator[str]:
-        """The same text in the same tier is paid once for a tenant, unless what was paid came to nothing."""
+        """A tenant pays once for the same text and tier, unless a job did not complete or was deleted."""
         works: dict[tuple[str, str, str], list[Any]] = defaultdict(list)
         for job in jobs:
             works[job.tenant, job.tier, self.people.texts[job.document_id]].append(job)
@@ -162,12 +161,14 @@ class Invariants:
             if len(paid) > 1 and not came_to_nothing:
                 yield f"paid twice for the same work: {' and '.join(paid)}"
 
-    def _left_of(self, document_id: UUID, store: Path) -> Iterator[str]:
+    def _remains_of_deleted(self, document_id: UUID, store: Path) -> Iterator[str]:
         for job in self.provider.jobs.values():
             if job.user_metadata["parsegate_document"] == str(document_id) and not job.is_deleted:
                 yield f"document {document_id} was deleted, and {job.job_id} is still at the provider"
         text = self.people.texts[document_id]
-        if any(said == text for other, said in self.people.texts.items() if other not in self.people.deleted):
+        if any(
+            other_text == text for other, other_text in self.people.texts.items() if other not in self.people.deleted
+        ):
             return  # another document says the same, and is still there
         for path in store.rglob("*"):
             if path.is_file() and text.encode() in _unpacked(path):
@@ -176,7 +177,7 @@ class Invariants:
             yield f"document {document_id} was deleted, and its file is still at the provider"
 
     def _end_of(self, job: Any, store: Path, events: list[tuple[str, str]] | None) -> Iterator[str]:
-        if events is not None and not any(kind in _LAST_WORDS and str(job.job_id) in body for kind, body in events):
+        if events is not None and not any(kind in _FINAL_EVENTS and str(job.job_id) in body for kind, body in events):
             yield f"job {job.job_id} is {job.state}, and nobody was told"
         if job.document_id in self.people.deleted:
             return
@@ -197,7 +198,7 @@ class Invariants:
             yield f"job {job.job_id} has another document's result: {path.read_text()[:50]!r}"
 
     def _has_cause(self, job: Any) -> bool:
-        """Whether people or the provider have ended a document, and not our own trouble with either."""
+        """Whether a user or the provider caused the job to end without a result."""
         profile, text = self.profile, self.people.texts[job.document_id]
         failed = any(made.text == text and made.outcome == "FAILED" for made in self.provider.jobs.values())
         return {
@@ -205,7 +206,7 @@ class Invariants:
             "budget_exhausted": profile.on_exhausted is OnExhausted.REJECT,
             "credits_exhausted": profile.on_exhausted is OnExhausted.REJECT and profile.create_unpaid > 0,
             "http_422": profile.create_rejected > 0,
-            "never_taken": self.provider.dropped.count(str(job.job_id)) >= MOST_DROPPED,
+            "never_taken": self.provider.dropped.count(str(job.job_id)) >= MAX_DROPPED,
             "stuck": profile.never_ends > 0,
             profile.failure: failed,
         }.get(job.reason, False)
@@ -232,4 +233,4 @@ _UNFINISHED: Final[tuple[Prepared[Any], ...]] = (
     Prepared(lambda: Delivery.select(Delivery.delivery_id).where(Delivery.due_at.is_null(False)).limit(1)),
     Prepared(lambda: Erasure.select(Erasure.document).where(Erasure.due_at.is_null(False)).limit(1)),
 )
-_LAST_WORDS: Final = frozenset({EventType.PARSED, EventType.FAILED})
+_FINAL_EVENTS: Final = frozenset({EventType.PARSED, EventType.FAILED})

@@ -1,4 +1,4 @@
-"""Whoever orders documents, changes their mind, and asks again: what the gateway does at a person's word."""
+"""Simulated users, who submit, cancel, retry and delete documents as the gateway would for them."""
 
 from __future__ import annotations
 
@@ -30,12 +30,10 @@ _ALL_JOBS: Final[Prepared[Job]] = Prepared(lambda: Job.select().order_by(Job.cre
 
 
 class People:
-    """Their wishes come at any moment between two steps, and are granted at once.
+    """User actions happen between any two steps and apply at once.
 
-    Args:
-        folder: `sources` in it is where documents lie before they are ordered.
-        instance: this installation's id.
-        exchange: whether there is an events exchange.
+    Source files go in `folder`/sources. `instance` is the installation's id, and `exchange` says whether there is an
+    events exchange.
     """
 
     def __init__(
@@ -54,13 +52,13 @@ class People:
         self._folder, self._store = folder, Store(str(folder / "store"))
         self._instance, self._exchange, self._say = instance, exchange, say
         self.texts: dict[UUID, str] = {}
-        """What each document that was ordered says."""
+        """The text of each submitted document."""
         self.deleted: set[UUID] = set()
         self.cancelled: set[UUID] = set()
-        """Jobs."""
+        """Job ids."""
 
-    def order_all(self, seed: int, within_s: float) -> None:
-        """Order every document within a span of time, some of them twice."""
+    def submit_all(self, seed: int, within_s: float) -> None:
+        """Submit every document within a time span, some of them twice."""
         random, text, work = self._random, "", dict[str, Any]()
         for number in range(self._profile.documents):
             document_id, source = uuid4(), self._folder / "sources" / f"{number}.txt"
@@ -69,7 +67,7 @@ class People:
                 work = {"tenant": f"t{random.randrange(self._profile.tenants)}", "tier": random.choice(TIERS)}
             self.texts[document_id] = text
             source.write_text(text)
-            order = {
+            submission = {
                 "document_id": str(document_id),
                 "source": source.as_uri(),
                 "priority": random.choice([0, 0, 5]),
@@ -77,14 +75,14 @@ class People:
             }
             for _ in range(1 + (self._random.random() < self._profile.orders_again)):
                 at = self._fibers.began + timedelta(seconds=self._random.uniform(0, within_s))
-                self._network.put(Message("submit_document", order, str(uuid4()), 0), at=at, sender_waits=True)
+                self._network.put(Message("submit_document", submission, str(uuid4()), 0), at=at, sender_waits=True)
 
     def cancel_one(self) -> None:
         """Cancel some job."""
         self._with_one("cancels", self._cancel)
 
     def retry_one(self) -> None:
-        """Order some document again that ended without a result."""
+        """Retry a random job."""
         self._with_one("asks again for", self._retry)
 
     def delete_one(self) -> None:
@@ -92,12 +90,12 @@ class People:
         self._with_one("deletes the document of", self._delete)
 
     def switch_mode(self) -> None:
-        """Let another one parse from now on."""
+        """Switch to a random mode."""
         mode = self._random.choice(list(Mode))
         self._say(f"{WHO} switches to {mode}")
         set_mode(mode, self._profile.mode, who=WHO, now=self._fibers.now)
 
-    def _with_one(self, does: str, wish: Callable[[Job], None]) -> None:
+    def _with_one(self, does: str, action: Callable[[Job], None]) -> None:
         with reading():
             jobs = _ALL_JOBS.rows()
         if not jobs:
@@ -105,7 +103,7 @@ class People:
         job = self._random.choice(jobs)
         self._say(f"{WHO} {does} {job.job_id}, which is {job.state}")
         try:
-            wish(job)
+            action(job)
         except OrderConflict as error:
             self._say(f"no: {error}")
 

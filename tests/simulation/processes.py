@@ -1,4 +1,4 @@
-"""Workers and clocks: the production functions behind the production middleware, in processes that can be killed."""
+"""Simulated workers and schedulers: production code and middleware, in processes that can be killed."""
 
 from __future__ import annotations
 
@@ -40,26 +40,26 @@ from models.jobs.schedule import next_due, next_waiting_due
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.limiter import RateLimiter
-from tests.simulation.adapters import Faults, Letter, Network, Parsers, SimStore
+from tests.simulation.adapters import Faults, Network, Parsers, QueuedMessage, SimStore
 from tests.simulation.fibers import Fiber, Fibers, Process
 from tests.simulation.provider import BASE_URL, Provider
 
 KEY: Final = "llx-simulated"
 INSTANCE: Final = "simulated"
 THREADS: Final = 2
-"""Of a worker."""
-LONGEST_NAP_S: Final = 3600.0
-OVERDUE_NAP_S: Final = 5.0
+"""Threads per worker."""
+MAX_SLEEP_S: Final = 3600.0
+OVERDUE_SLEEP_S: Final = 5.0
 ASLEEP: Final = "the clock sleeps"
 
 
-def _nobody_answers(request: httpx.Request) -> httpx.Response:
+def _refuse_connection(request: httpx.Request) -> httpx.Response:
     raise httpx.ConnectError(f"nothing but the provider is in this world, not {request.url}")
 
 
 @dataclass(frozen=True)
-class Surroundings:
-    """What every process of a history shares."""
+class SharedEnvironment:
+    """State shared by all processes of a run."""
 
     settings: Settings
     fibers: Fibers
@@ -85,10 +85,10 @@ class Surroundings:
         return sum(letter.message.queue_name == queue for letter in ready)
 
     def services(self) -> Context:
-        """What a process that starts works with."""
+        """Build the context for a new process."""
         fibers, settings = self.fibers, self.settings
         embedded = self.faults.profile.embedded
-        told = ServiceEvents(INSTANCE, exchange=not embedded)
+        service_events = ServiceEvents(INSTANCE, exchange=not embedded)
         client = LlamaParseClient(BASE_URL, KEY, transport=self.provider)
         flags = Cached(read_flags, fibers.monotonic)
         services = Context(
@@ -99,9 +99,9 @@ class Surroundings:
             provider=LlamaParseProvider(client, gate=partial(limited_call, key_id=client.key_id)),
             send=self.network.send,
             emit=None if embedded else self.emit,
-            http=httpx.Client(transport=httpx.MockTransport(_nobody_answers)),
+            http=httpx.Client(transport=httpx.MockTransport(_refuse_connection)),
             instance=INSTANCE,
-            limiter=RateLimiter(configured_limits(settings), fibers.clock, on_change=told.breaker_changed),
+            limiter=RateLimiter(configured_limits(settings), fibers.clock, on_change=service_events.breaker_changed),
             random=random_module.Random(self.seed),
             parsers=cast(ParserPool, Parsers()),
             parser_bulkhead=Bulkhead(monotonic=lambda: 0.0),  # no document is slow
@@ -114,7 +114,7 @@ class Surroundings:
 
 
 class Stop:
-    """What `run_clock` takes for its `threading.Event`: it never stops, and waits on the history's clock."""
+    """Stands in for the scheduler's `threading.Event`. It is never set, and waits in simulated time."""
 
     def __init__(self, fibers: Fibers) -> None:
         self._fibers, self.until = fibers, fibers.now
@@ -126,22 +126,22 @@ class Stop:
     def wait(self, seconds: float) -> bool:
         """Wait, and longer while nothing is due."""
         nap_s = self._nap_s()
-        # Who was told of it has not come: it is told again, but not without end while there is no broker.
-        self.until = self._fibers.now + timedelta(seconds=OVERDUE_NAP_S if nap_s < -IDLE_S else seconds)
+        # Overdue work is enqueued again, but slowly, so that a broker outage causes no busy loop.
+        self.until = self._fibers.now + timedelta(seconds=OVERDUE_SLEEP_S if nap_s < -IDLE_S else seconds)
         self._fibers.pause(ASLEEP, max((self.until - self._fibers.now).total_seconds(), nap_s))
         return False
 
     def _nap_s(self) -> float:
         try:
-            due_at = next_look()
+            due_at = next_sweep_at()
         except (StoreUnavailable, OperationalError):
             return 0.0
-        left_s = LONGEST_NAP_S if due_at is None else (due_at - self._fibers.now).total_seconds()
-        return min(left_s, LONGEST_NAP_S)
+        left_s = MAX_SLEEP_S if due_at is None else (due_at - self._fibers.now).total_seconds()
+        return min(left_s, MAX_SLEEP_S)
 
 
-def next_look() -> datetime | None:
-    """When a clock has something to do next; None while nothing is due at any time."""
+def next_sweep_at() -> datetime | None:
+    """When the scheduler next has work, or None if nothing is scheduled."""
     moments = (next_due(), next_waiting_due())
     return min((moment - LOOKAHEAD for moment in moments if moment is not None), default=None)
 
@@ -154,21 +154,19 @@ class Running:
     services: Context
     threads: list[Fiber]
     clock: Fiber | None
-    handled: dict[str, Letter] = field(default_factory=dict)
+    handled: dict[str, QueuedMessage] = field(default_factory=dict)
 
 
 class Host:
-    """A place where one process runs, is killed, and starts again.
+    """Runs one process, which can be killed and restarted.
 
-    Args:
-        has_worker, has_clock: what runs in it.
-        on_failure: called with a message whose actor raised, and what.
+    `has_clock` runs a scheduler in it. `on_failure` is called with the message and the error when an actor raises.
     """
 
     def __init__(
         self,
         name: str,
-        around: Surroundings,
+        around: SharedEnvironment,
         *,
         has_worker: bool,
         has_clock: bool,
@@ -211,7 +209,7 @@ class Host:
         if self._around.faults.profile.embedded and first is not None:
             first.begin(process, "recovering", lambda: self._recover(services, process))
         elif self._clock is not None:
-            self._begin_clock(services, process)
+            self._start_scheduler(services, process)
 
     def _recover(self, services: Context, process: Process) -> None:
         while True:
@@ -221,15 +219,15 @@ class Host:
             except StoreUnavailable:
                 self._around.fibers.sleep(1.0)
         if self._clock is not None:
-            self._begin_clock(services, process)
+            self._start_scheduler(services, process)
 
-    def _begin_clock(self, services: Context, process: Process) -> None:
+    def _start_scheduler(self, services: Context, process: Process) -> None:
         assert self._clock is not None
         self._stop = Stop(self._around.fibers)
         self._clock.begin(process, "the clock starts", lambda: run_scheduler(services, cast(Event, self._stop)))
 
-    def wake_clock(self, at: datetime) -> None:
-        """What its clock sleeps for may have come closer since it fell asleep."""
+    def wake_scheduler(self, at: datetime) -> None:
+        """Wake the scheduler earlier if work became due while it slept."""
         if self._clock is not None and self._clock.at == ASLEEP:
             self._clock.wakes_at = min(self._clock.wakes_at, max(at, self._stop.until))
 
@@ -240,7 +238,7 @@ class Host:
         recovering = any(fiber.at == "recovering" for fiber in self._threads)
         return None if recovering else next((fiber for fiber in self._threads if not fiber.is_busy), None)
 
-    def deliver(self, letter: Letter, fiber: Fiber) -> None:
+    def deliver(self, letter: QueuedMessage, fiber: Fiber) -> None:
         """Hand a message to a thread."""
         running = self._now_running()
         running.handled[fiber.name] = letter
@@ -254,15 +252,15 @@ class Host:
         self.running = None
         network = self._around.network
         if self._around.faults.profile.embedded:
-            # The in-process broker dies with its process; what a sender waits for comes again.
+            # The in-process broker dies with its process. Only messages whose sender awaits a reply are sent again.
             network.letters[:] = [letter for letter in (*network.letters, *handled) if letter.sender_waits]
         else:
             network.letters.extend(handled)
 
-    def _handle(self, letter: Letter, fiber: Fiber) -> None:
-        """What Dramatiq's worker does with a message, and the consumer with its end."""
-        said = letter.message
-        message = to_dramatiq_message(validate_message(said.encode(), said.queue_name), said.queue_name)
+    def _handle(self, letter: QueuedMessage, fiber: Fiber) -> None:
+        """Process and acknowledge a message as Dramatiq's worker and consumer do."""
+        sent = letter.message
+        message = to_dramatiq_message(validate_message(sent.encode(), sent.queue_name), sent.queue_name)
         delivered = DeliveredMessage(message, self, 0)
         delivered.received_at = self._around.fibers.monotonic()
         try:
@@ -272,11 +270,11 @@ class Host:
         except SkipMessage:
             self._broker.emit_after("skip_message", delivered)
         except Exception as raised:  # noqa: BLE001 - as Dramatiq's worker, which hands it to the middleware
-            self._on_failure(said, raised)
+            self._on_failure(sent, raised)
             self._broker.emit_after("process_message", delivered, exception=raised)
         self._around.fibers.pause("acknowledging")
         self._now_running().handled.pop(fiber.name, None)
         if delivered.requeue or self._around.network.is_away():
-            # What could not be done now, or not be acknowledged, is handed out again.
+            # A requeued or unacknowledged message is redelivered.
             letter.comes_at = self._around.fibers.now
             self._around.network.letters.append(letter)

@@ -1,4 +1,4 @@
-"""What goes wrong in a history, and how often: each seed draws its own, so that some are calm in some ways."""
+"""The fault rates of a simulation run. Each seed draws its own, and leaves some faults off."""
 
 from __future__ import annotations
 
@@ -10,24 +10,24 @@ from domain.job.states import JobState
 from domain.settings import Mode, OnExhausted
 
 LONG_S: Final = 150.0
-"""Who is frozen for so long has lost what it was doing to others."""
+"""A process frozen for this long loses its work to other workers."""
 TEN_MINUTES_S: Final = 600.0
 BILL: Final = "a bill"
 MOMENTS: Final = (
     *(JobState.SUBMITTING, JobState.SUBMITTING, JobState.RESERVED, JobState.IN_DOUBT, JobState.PARSING),
     *(JobState.INGESTING, JobState.COMPLETED, JobState.CANCELLED, BILL, BILL),
 )
-"""When a process is struck on purpose; the paid call is worth most."""
-MOST_BILLS: Final = 2
+"""When to inject the targeted fault. The billable call has extra weight."""
+MAX_BILLS: Final = 2
 
 
 @dataclass(frozen=True)
 class Profile:
-    """Probabilities, each for one occasion, and times in seconds.
+    """Probabilities per occasion, and times in seconds.
 
-    Beside what happens by chance, one process is struck at `struck_at`: when it has just committed that a job is in
-    that state, or has just got the provider's `struck_bill`-th answer that tells a cost. It is frozen for `struck_s`,
-    or killed if that is 0. By chance alone a moment that counts is hit too rarely.
+    Random faults rarely hit the critical moments, so one process also gets a targeted fault at `struck_at`: just after
+    it commits that job state, or receives the `struck_bill`-th response with a cost. It is frozen for `struck_s`, or
+    killed if that is 0.
     """
 
     embedded: bool
@@ -98,11 +98,11 @@ class Profile:
 def draw(random: Random) -> Profile:
     """A profile."""
 
-    def often(most: float) -> float:
-        return random.choice([0.0, random.uniform(0, most), most])
+    def often(maximum: float) -> float:
+        return random.choice([0.0, random.uniform(0, maximum), maximum])
 
     struck_at = random.choice(MOMENTS)
-    # Who is frozen shows something only if there is another worker; a bill must be asked for again to come twice.
+    # A freeze only matters with a second worker, and a cost can only arrive twice if it is fetched again.
     struck_s = random.uniform(LONG_S, 2 * LONG_S) if struck_at == BILL or random.random() < 0.5 else 0.0
     embedded = not struck_s and random.random() < 0.7
     return Profile(
@@ -122,7 +122,7 @@ def draw(random: Random) -> Profile:
         freeze=often(0.01),
         longest_freeze_s=random.choice([10.0, 400.0]),
         struck_at=struck_at,
-        struck_bill=random.randint(1, MOST_BILLS),
+        struck_bill=random.randint(1, MAX_BILLS),
         struck_s=struck_s,
         send_fails=often(0.2),
         send_doubles=often(0.5),

@@ -1,6 +1,6 @@
-"""The provider as a model: what is known of it, in memory, on the history's clock, with its faults.
+"""An in-memory model of the provider, with faults, in simulated time.
 
-It is the truth that is kept outside: what was made and billed is counted here, and not by what is judged.
+It counts created jobs and charges independently of the code under test.
 """
 
 from __future__ import annotations
@@ -26,18 +26,12 @@ BASE_URL: Final = "https://provider.example"
 PROJECT: Final = "project-1"
 PAGE_CREDITS: Final = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 45}
 CREATED_PAGE: Final = 5
-"""Jobs on a page of the list: so few that lists have several."""
+"""The page size of the job list, small enough to force pagination."""
 
 
 @dataclass
 class ProviderJob:
-    """A job there.
-
-    Args:
-        ends_at: when it will have ended by itself.
-        outcome: how.
-        told_at: when its usage will be there.
-    """
+    """A provider job. It ends at `ends_at` with `outcome`, and its usage is available from `told_at`."""
 
     job_id: str
     file_id: str
@@ -59,7 +53,7 @@ class ProviderJob:
         return self.user_metadata["parsegate_job"]
 
     def status(self, now: datetime) -> str:
-        """As a `GET` tells it."""
+        """The status that a `GET` returns."""
         if self.cancelled_at is not None:
             return "CANCELLED"
         return self.outcome if now >= self.ends_at else "RUNNING"
@@ -72,11 +66,10 @@ class ProviderJob:
 
 @dataclass
 class Provider(httpx.BaseTransport):
-    """The provider's HTTP edge.
+    """The provider's HTTP API.
 
-    Args:
-        on_made: called with each job as it is made: what must never be is seen at once.
-        on_event: called with a job whose event is sent, and the moment at which it arrives.
+    `on_made` is called with each new job, so that violations are caught at once. `on_event` is called with a job and
+    the arrival time of its webhook.
     """
 
     fibers: Fibers
@@ -85,18 +78,18 @@ class Provider(httpx.BaseTransport):
     on_made: Callable[[ProviderJob], None]
     on_event: Callable[[ProviderJob, datetime], None]
     files: dict[str, str] = field(default_factory=dict)
-    """What each file says, by its id."""
+    """The text of each file, by id."""
     external: dict[str, str] = field(default_factory=dict)
-    """The id that each file was given by who uploaded it."""
+    """The uploader's external id for each file."""
     jobs: dict[str, ProviderJob] = field(default_factory=dict)
     landing: list[tuple[datetime, dict[str, Any]]] = field(default_factory=list)
-    """Requests that were given up by who sent them, and have their effect later."""
+    """Requests that timed out for the client and take effect later."""
     neighbours: dict[str, ProviderJob] = field(default_factory=dict)
     """Jobs of another installation that uses the same account."""
     dropped: list[str] = field(default_factory=list)
-    """For each paid call that it left in doubt and made nothing of, whose job that was."""
+    """The Parsegate job id of each create call that was left in doubt and created nothing."""
     bills: int = 0
-    """How many answers that tell what a job cost have come to who asked."""
+    """How many responses with a cost reached the client."""
     calm: bool = False
     """No faults any more."""
 
@@ -136,14 +129,14 @@ class Provider(httpx.BaseTransport):
         return reply
 
     def advance(self) -> None:
-        """What happens by itself by now."""
-        for at, said in list(self.landing):
+        """Apply the delayed requests that are now due."""
+        for at, payload in list(self.landing):
             if at <= self.fibers.now:
-                self.landing.remove((at, said))
-                self._make(said)
+                self.landing.remove((at, payload))
+                self._make(payload)
 
     def next_at(self) -> datetime | None:
-        """When something happens by itself next."""
+        """When the next delayed request takes effect."""
         return min((at for at, _ in self.landing), default=None)
 
     def _is_create(self, request: httpx.Request) -> bool:
@@ -158,7 +151,7 @@ class Provider(httpx.BaseTransport):
     # The paid call
 
     def _create(self, body: bytes) -> httpx.Response:
-        said, profile = json.loads(body), self.profile
+        payload, profile = json.loads(body), self.profile
         if self._happens(profile.create_busy):
             return self._answer(429, {"detail": "Too many requests"})
         if self._happens(profile.create_unpaid):
@@ -166,17 +159,17 @@ class Provider(httpx.BaseTransport):
         if self._happens(profile.create_rejected):
             return self._answer(422, {"detail": "no such version"})
         if self._happens(profile.create_refused):
-            self.dropped.append(said["user_metadata"]["parsegate_job"])
+            self.dropped.append(payload["user_metadata"]["parsegate_job"])
             return self._answer(503, {"detail": "try again"})
         if self._happens(profile.create_lost_before):
-            self.dropped.append(said["user_metadata"]["parsegate_job"])
+            self.dropped.append(payload["user_metadata"]["parsegate_job"])
             self.fibers.pause("waiting for an answer that never comes", self.random.uniform(1, 60))
             raise httpx.ReadTimeout("no answer")
         if self._happens(profile.create_lands_late):
-            self.landing.append((self.fibers.now + timedelta(seconds=self.random.uniform(0, profile.late_s)), said))
+            self.landing.append((self.fibers.now + timedelta(seconds=self.random.uniform(0, profile.late_s)), payload))
             self.fibers.pause("a gateway gives up", self.random.uniform(0, 30))
             return self._answer(504, {"detail": "Gateway Timeout"})
-        made = self._earlier(said) or self._make(said)
+        made = self._earlier(payload) or self._make(payload)
         if self._happens(profile.create_lost_after):
             self.fibers.pause("the answer is lost", self.random.uniform(0, 60))
             raise httpx.RemoteProtocolError("the server closed the connection")

@@ -1,4 +1,4 @@
-"""The state's own fixtures: both databases, migrated, and orders to put into them."""
+"""Migrated SQLite and PostgreSQL databases, and sample submissions."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def state_of(kind: str, folder: Path) -> Iterator[str]:
 
 @cache
 def _migrated(kind: str) -> str:
-    """A database that this process keeps to copy it: its name, or its file. To migrate takes longer than most tests."""
+    """The name or path of a template database. Migrating takes longer than most tests, so they copy it."""
     folder = Path(_KEPT.enter_context(TemporaryDirectory()))
     url = _KEPT.enter_context(database_of(kind, folder))
     open_database(url)
@@ -64,6 +64,6 @@ def _copy_of(migrated: str, kind: str, folder: Path) -> Iterator[str]:
             yield url
 
 
-def an_order(**said: object) -> Submission:
-    """An order of a new document."""
-    return Submission.model_validate({"document_id": uuid4(), "source": "file:///srv/a.pdf", **said})
+def make_submission(**fields: object) -> Submission:
+    """Build a submission for a new document."""
+    return Submission.model_validate({"document_id": uuid4(), "source": "file:///srv/a.pdf", **fields})

@@ -1,4 +1,4 @@
-"""Dead letters as they come about on a real RabbitMQ: buried by Parsegate, or moved by RabbitMQ itself."""
+"""Creates dead letters on a real RabbitMQ, the way Parsegate or the broker would."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ LIMIT_S: Final = 30.0
 
 
 @dataclass(frozen=True)
-class Graves:
+class DeadLetterQueues:
     """A vhost with every queue, and a channel of the test's own."""
 
     channel: Any
 
-    def bury(self, queue: str, body: bytes, reason: str) -> None:
+    def add_dead_letter(self, queue: str, body: bytes, reason: str) -> None:
         """Put a dead letter there as a worker of Parsegate does."""
-        said = pika.BasicProperties(delivery_mode=2, headers={REASON_HEADER: reason}, timestamp=int(time.time()))
-        self.channel.basic_publish("", f"{queue}.XQ", body, said, mandatory=True)
+        properties = pika.BasicProperties(delivery_mode=2, headers={REASON_HEADER: reason}, timestamp=int(time.time()))
+        self.channel.basic_publish("", f"{queue}.XQ", body, properties, mandatory=True)
 
-    def wear_out(self, queue: str, body: bytes) -> None:
-        """Publish a message, and take it and give it back until RabbitMQ has had enough."""
+    def exceed_delivery_limit(self, queue: str, body: bytes) -> None:
+        """Publish a message, and requeue it until it exceeds the delivery limit."""
         before = self.count(f"{queue}.XQ")
         self.channel.basic_publish("", queue, body, pika.BasicProperties(delivery_mode=2), mandatory=True)
         for _ in range(DELIVERY_LIMIT + 1):
@@ -47,7 +47,7 @@ class Graves:
         return int(self.channel.queue_declare(queue, passive=True).method.message_count)
 
     def bodies(self, queue: str) -> list[bytes]:
-        """What lies in a queue, taken out of it."""
+        """Drain a queue and return the message bodies."""
         found: list[bytes] = []
         while (got := self.channel.basic_get(queue, auto_ack=True))[0] is not None:
             found.append(got[2])
@@ -68,7 +68,7 @@ class Graves:
 
 
 @contextmanager
-def graves_of(amqp_url: str) -> Iterator[Graves]:
+def dead_letter_queues(amqp_url: str) -> Iterator[DeadLetterQueues]:
     """Every queue declared, and a channel whose publishes are confirmed."""
     connection = pika.BlockingConnection(pika.URLParameters(amqp_url))
     try:
@@ -76,6 +76,6 @@ def graves_of(amqp_url: str) -> Iterator[Graves]:
         channel.confirm_delivery()
         for method, arguments in declarations():
             getattr(channel, method)(**arguments)
-        yield Graves(channel)
+        yield DeadLetterQueues(channel)
     finally:
         connection.close()

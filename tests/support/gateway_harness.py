@@ -1,4 +1,4 @@
-"""A gateway on a real socket in this process: SQLite or PostgreSQL behind it, a publisher of the test's choice."""
+"""Runs a gateway on a real socket in the test process, with SQLite or PostgreSQL and any publisher."""
 
 from __future__ import annotations
 
@@ -123,9 +123,11 @@ def sign(job_id: str, body: bytes, key: str = SECRET_KEY) -> str:
     return lc_signature(job_secret(bytes.fromhex(key), job_id), body)
 
 
-def settings_of(**said: str) -> Settings:
+def settings_of(**environment: str) -> Settings:
     """Settings by their environment names, over a secret key."""
-    return Settings.model_validate({"PARSEGATE_SECRET_KEY": SECRET_KEY, "PARSEGATE_DAILY_BUDGET_USD": "10"} | said)
+    return Settings.model_validate(
+        {"PARSEGATE_SECRET_KEY": SECRET_KEY, "PARSEGATE_DAILY_BUDGET_USD": "10"} | environment
+    )
 
 
 @contextmanager
@@ -199,11 +201,11 @@ def complete(gateway: Gateway, job_id: str, pages: Sequence[ParsedPage]) -> Pars
     """Let a job be completed with these pages, as the actors would."""
     job = get_job(uuid_of(job_id))
     document, parsed = job.document, ParsedDocument(tuple(pages))
-    said = [
+    stored_pages = [
         {name: getattr(page, name) for name in ("page_number", "markdown", "text", "success", "error")}
         for page in pages
     ]
-    body = json.dumps({"provenance": "mock", "truncated": False, "pages": said}).encode()
+    body = json.dumps({"provenance": "mock", "truncated": False, "pages": stored_pages}).encode()
     gateway.store.write_bytes(pages_path(document.user_id, document.document_id), body)
     path = parsed_path(document.user_id, document.document_id)
     content = gateway.store.write_bytes(path, parsed.markdown.encode())
@@ -233,12 +235,12 @@ def end(job: Job, before: JobState, after: JobState, **changes: Any) -> None:
 
 
 def stop_endpoint(route: Route) -> None:
-    """Let calls to an endpoint of the provider fail until nothing is sent there any more."""
-    pacer = RateLimiter(configured_limits(Settings()), server_now)
+    """Open the circuit breaker of a provider endpoint."""
+    limiter = RateLimiter(configured_limits(Settings()), server_now)
     for _ in range(MIN_BAD_CALLS):
-        taken = pacer.acquire(route, uuid4())
+        taken = limiter.acquire(route, uuid4())
         assert isinstance(taken, Granted)
-        pacer.finish(taken.permit_id, Outcome.FAILED)
+        limiter.finish(taken.permit_id, Outcome.FAILED)
 
 
 def uuid_of(text: str) -> Any:
@@ -247,7 +249,7 @@ def uuid_of(text: str) -> Any:
 
 
 class RawConnection:
-    """A socket that says what a test wants, where a library would tidy up."""
+    """A raw socket, for requests that an HTTP library would normalize."""
 
     def __init__(self, address: tuple[str, int]) -> None:
         self.socket = socket.create_connection(address, timeout=30)

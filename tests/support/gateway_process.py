@@ -1,6 +1,6 @@
-"""A gateway alone in a process, so that its memory can be measured: ``python -m tests.gateway_process FOLDER``.
+"""Runs a gateway in its own process, to measure its memory: ``python -m tests.support.gateway_process FOLDER``.
 
-It prints its URL and a token, and ends with its standard input.
+It prints its URL and a token, and exits when standard input closes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The gateway alone in a process, over RabbitMQ and PostgreSQL: its memory, slow senders, and what others then wait."""
+"""Load helpers for a standalone gateway on RabbitMQ and PostgreSQL: memory, slow senders and latency."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ USUAL_FILES: Final = 1024
 """How many files a process may open on most systems unless told otherwise."""
 HOST: Final = "127.0.0.2"
 PAUSE_S: Final = 0.05
-"""Between two timed requests, so that they see the senders given up and coming back, not one moment."""
+"""The pause between timed requests, so that they span slow senders being dropped and reconnecting."""
 
-PACE: Final = 10
-"""How many slow senders send their bytes at once: each has a moment of its own, the machine has no such fine one."""
+SENDERS_PER_TICK: Final = 10
+"""Slow senders send in groups of this size, because timers are too coarse for one at a time."""
 
 
 @contextmanager
@@ -52,18 +52,18 @@ def gateway_alone(folder: Path, database: str, broker: str, **settings: str) -> 
 
 
 @contextmanager
-def open_files(most: int) -> Iterator[None]:
+def open_files(limit: int) -> Iterator[None]:
     """Let this process, and what it starts, open so many files."""
     before, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, hard))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
     try:
         yield
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (before, hard))
 
 
-def family(pid: int) -> list[int]:
-    """A process and all that come from it."""
+def process_tree(pid: int) -> list[int]:
+    """Return a process and its descendants."""
     found = [pid]
     for parent in found:
         # Each of them may end while it is looked at.
@@ -76,7 +76,7 @@ def family(pid: int) -> list[int]:
 def memory_mb(pid: int, name: str = "VmRSS") -> float:
     """Memory of a process and all that come from it: resident now, or (`VmHWM`) at each one's peak."""
     total = 0
-    for one in family(pid):
+    for one in process_tree(pid):
         with suppress(FileNotFoundError, ProcessLookupError):
             status = Path(f"/proc/{one}/status").read_text()
             total += int(status.partition(f"{name}:")[2].split()[0]) * 1024
@@ -85,12 +85,12 @@ def memory_mb(pid: int, name: str = "VmRSS") -> float:
 
 def forget_peak(pid: int) -> None:
     """Let each one's `VmHWM` begin at what is resident now."""
-    for one in family(pid):
+    for one in process_tree(pid):
         Path(f"/proc/{one}/clear_refs").write_text("5")
 
 
 def p99_ms(seconds: Sequence[float]) -> float:
-    """What all but a hundredth took at most, in milliseconds."""
+    """The 99th percentile, in milliseconds."""
     return sorted(seconds)[math.ceil(len(seconds) * 0.99) - 1] * 1000
 
 
@@ -133,12 +133,9 @@ def timed_requests(target: Target, count: int, asked: Sequence[Normal] = ()) -> 
 
 @dataclass
 class SlowSenders:
-    """Connections that send the beginning of a request and then a byte now and then; who is given up comes again.
+    """`count` connections that start a request and then send a byte every `every_s`, reconnecting if dropped.
 
-    Args:
-        beginnings: what they send at first, in turn.
-        count: how many connections.
-        every_s: between two bytes of one.
+    They take their first bytes from `beginnings` in turn.
     """
 
     address: tuple[str, int]
@@ -169,7 +166,7 @@ class SlowSenders:
                 if line is None or not _still_takes(line):
                     self.came_again += line is not None
                     lines[number] = self._begin(number)
-                if number % PACE == 0 and self._over.wait(self.every_s * PACE / self.count):
+                if number % SENDERS_PER_TICK == 0 and self._over.wait(self.every_s * SENDERS_PER_TICK / self.count):
                     break
             self.open_now = sum(line is not None for line in lines)
         for line in lines:
@@ -187,7 +184,7 @@ class SlowSenders:
 
 
 def _still_takes(line: socket.socket) -> bool:
-    """Send a byte; False, and closed, if the other end has had enough."""
+    """Send a byte. If the server has responded or closed, close the socket and return False."""
     try:
         line.send(b"x")
         line.recv(4096)

@@ -1,4 +1,4 @@
-"""Jobs with money on them, for the tests of what shows it."""
+"""Builds jobs with reservations and costs."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ from models.jobs import records
 from models.money import ledger
 from models.money.budgets import set_budget
 from models.tables import Attempt, Document, Job
-from tests.support.database import an_order
+from tests.support.database import make_submission
 from tests.support.samples.documents import new_pdf
 
 ZONE = ZoneInfo("UTC")
 
 
-def a_job(now: datetime, *, token: str | None = None, **said: object) -> Job:
-    """A job that was just ordered, with a token of that name or by message."""
-    return records.accept_submission(an_order(**said), who="test", now=now, due_at=now, token=token).job
+def a_job(now: datetime, *, token: str | None = None, **fields: object) -> Job:
+    """Create a job, submitted with the named token or by message."""
+    return records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now, token=token).job
 
 
 def attempt_of(job: Job, estimate: int, now: datetime, *, billed: int | None = None) -> Attempt:
-    """One more attempt of a job that has ended, settled at `billed` millicredits if that is said."""
+    """Add a completed attempt to a job, settled at `billed` millicredits if given."""
     attempt: Attempt = Attempt.create(
         attempt_id=uuid4(),
         job=job.job_id,
@@ -65,10 +65,10 @@ def limit(key: BudgetKey, credits_amount: int | None) -> None:
     set_budget(key, amount, who="test", now=host_now(), zone=ZONE)
 
 
-def hold(credits_amount: int, *, settle: int | None = None, token: str | None = None, **said: object) -> Attempt:
-    """Credits held by a new document in every budget of it, or settled at another amount."""
+def hold(credits_amount: int, *, settle: int | None = None, token: str | None = None, **fields: object) -> Attempt:
+    """Reserve credits for a new document in all of its budgets, and optionally settle them."""
     now = host_now()
-    job = a_job(now, token=token, **said)
+    job = a_job(now, token=token, **fields)
     attempt = attempt_of(job, credits_amount * 1000, now)
     keys = applicable_budgets(job.tenant, Document.get_by_id(job.document_id).user_id, token)
     with transaction():

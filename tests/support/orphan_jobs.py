@@ -1,4 +1,4 @@
-"""What the provider has made and nobody here has taken note of, as after an older copy was put back."""
+"""Creates provider jobs that the database does not know, as after a restore from backup."""
 
 from __future__ import annotations
 
@@ -16,28 +16,28 @@ from llamaparse.schemas import ParseRequest
 from models.jobs import attempts, records
 from models.recovery.checkpoint import SCAN_INTERVAL, mark_restored, read_restored
 from models.tables import Job
-from tests.support.provider.proxy import PARSE, Exchange, Hands
+from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks
 from tests.support.world import World
 
 
 def letters(world: World, count: int = BATCH_POLL_THRESHOLD) -> list[Job]:
-    """Documents, no two alike, as far as they come at once."""
+    """Submit distinct documents and process the queued messages."""
     found = []
     for number in range(count):
         path = world.folder / f"{number}.txt"
         path.write_text(f"Letter {number} of {uuid4()}\n")
-        found.append(world.order_file(path))
+        found.append(world.submit_file(path))
     world.drain()
     return [records.get_job(job.job_id) for job in found]
 
 
-def states(orders: Sequence[Job]) -> set[str]:
-    """Those that they are in now."""
-    return {records.get_job(job.job_id).state for job in orders}
+def states(jobs: Sequence[Job]) -> set[str]:
+    """Return the jobs' current states."""
+    return {records.get_job(job.job_id).state for job in jobs}
 
 
-def made_there(world: World, job: Job, **said: str) -> ProviderJob:
-    """The provider makes a job with our mark, of which nobody here takes note."""
+def create_orphan(world: World, job: Job, **overrides: str) -> ProviderJob:
+    """Create a provider job with this installation's metadata, without recording it."""
     provider = world.services.provider
     assert provider is not None
     attempt = attempts.active_attempt(job.job_id)
@@ -52,7 +52,7 @@ def made_there(world: World, job: Job, **said: str) -> ProviderJob:
         "parsegate_document": str(job.document_id),
         "parsegate_order": job_fingerprint(job) or "",
     }
-    request = ParseRequest(tier=job.tier, version="latest", file_id=file.id, user_metadata=metadata | said)
+    request = ParseRequest(tier=job.tier, version="latest", file_id=file.id, user_metadata=metadata | overrides)
     return to_provider_job(provider.client.create_job(request).job)
 
 
@@ -63,7 +63,7 @@ def request_scan(context: Context) -> None:
 
 
 def look(world: World) -> None:
-    """The hour is over, and the clock has the list compared."""
+    """Advance past the scan interval and run reconciliation."""
     world.ahead += SCAN_INTERVAL + timedelta(seconds=1)
     request_scan(world.services)
     assert [message.actor_name for message in world.queue] == ["reconcile"]
@@ -71,13 +71,13 @@ def look(world: World) -> None:
 
 
 def restore(world: World) -> None:
-    """This is an older copy, and a process starts on it."""
+    """Mark the database as restored from a backup."""
     mark_restored(world.now())
     world.services.flags.invalidate()
 
 
 def search(world: World) -> None:
-    """The doubt time is over, and the clock has the list compared."""
+    """Advance past the in-doubt period and run reconciliation."""
     world.ahead += timedelta(seconds=world.services.settings.doubt_seconds + 1)
     request_scan(world.services)
     world.drain()
@@ -85,8 +85,8 @@ def search(world: World) -> None:
     world.services.flags.invalidate()
 
 
-def made_and_never_listed(world: World, hands: Hands) -> tuple[Job, EventMessage]:
-    """A job whose paid call had its effect, of which only the provider's event tells."""
+def made_and_never_listed(world: World, hands: ProxyHooks) -> tuple[Job, EventMessage]:
+    """Create a job whose create call took effect, but whose provider job only a webhook reveals."""
 
     def hide(each: Exchange) -> None:
         if (each.method, each.path) == ("GET", PARSE):

@@ -1,4 +1,4 @@
-"""Two who change the same rows at once, the one always after the other."""
+"""Runs two concurrent transactions on the same rows in a fixed order."""
 
 from __future__ import annotations
 
@@ -12,32 +12,30 @@ _T = TypeVar("_T")
 
 
 def overtaken(late: Callable[[], _T], change: Callable[[], object], then: Callable[[], object] = lambda: None) -> _T:
-    """What `late` comes to if it began before `change` was committed, and has to wait for that.
+    """Start `late` before `change` commits, and return its result.
 
-    On PostgreSQL it has read what was before. SQLite has one writer: there it may not have begun yet.
-
-    Args:
-        then: more of the same transaction as `change`, done while `late` waits.
+    On PostgreSQL it reads the old rows. SQLite has one writer, so there it may not have started yet. `then` runs in the
+    same transaction as `change`, while `late` waits.
     """
     with ThreadPoolExecutor(1) as pool:
         with transaction():
             change()
-            other = pool.submit(and_leave, late)
-            until_it_waits(other)
+            other = pool.submit(run_and_disconnect, late)
+            wait_until_blocked(other)
             then()
         return other.result()
 
 
-def and_leave(work: Callable[[], _T]) -> _T:
-    """Do it in a thread that ends afterwards."""
+def run_and_disconnect(work: Callable[[], _T]) -> _T:
+    """Run `work`, then close this thread's database connection."""
     try:
         return work()
     finally:
         close_connection()
 
 
-def until_it_waits(other: Future[Any]) -> None:
-    """Until somebody waits for a lock of ours, or the other thread is done."""
+def wait_until_blocked(other: Future[Any]) -> None:
+    """Wait until another session blocks on one of our locks, or the other thread is done."""
     waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY(pg_blocking_pids(pid))"
     while is_postgres() and not other.done() and database.execute_sql(waiting).fetchone()[0] == 0:
         pass

@@ -1,4 +1,4 @@
-"""Waiting for what other threads or processes do, without taking their cores from them."""
+"""Polls with backoff for work done by other threads or processes."""
 
 from __future__ import annotations
 
@@ -9,28 +9,24 @@ from typing import Final, TypeVar
 T = TypeVar("T")
 
 LIMIT_S: Final = 30.0
-LEAST_PAUSE_S: Final = 0.005
-MOST_PAUSE_S: Final = 0.2
+MIN_PAUSE_S: Final = 0.005
+MAX_PAUSE_S: Final = 0.2
 PAUSE_SHARE: Final = 0.25
-"""Of the time that has been waited: nothing is noticed later than by that."""
+"""Each pause is this share of the time waited so far."""
 
 
-def looks(seconds: float) -> Iterator[None]:
-    """The moments at which to look, for so long: at once, then ever more seldom, and once when the time is up."""
+def poll_ticks(seconds: float) -> Iterator[None]:
+    """Yield at once, then at growing intervals, and a last time after `seconds`."""
     begun = time.monotonic()
     yield
     while (waited_s := time.monotonic() - begun) < seconds:
-        time.sleep(min(max(LEAST_PAUSE_S, waited_s * PAUSE_SHARE), MOST_PAUSE_S, seconds - waited_s))
+        time.sleep(min(max(MIN_PAUSE_S, waited_s * PAUSE_SHARE), MAX_PAUSE_S, seconds - waited_s))
         yield
 
 
 def until(look: Callable[[], T | None], seconds: float = LIMIT_S, *, what: str = "it was not so") -> T:
-    """What `look` answers, once that is true.
-
-    Raises:
-        AssertionError: it was not within `seconds`.
-    """
-    for _ in looks(seconds):
+    """Poll `look` and return its first truthy result. Raises AssertionError after `seconds`."""
+    for _ in poll_ticks(seconds):
         if found := look():
             return found
     raise AssertionError(f"not within {seconds:.0f} s: {what}")

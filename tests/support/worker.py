@@ -1,4 +1,4 @@
-"""A real Dramatiq worker with the limiter, around a world: what it sends on is handled by the test, step by step."""
+"""A real Dramatiq worker with rate limiting, over a `World`. The test delivers its messages one at a time."""
 
 from __future__ import annotations
 
@@ -41,9 +41,9 @@ class Worker:
     ran: list[str] = field(default_factory=list)
     slept: list[float] = field(default_factory=list)
 
-    def handle(self, actor_name: str, job_id: UUID, **said: str) -> None:
+    def handle(self, actor_name: str, job_id: UUID, **kwargs: str) -> None:
         """Let the worker handle one message, to the end."""
-        message = Message(actor_name, {"job_id": str(job_id), **said}, str(uuid4()), 1)
+        message = Message(actor_name, {"job_id": str(job_id), **kwargs}, str(uuid4()), 1)
         self.broker.send(message)
         self.broker.join(message.queue_name, timeout=20_000)
         self.idle(message.queue_name)
@@ -76,7 +76,7 @@ class Worker:
         raise AssertionError(f"{job.job_id} is {found.state} ({found.message}), wanted {wanted}")
 
     def idle(self, queue: str) -> None:
-        """Until the thread has taken up its next wait."""
+        """Wait until the worker thread is idle."""
         self.broker.queues[queue].join()
 
 
@@ -118,8 +118,8 @@ class _Closing(Middleware):
 
 
 def _recording(worker: Worker, name: str, step: Callable[[Worker, Any], None]) -> Callable[..., None]:
-    def run(**said: Any) -> None:
+    def run(**kwargs: Any) -> None:
         worker.ran.append(name)
-        step(worker, said)
+        step(worker, kwargs)
 
     return run

@@ -42,7 +42,7 @@ from models.storage.store import Store
 from models.tables import Job
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.samples.parsers import shared_parsers
-from tests.support.waiting import looks, until
+from tests.support.waiting import poll_ticks, until
 
 KEY = "llx-test"
 SECRET_KEY = "0123456789abcdef" * 4
@@ -50,12 +50,9 @@ SECRET_KEY = "0123456789abcdef" * 4
 
 @dataclass
 class World:
-    """One process's worth of actors, run by hand.
+    """The actors of one process, driven by the test.
 
-    Args:
-        services: as in production, but for `send`, which queues, and `clock`, which is real time and `ahead`.
-        queue: messages that were sent and not handled.
-        ahead: how far the clock was set forward.
+    Its context is as in production, except that `send` appends to `queue` and the clock runs `ahead` of real time.
     """
 
     simulator: RunningSimulator
@@ -81,13 +78,13 @@ class World:
             self.handle(self.queue.popleft())
 
     def handle_until(self, actor_name: str) -> None:
-        """Handle what is queued until a message to an actor is next; that one gets lost, and what is behind it."""
+        """Handle messages until one for this actor is next, then drop it and the rest of the queue."""
         while self.queue[0].actor_name != actor_name:
             self.handle(self.queue.popleft())
         self.queue.clear()
 
     def cancel(self, job: Job) -> Job:
-        """Somebody cancels a job; answers it as it is then."""
+        """Cancel a job and return its new row."""
         cancel_job(job.job_id, who="me", now=self.now(), instance="test-instance", exchange=True)
         return records.get_job(job.job_id)
 
@@ -95,20 +92,20 @@ class World:
         """Give the provider's event to its actor's function."""
         run_actor(self.services, "ingest_result", event.model_dump())
 
-    def submit(self, order: Submission) -> Job:
-        """Order a document as a message would, without handling what follows."""
-        submit_document(self.services, order)
-        return Job.select().where(Job.document == order.document_id).get()
+    def submit(self, submission: Submission) -> Job:
+        """Submit a document as a message would, without handling the follow-up messages."""
+        submit_document(self.services, submission)
+        return Job.select().where(Job.document == submission.document_id).get()
 
-    def order_file(self, path: Path, **said: Any) -> Job:
-        """Order a local file."""
-        return self.submit(Submission.model_validate({"document_id": random_uuid(), "source": path.as_uri(), **said}))
+    def submit_file(self, path: Path, **fields: Any) -> Job:
+        """Submit a local file."""
+        return self.submit(Submission.model_validate({"document_id": random_uuid(), "source": path.as_uri(), **fields}))
 
-    def order_sample(self, **said: Any) -> Job:
-        """Order a one-page sample."""
+    def submit_sample(self, **fields: Any) -> Job:
+        """Submit a one-page sample."""
         path = self.folder / "one.pdf"
         path.write_bytes(sample_path(SAMPLES[0]).read_bytes())
-        return self.order_file(path, **said)
+        return self.submit_file(path, **fields)
 
     def run_until(self, job: Job, *states: JobState, rounds: int = 400) -> Job:
         """Drain and sweep, time running a second faster with each round, until the job is in one of `states`."""
@@ -125,12 +122,12 @@ class World:
 
     def settle_simulator(self) -> None:
         """Wait, a second at most, until the simulator has ended the jobs that it is going to end."""
-        for _ in looks(1.0):
+        for _ in poll_ticks(1.0):
             counts = self.stats()["jobs"]
             if not counts["PENDING"] + counts["RUNNING"]:
                 return
 
-    def until_completed_there(self) -> None:
+    def wait_for_provider_completion(self) -> None:
         """Wait until the simulator has completed a job: it works in real time, and a cancel may be faster."""
         until(lambda: self.stats()["jobs"]["COMPLETED"], what="the provider has completed nothing")
 
@@ -141,8 +138,8 @@ class World:
 
     def faults(self, **rates: float) -> None:
         """Switch faults, underscores for hyphens."""
-        said = {name.replace("_", "-"): rate for name, rate in rates.items()}
-        httpx.put(f"{self.simulator.base_url}/_sim/faults", json=said).raise_for_status()
+        body = {name.replace("_", "-"): rate for name, rate in rates.items()}
+        httpx.put(f"{self.simulator.base_url}/_sim/faults", json=body).raise_for_status()
 
 
 def random_uuid() -> str:
@@ -151,12 +148,12 @@ def random_uuid() -> str:
 
 
 def check_event(body: str) -> None:
-    """An event says what the reference says that it does, no more and no less."""
+    """Check that an event has its required fields and no undocumented ones."""
     event = json.loads(body)
     form: Any = EVENT_DATA_TYPES[EventType(event["type"])]
-    said = set(event["data"])
-    assert said <= set(form.__annotations__) | {"correlation_id"}, said - set(form.__annotations__)
-    assert said >= form.__required_keys__, form.__required_keys__ - said
+    keys = set(event["data"])
+    assert keys <= set(form.__annotations__) | {"correlation_id"}, keys - set(form.__annotations__)
+    assert keys >= form.__required_keys__, form.__required_keys__ - keys
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Documents that would fill a machine's memory, or keep it busy for hours: each job ends, and nobody else notices."""
+"""Documents built to exhaust memory or CPU: each job finishes, and other requests are unaffected."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ import pytest
 
 from llamaparse.local.pool import COUNT_TIMEOUT_S, MAX_TRIES, MEMORY_BYTES
 from tests.support.hostile.target import Target, check_afterwards, check_log, normal_request, running_target
-from tests.support.load import MB, family, p99_ms
+from tests.support.load import MB, p99_ms, process_tree
 from tests.support.samples.bombs import bombs
 
 BOMBS = bombs()
 PARSE_S = 5
-"""Until a parser is ended, in place of 45: a bomb that runs into it costs a core as long."""
+"""Parser timeout, reduced from 45 s because a bomb occupies a core until it expires."""
 END_S = MAX_TRIES * (COUNT_TIMEOUT_S + PARSE_S) + 10
-"""A child that dies may not have died of the document: another one tries it, to count it and to parse it."""
+"""A child process may die for an unrelated reason, so both counting and parsing are retried."""
 QUOTE_S = 10
 P99_MS = 200
 GROWTH_MB = 100
-"""What the process that answers may hold more than before its first bomb."""
+"""Allowed memory growth of the gateway process since before the first bomb."""
 LOOK_S = 0.05
 
 
@@ -59,15 +59,15 @@ def resident_mb(pid: int) -> float:
     return int(status.partition("VmRSS:")[2].partition("kB")[0] or 0) * 1024 / MB
 
 
-class Watch:
-    """The most that each process of a target held, looked at all the time; and how long others waited meanwhile."""
+class Monitor:
+    """Samples the peak memory of the target's processes and the latency of normal requests."""
 
     def __init__(self, target: Target, seconds: list[float]) -> None:
         self._target, self._seconds = target, seconds
         self._over = threading.Event()
         self.own_mb = self.child_mb = 0.0
 
-    def __enter__(self) -> Watch:
+    def __enter__(self) -> Monitor:
         self._threads = ThreadPoolExecutor(2)
         self._looking = [self._threads.submit(self._look), self._threads.submit(self._ask)]
         return self
@@ -83,7 +83,7 @@ class Watch:
 
     def _look(self) -> None:
         while not self._over.wait(LOOK_S):
-            own, *children = map(resident_mb, family(self._target.pid))
+            own, *children = map(resident_mb, process_tree(self._target.pid))
             self.own_mb, self.child_mb = max(self.own_mb, own), max([self.child_mb, *children])
 
     def _ask(self) -> None:
@@ -92,8 +92,8 @@ class Watch:
                 self._seconds.append(normal_request(http, len(self._seconds)))
 
 
-def ends(http: httpx.Client, name: str, content: bytes) -> str:
-    """Order it; the state that its job ends in."""
+def final_state(http: httpx.Client, name: str, content: bytes) -> str:
+    """Submit a document and return its job's final state."""
     answer = http.post("/v1/documents", files={"file": (name, content)})
     assert answer.status_code == 202, answer.text
     until = time.monotonic() + END_S
@@ -106,14 +106,14 @@ def ends(http: httpx.Client, name: str, content: bytes) -> str:
 
 
 @pytest.mark.parametrize("name", BOMBS)
-def test_a_bomb_hurts_its_own_job_alone(target: Target, at_first: float, seconds: list[float], name: str) -> None:
+def test_bomb_affects_only_its_own_job(target: Target, at_first: float, seconds: list[float], name: str) -> None:
     content = BOMBS[name]()
-    with target.http() as http, Watch(target, seconds) as watch:
+    with target.http() as http, Monitor(target, seconds) as watch:
         http.timeout = httpx.Timeout(END_S)
         begun = time.monotonic()
         quote = http.post("/v1/quote", files={"file": (name, content)})
         quoted = time.monotonic()
-        ended = ends(http, name, content)
+        ended = final_state(http, name, content)
         took = time.monotonic() - quoted
     watch.result()
     print(f"\n{name}, {len(content):,} bytes: {ended} in {took:.1f} s; quoted in {quoted - begun:.1f} s;", end=" ")
@@ -125,10 +125,10 @@ def test_a_bomb_hurts_its_own_job_alone(target: Target, at_first: float, seconds
     check_log(target)
 
 
-def test_nobody_else_noticed(target: Target, seconds: list[float]) -> None:
+def test_normal_requests_stay_fast_during_bombs(target: Target, seconds: list[float]) -> None:
     """The last one: after, and over, all of the above."""
     with target.http() as http:
-        assert ends(http, "note.txt", b"A note.").startswith("completed")
+        assert final_state(http, "note.txt", b"A note.").startswith("completed")
     check_afterwards(target)
     print(f"\n{len(seconds)} requests meanwhile: p99 {p99_ms(seconds):.0f} ms, slowest {max(seconds) * 1000:.0f} ms")
     assert len(seconds) >= 100

@@ -18,13 +18,13 @@ from tests.chaos.truth import Row
 
 DOCUMENTS = 40
 PATIENCE_S = 5.0
-"""Who has not ended by then is waited for after the other scenarios: meanwhile their faults strike it too."""
+"""Jobs still unfinished after this time are awaited at the end, and so also suffer the later scenarios' faults."""
 pytestmark = pytest.mark.timeout(900)
 
 
 @pytest.fixture(scope="module")
 def folder() -> Iterator[Path]:
-    """Not pytest's own, through which PostgreSQL's user can't pass."""
+    """A temporary directory that the PostgreSQL user can traverse, unlike pytest's own."""
     with TemporaryDirectory(prefix="parsegate-chaos-") as name:
         path = Path(name)
         path.chmod(0o711)
@@ -47,17 +47,17 @@ def check(row: Row) -> None:
 
 
 @pytest.mark.parametrize("scenario", DISTRIBUTED, ids=lambda scenario: scenario.name)
-def test_no_promise_is_broken_whatever_else_is(rows: Mapping[str, Row], scenario: Scenario[Any]) -> None:
+def test_guarantees_hold_in_every_scenario(rows: Mapping[str, Row], scenario: Scenario[Any]) -> None:
     check(rows[scenario.name])
 
 
-def test_an_embedded_installation_that_is_killed_again_and_again_keeps_its_promises(tmp_path: Path) -> None:
+def test_guarantees_hold_when_embedded_process_is_killed_repeatedly(tmp_path: Path) -> None:
     with embedded(tmp_path) as site:
         [row] = run(site, EMBEDDED, DOCUMENTS, patience_s=PATIENCE_S, say=print)
     check(row)
 
 
-def test_a_cluster_that_loses_one_node_at_a_time_goes_on(folder: Path) -> None:
+def test_cluster_survives_losing_one_node_at_a_time(folder: Path) -> None:
     (folder / "cluster").mkdir(mode=0o711)
     with clustered(folder / "cluster") as site:
         [row] = run(site, CLUSTER, DOCUMENTS, patience_s=PATIENCE_S, say=print)

@@ -1,4 +1,4 @@
-"""An order that nobody finishes, and one that is nonsense: seen, sent again and dropped by command."""
+"""Listing, replaying and dropping dead letters from the command line."""
 
 from __future__ import annotations
 
@@ -8,27 +8,27 @@ from typing import Any
 from uuid import uuid4
 
 from tests.acceptance.usage.test_distributed import one_document
-from tests.support.dead_letters import graves_of
+from tests.support.dead_letters import dead_letter_queues
 from tests.support.samples.fifty_documents import LIMIT_S, judge, submit_message
 from tests.support.system.installation import Installation, Start, installation, run_to_end
 from tests.support.waiting import until
 
-OTHERS = ("worker", "--queues", "budget-check,parse,result-ingest,notify")
-"""A worker that takes no orders, so that a test can take them."""
+WORKER_WITHOUT_SUBMIT = ("worker", "--queues", "budget-check,parse,result-ingest,notify")
+"""A worker that skips the submit queue, so that the test can consume from it."""
 
 
-def test_an_order_that_nobody_finishes_is_seen_replayed_and_parsed(
+def test_dead_lettered_submission_is_listed_replayed_and_parsed(
     start_program: Start, fresh_amqp_url: str, postgres_url: str, tmp_path: Path
 ) -> None:
     document, document_id = one_document(tmp_path), uuid4()
-    with installation(start_program, fresh_amqp_url, postgres_url, tmp_path, workers=[OTHERS]) as system:
+    with installation(start_program, fresh_amqp_url, postgres_url, tmp_path, workers=[WORKER_WITHOUT_SUBMIT]) as system:
 
         def run(*arguments: str) -> str:
             return run_to_end(start_program("dead-letters", *arguments, environment=client_of(system)))
 
-        with graves_of(fresh_amqp_url) as graves:
-            graves.wear_out("submit", submit_message(document, "fast", document_id))
-        # One that starts looks at once; the other would within a minute.
+        with dead_letter_queues(fresh_amqp_url) as graves:
+            graves.exceed_delivery_limit("submit", submit_message(document, "fast", document_id))
+        # A new scheduler checks dead letters at startup; the running one could take a minute.
         start_program("clock", environment=system.settings)
         failed = until(lambda: listed(system, state="failed"), LIMIT_S)
         assert (failed["document_id"], failed["reason"]) == (str(document_id), "dead_letter")

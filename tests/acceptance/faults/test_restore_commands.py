@@ -1,4 +1,4 @@
-"""An older copy is put back with the commands of `docs/backup.md`, and nothing is paid twice."""
+"""Restoring a backup with the commands in `docs/backup.md` pays for nothing twice."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ def running(start: Start, settings: dict[str, str]) -> Iterator[httpx.Client]:
     assert up.stop() == 0, up.output
 
 
-def order(http: httpx.Client, documents: Mapping[TestDocument, UUID]) -> None:
-    """Order them all, and wait until they have ended."""
+def submit_and_wait(http: httpx.Client, documents: Mapping[TestDocument, UUID]) -> None:
+    """Submit all documents and wait for them to finish."""
     job_ids = [upload(http, document, "fast", document_id) for document, document_id in documents.items()]
     wait_for_jobs(http, job_ids, lambda: True)
 
@@ -43,7 +43,9 @@ def run(tool: str, *arguments: str) -> None:
     subprocess.run([program, *arguments], check=True)
 
 
-def test_the_documented_commands(start_program: Start, tmp_path: Path, fresh_amqp_url: str, postgres_url: str) -> None:
+def test_documented_restore_pays_nothing_twice(
+    start_program: Start, tmp_path: Path, fresh_amqp_url: str, postgres_url: str
+) -> None:
     simulator_url = start_program("simulator", "--port", "0", "--parse-limit", "500/1").ready_url()
     settings = settings_of(tmp_path, simulator_url) | {
         "PARSEGATE_AMQP_URL": fresh_amqp_url,
@@ -53,10 +55,10 @@ def test_the_documented_commands(start_program: Start, tmp_path: Path, fresh_amq
     (tmp_path / "documents").mkdir()
     documents = {document: uuid4() for document in make_documents(6, tmp_path / "documents", 5)}
     with running(start_program, settings) as http:
-        order(http, dict(list(documents.items())[:3]))
+        submit_and_wait(http, dict(list(documents.items())[:3]))
         run("pg_dump", "--format=custom", f"--file={dump}", postgres_url)
         shutil.copytree(store, copy)
-        order(http, documents)
+        submit_and_wait(http, documents)
     paid = stats_of(simulator_url)["jobs_created"]
     with fresh_database() as empty:
         run("pg_restore", "--no-owner", "--single-transaction", f"--dbname={empty}", str(dump))
@@ -68,20 +70,20 @@ def test_the_documented_commands(start_program: Start, tmp_path: Path, fresh_amq
             assert program.wait() == 0, program.output
             assert "PARSEGATE_DATA_DIR" not in program.output
         with running(start_program, settings) as http:
-            # Whoever uploads sends again what was ordered since the copy, under the same ids.
-            order(http, documents)
+            # The client resubmits everything sent since the backup, with the same ids.
+            submit_and_wait(http, documents)
     stats = stats_of(simulator_url)
     assert stats["jobs_created"] == paid
     assert set(stats["by_parsegate_job"].values()) == {1}
 
 
-def test_who_marks_a_new_database_in_place_of_the_copy_is_warned(start_program: Start) -> None:
+def test_marking_an_empty_database_as_restored_warns(start_program: Start) -> None:
     assert start_program("db", "migrate").wait() == 0
     program = start_program("db", "restored", "--yes")
     assert (program.wait(), "PARSEGATE_DATA_DIR" in program.output) == (0, True)
 
 
-def test_who_forgets_the_secret_key_is_warned(start_program: Start, tmp_path: Path) -> None:
+def test_restoring_without_the_secret_key_warns(start_program: Start, tmp_path: Path) -> None:
     data, first = tmp_path / "parsegate-data", start_program("up", "--simulator", "--port", "0")
     with client_of(data, first.ready_url()) as http:
         job_id = http.post("/v1/documents", files={"file": ("a.txt", b"A note.")}).json()["job_id"]

@@ -1,4 +1,4 @@
-"""RabbitMQ and PostgreSQL that refuse us, or say nothing; and parts of a process that end by themselves."""
+"""Startup when RabbitMQ or PostgreSQL refuses or ignores connections, and exit when a background component crashes."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def migrated(start: Start, environment: dict[str, str]) -> None:
 @pytest.mark.parametrize(
     ("command", "wrong"), [(GATEWAY, "password"), (WORKER, "name"), (CLOCK, "password"), (UP, "name")]
 )
-def test_a_database_that_refuses_us_ends_the_start_at_once(
+def test_startup_fails_fast_when_database_rejects_login(
     start_program: Start, command: tuple[str, ...], wrong: str, postgres_url: str
 ) -> None:
     output = ended(start_program(*command, environment=settings(with_wrong(postgres_url, wrong))))
@@ -62,7 +62,7 @@ def test_a_database_that_refuses_us_ends_the_start_at_once(
 @pytest.mark.parametrize(
     ("command", "wrong"), [(GATEWAY, "password"), (WORKER, "vhost"), (CLOCK, "password"), (UP, "vhost")]
 )
-def test_a_broker_that_refuses_us_ends_the_start_at_once(
+def test_startup_fails_fast_when_broker_rejects_login(
     start_program: Start, command: tuple[str, ...], wrong: str, postgres_url: str, amqp_url: str
 ) -> None:
     environment = settings(postgres_url, with_wrong(amqp_url, wrong))
@@ -73,7 +73,7 @@ def test_a_broker_that_refuses_us_ends_the_start_at_once(
 
 
 @pytest.mark.parametrize("command", [GATEWAY, WORKER])
-def test_a_broker_that_accepts_and_says_nothing_is_waited_for_and_then_said(
+def test_startup_times_out_on_unresponsive_broker(
     start_program: Start, command: tuple[str, ...], postgres_url: str
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
@@ -86,7 +86,7 @@ def test_a_broker_that_accepts_and_says_nothing_is_waited_for_and_then_said(
     assert "ready" not in output
 
 
-def test_a_file_that_is_no_database_ends_the_start_at_once(start_program: Start, tmp_path: Path) -> None:
+def test_startup_fails_fast_on_invalid_sqlite_file(start_program: Start, tmp_path: Path) -> None:
     (tmp_path / "parsegate-data").mkdir()
     (tmp_path / "parsegate-data" / "parsegate.db").write_text("Dear Sir or Madam," * 1000)
     output = ended(start_program("up", "--port", "0"))
@@ -95,7 +95,7 @@ def test_a_file_that_is_no_database_ends_the_start_at_once(start_program: Start,
 
 
 @pytest.mark.parametrize("command", [CLOCK, UP])
-def test_a_clock_that_ends_by_itself_ends_its_process(
+def test_scheduler_crash_exits_the_process(
     start_program: Start, command: tuple[str, ...], postgres_url: str, amqp_url: str
 ) -> None:
     environment = settings(postgres_url, amqp_url)

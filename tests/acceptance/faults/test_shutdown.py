@@ -1,4 +1,4 @@
-"""A worker that is asked to end has ten seconds: what it holds by then is somebody else's."""
+"""A worker stops within ten seconds of SIGTERM and requeues its unfinished messages."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def silent(conversation: Conversation) -> None:
 
 
 def waiting(system: Installation) -> int:
-    """The messages that nobody holds."""
+    """The number of queued messages not delivered to any consumer."""
     channel: Any = system.amqp.channel()
     counts = [channel.queue_declare(queue, passive=True).method.message_count for queue in QUEUES]
     channel.close()
@@ -40,10 +40,10 @@ def waiting(system: Installation) -> int:
 
 
 @pytest.mark.quiet(1)
-def test_a_worker_ends_within_ten_seconds_and_hands_back_what_it_is_at(
+def test_worker_stops_within_ten_seconds_and_requeues_its_message(
     start_program: Start, amqp_url: str, postgres_url: str, tmp_path: Path
 ) -> None:
-    """With a fetch that says nothing at hand; by our command, and by Dramatiq's own."""
+    """The worker is stuck in a download. Covers both `parsegate worker` and the `dramatiq` command."""
     document = next(made for made in make_documents(8, tmp_path, seed=5) if made.failure is None)
     answer = answering(reply(200, document.path.read_bytes(), "application/octet-stream"))
     with (

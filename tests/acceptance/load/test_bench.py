@@ -1,4 +1,7 @@
-"""The comparisons of `scripts/bench` run, and what must hold at any speed holds; without peers that are not there."""
+"""Smoke tests for `scripts/bench`: each benchmark runs and meets its speed-independent targets.
+
+Missing peers are skipped.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ import pytest
 from bench.kit import ROOT
 
 LIMIT_S = 240.0
-HOLDS = {
+EXPECTED_OUTPUT = {
     "webhooks": ["| Parsegate |", "| bare publishing, no HTTP |"],
     "path": ["| Parsegate |", "| plain Dramatiq, PostgreSQL |", "| four messages and", "| provider calls only,"],
     "database": ["| none |", "| 5 ms |"],
@@ -36,7 +39,7 @@ HOLDS = {
 }
 
 
-@pytest.mark.parametrize("name", HOLDS)
+@pytest.mark.parametrize("name", EXPECTED_OUTPUT)
 def test_a_comparison_runs(name: str) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "bench", "--quick", name],
@@ -47,4 +50,4 @@ def test_a_comparison_runs(name: str) -> None:
         check=False,
     )
     assert done.returncode == 0, done.stderr
-    assert [words for words in HOLDS[name] if words not in done.stdout] == []
+    assert [words for words in EXPECTED_OUTPUT[name] if words not in done.stdout] == []

@@ -51,10 +51,10 @@ def a_page(number: int) -> bytes:
     return bytes(pdf.output())
 
 
-def order_all(http: httpx.Client) -> list[str]:
-    """Order every document, sixteen at a time."""
+def submit_all(http: httpx.Client) -> list[str]:
+    """Submit every document, sixteen at a time."""
 
-    def order(number: int) -> str:
+    def submit(number: int) -> str:
         answer = http.post(
             "/v1/documents", files={"file": (f"{number}.pdf", a_page(number))}, data={"document_id": str(uuid4())}
         )
@@ -62,14 +62,14 @@ def order_all(http: httpx.Client) -> list[str]:
         return str(answer.json()["job_id"])
 
     with ThreadPoolExecutor(16) as pool:
-        return list(pool.map(order, range(DOCUMENTS)))
+        return list(pool.map(submit, range(DOCUMENTS)))
 
 
-def states_once(http: httpx.Client, job_ids: Sequence[str], wanted: dict[str, int]) -> None:
+def wait_for_states(http: httpx.Client, job_ids: Sequence[str], wanted: dict[str, int]) -> None:
     """Return once the jobs are in the wanted states."""
     until = time.monotonic() + LIMIT_S
     while True:
-        # A page of the list, not a thousand questions: the machine is there for the race.
+        # One list request instead of a thousand leaves the CPU to the workers.
         jobs = http.get("/v1/documents", params={"limit": DOCUMENTS}).raise_for_status().json()["items"]
         assert {job["job_id"] for job in jobs} == set(job_ids)
         states = Counter(job["state"] for job in jobs)
@@ -80,7 +80,7 @@ def states_once(http: httpx.Client, job_ids: Sequence[str], wanted: dict[str, in
 
 
 def race(http: httpx.Client, simulator_url: str) -> None:
-    job_ids = order_all(http)
+    job_ids = submit_all(http)
     check(http, simulator_url, job_ids, FIT)
     raised = http.put("/v1/budget", json={"daily_limit_usd": FIT_AFTERWARDS * PAGE_USD})
     assert raised.status_code == 200, raised.text
@@ -89,7 +89,7 @@ def race(http: httpx.Client, simulator_url: str) -> None:
 
 def check(http: httpx.Client, simulator_url: str, job_ids: Sequence[str], fit: int) -> None:
     """As many as fit are parsed and paid, once each, and all others wait."""
-    states_once(http, job_ids, {"completed": fit, "deferred": DOCUMENTS - fit})
+    wait_for_states(http, job_ids, {"completed": fit, "deferred": DOCUMENTS - fit})
     stats = stats_of(simulator_url)
     assert (stats["jobs_created"], billed(stats)) == (fit, fit * CREDITS)
     assert set(stats["by_parsegate_job"].values()) == {1}

@@ -1,4 +1,4 @@
-"""Ten thousand documents of one tenant wait when another tenant's one comes, and newcomers: four workers, one order."""
+"""Fair admission with four workers: one tenant's backlog of 10,000 documents does not starve another tenant."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from models.db.database import close_connection, open_database, server_now, tran
 from models.jobs.records import StoredFile, accept_submission
 from models.tables import Document, History, Job, TenantTurn
 from tests.support import arrange
-from tests.support.database import an_order
+from tests.support.database import make_submission
 from tests.support.system.installation import Start, installation, run_to_end
 
 pytestmark = pytest.mark.quiet(3)
@@ -29,12 +29,12 @@ POLL_S = 0.05
 """To ask without a pause would take one of two cores from the workers."""
 
 
-def let_them_wait(count: int, raw: StoredFile, raw_path: str) -> None:
-    """Documents of the tenant `busy` that wait to be admitted, as if they had come by the path; all have one file."""
+def insert_backlog(count: int, raw: StoredFile, raw_path: str) -> None:
+    """Insert queued jobs for the tenant `busy` directly into the database. They all share one file."""
     now = server_now()
     with transaction():
         job = accept_submission(
-            an_order(tenant="busy", filename="note.txt"), who="test", now=now, due_at=now, content=raw
+            make_submission(tenant="busy", filename="note.txt"), who="test", now=now, due_at=now, content=raw
         ).job
         Document.update(raw_path=raw_path).where(Document.document_id == job.document_id).execute()
         arrange.enqueue(job, pages=1, pages_guessed=True, estimate=Millicredits(1000), work_key=None, due_at=now)
@@ -64,7 +64,7 @@ def row_of(table: Any, key: UUID) -> dict[str, Any]:
     return dict(row)
 
 
-def order(http: httpx.Client, name: str, tenant: str) -> str:
+def submit(http: httpx.Client, name: str, tenant: str) -> str:
     answer = http.post(
         "/v1/documents", files={"file": (f"{name}.txt", f"A note, {name}.\n".encode())}, data={"tenant": tenant}
     )
@@ -80,27 +80,27 @@ def test_ten_thousand_of_one_tenant_do_not_starve_another(
     ) as system:
         open_database(postgres_url)
         try:
-            first = order(system.http, "first", "setup")
+            first = submit(system.http, "first", "setup")
             stored = Document.get(Document.document_id == Job.get(Job.job_id == first).document_id)
-            let_them_wait(MANY, StoredFile(str(stored.raw_sha256), int(stored.raw_bytes or 0)), stored.raw_path)
+            insert_backlog(MANY, StoredFile(str(stored.raw_sha256), int(stored.raw_bytes or 0)), stored.raw_path)
             worker = ("worker", "--processes", "4", "--threads", "2")
             start_program(*worker, environment=system.settings).wait_for("worker ready")
             until_admitted(150)
-            newcomers = [order(system.http, f"newcomer {number}", "busy") for number in range(5)]
-            ordered_at = server_now()
-            single = order(system.http, "single", "small")
-            until, in_line_at = time.monotonic() + LIMIT_S, None
-            while (said := system.http.get(f"/v1/documents/{single}").json())["state"] != "completed":
-                assert time.monotonic() < until, (said["state"], said["pages"], said["message"])
-                if in_line_at is None and said["pages"] is not None:
-                    in_line_at = server_now()
+            newcomers = [submit(system.http, f"newcomer {number}", "busy") for number in range(5)]
+            submitted_at = server_now()
+            single = submit(system.http, "single", "small")
+            until, queued_at = time.monotonic() + LIMIT_S, None
+            while (body := system.http.get(f"/v1/documents/{single}").json())["state"] != "completed":
+                assert time.monotonic() < until, (body["state"], body["pages"], body["message"])
+                if queued_at is None and body["pages"] is not None:
+                    queued_at = server_now()
                 time.sleep(POLL_S)
-            took_s = (server_now() - ordered_at).total_seconds()
+            took_s = (server_now() - submitted_at).total_seconds()
             in_broker = system.amqp.channel().queue_declare("budget-check", passive=True).method.message_count
             print(f"completed after {took_s:.1f} s, {Job.select().where(Job.turn.is_null(False)).count()} still wait")
             assert in_broker <= 10, "those that wait do so in the database"
-            assert in_line_at is not None
-            judge(first, single, newcomers, in_line_at)
+            assert queued_at is not None
+            check_admission_order(first, single, newcomers, queued_at)
             assert "ledger: ok" in run_to_end(start_program("doctor", environment=system.settings))
         finally:
             close_connection()
@@ -119,16 +119,16 @@ def admitted() -> list[str]:
     return [str(row.job_id) for row in rows]
 
 
-def judge(first: str, single: str, newcomers: list[str], in_line_at: datetime) -> None:
+def check_admission_order(first: str, single: str, newcomers: list[str], queued_at: datetime) -> None:
     order_of_admission, waited = admitted(), Job.select(Job.job_id).where(Job.tenant == "busy")
     busy = [job_id for job_id in order_of_admission if job_id not in {single, first}]
     due = [str(row.job_id) for row in waited.order_by(Job.created_at).limit(len(busy))]
     assert busy == due, "somebody overtook"
     assert not set(newcomers) & set(busy)
     assert len(busy) < MANY / 10
-    # From the moment in which it had its place nobody was admitted before it, but who was being admitted.
+    # Once the job was queued, only an admission already in progress may have preceded it.
     placed = History.get(History.job_id == single, History.after == JobState.RESERVED)
     between = History.select().where(
-        History.after == JobState.RESERVED, History.at > in_line_at, History.history_id < placed.history_id
+        History.after == JobState.RESERVED, History.at > queued_at, History.history_id < placed.history_id
     )
     assert between.count() <= 1

@@ -1,4 +1,4 @@
-"""What many bytes, and many slow senders, do to a gateway: little. The figures are printed (`-s`)."""
+"""Large uploads and slow clients barely affect the gateway. Run with `-s` to see the measurements."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from tests.support.load import (
     MB,
     Normal,
     SlowSenders,
-    family,
     forget_peak,
     gateway_alone,
     memory_mb,
     normal_requests,
     p99_ms,
+    process_tree,
     timed_requests,
 )
 from tests.support.samples.expensive_pdfs import packed_catalog
@@ -77,7 +77,7 @@ def test_an_upload_of_300_mb_takes_constant_memory(target: Target, path: str) ->
 
 
 def test_slow_senders_do_not_stop_normal_requests(target: Target) -> None:
-    """Half of them never end their head; the others begin an event, older or newer, or an upload."""
+    """Half never finish their headers; the rest stall in the body of a webhook (current or legacy) or an upload."""
     head = b"POST /v1/documents HTTP/1.1\r\nHost: x\r\nX-Slow: "
     length = "Content-Length: 60000"
     event = request("POST", f"/webhooks/llamaparse/{JOB}", None, length, f"LC-Signature: sha256={'0' * 64}")
@@ -118,7 +118,7 @@ def test_slow_quotes_do_not_stop_normal_requests(target: Target) -> None:
     with ThreadPoolExecutor(QUOTES) as threads:
         quoting = [threads.submit(quote) for _ in range(QUOTES)]
         try:
-            until(lambda: len(family(target.pid)) > 1, 30)
+            until(lambda: len(process_tree(target.pid)) > 1, 30)
             seconds = timed_requests(target, REQUESTS, [*normal_requests(target), upload])
         finally:
             over.set()

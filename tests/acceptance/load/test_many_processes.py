@@ -1,4 +1,6 @@
-"""Four worker processes on PostgreSQL: twins are paid once, and a lowered budget is in force in all of them at once."""
+"""Four worker processes on PostgreSQL: duplicates are paid for once, and a lowered budget applies to all
+immediately.
+"""
 
 from __future__ import annotations
 
@@ -21,17 +23,17 @@ SETTINGS = {"PARSEGATE_PARSE_LIMIT": "500/1", "PARSEGATE_UPLOAD_LIMIT": "500/1"}
 LIMIT_S = 120.0
 
 
-def order_all(http: httpx.Client, contents: Sequence[str]) -> list[str]:
-    def order(numbered: tuple[int, str]) -> str:
+def submit_all(http: httpx.Client, contents: Sequence[str]) -> list[str]:
+    def submit(numbered: tuple[int, str]) -> str:
         number, content = numbered
         answer = http.post("/v1/documents", files={"file": ("note.txt", content)}, data={"user_id": f"{number:032x}"})
         return str(answer.raise_for_status().json()["job_id"])
 
     with ThreadPoolExecutor(8) as pool:
-        return list(pool.map(order, enumerate(contents, 1)))
+        return list(pool.map(submit, enumerate(contents, 1)))
 
 
-def jobs_once(http: httpx.Client, job_ids: Sequence[str], states: set[str]) -> list[dict[str, object]]:
+def wait_for_states(http: httpx.Client, job_ids: Sequence[str], states: set[str]) -> list[dict[str, object]]:
     """The jobs, once each is in one of the states."""
     until = time.monotonic() + LIMIT_S
     while True:
@@ -43,14 +45,14 @@ def jobs_once(http: httpx.Client, job_ids: Sequence[str], states: set[str]) -> l
 
 
 @pytest.mark.timeout(300)
-def test_twins_at_the_same_moment_are_paid_once(
+def test_concurrent_duplicates_are_paid_once(
     start_program: Start, amqp_url: str, postgres_url: str, tmp_path: Path
 ) -> None:
     with installation(
         start_program, amqp_url, postgres_url, tmp_path, workers=WORKERS, simulator=SIMULATOR, **SETTINGS
     ) as system:
-        job_ids = order_all(system.http, [f"Policy {number % 5}.\n" for number in range(100)])
-        jobs = jobs_once(system.http, job_ids, {"completed"})
+        job_ids = submit_all(system.http, [f"Policy {number % 5}.\n" for number in range(100)])
+        jobs = wait_for_states(system.http, job_ids, {"completed"})
         stats = httpx.get(f"{system.simulator_url}/_sim/stats").json()
         assert stats["jobs_created"] == 5
         assert Counter(job["provenance"] for job in jobs) == {"real": 5, "cached": 95}
@@ -60,7 +62,7 @@ def test_twins_at_the_same_moment_are_paid_once(
 
 
 @pytest.mark.timeout(300)
-def test_a_lowered_budget_is_in_force_with_its_answer(
+def test_lowered_budget_applies_as_soon_as_the_request_returns(
     start_program: Start, amqp_url: str, postgres_url: str, tmp_path: Path
 ) -> None:
     with installation(
@@ -70,21 +72,21 @@ def test_a_lowered_budget_is_in_force_with_its_answer(
         try:
             http = system.http
             http.put("/v1/budget", json={"budget": "global/day", "limit_credits": 100_000}).raise_for_status()
-            job_ids = order_all(http, [f"Policy {number}.\n" for number in range(200)])
+            job_ids = submit_all(http, [f"Policy {number}.\n" for number in range(200)])
             until = time.monotonic() + LIMIT_S
-            while holds() < 20:
+            while reservation_count() < 20:
                 assert time.monotonic() < until
             http.put("/v1/budget", json={"budget": "global/day", "limit_credits": 20}).raise_for_status()
-            when_lowered = holds()
+            when_lowered = reservation_count()
             assert 20 <= when_lowered < 200
-            states = Counter(job["state"] for job in jobs_once(http, job_ids, {"completed", "deferred"}))
+            states = Counter(job["state"] for job in wait_for_states(http, job_ids, {"completed", "deferred"}))
             assert states == {"completed": when_lowered, "deferred": 200 - when_lowered}
-            assert holds() == when_lowered
+            assert reservation_count() == when_lowered
             assert "ledger: ok" in run_to_end(start_program("doctor", environment=system.settings))
         finally:
             close_connection()
 
 
-def holds() -> int:
+def reservation_count() -> int:
     """How many reservations were ever accepted."""
     return int(LedgerEntry.select().where(LedgerEntry.kind == "reserve").count())

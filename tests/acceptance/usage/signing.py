@@ -1,4 +1,4 @@
-"""Loaded by schemathesis (`hooks` in schemathesis.toml): signs what should be let in, as the provider would."""
+"""Schemathesis hook (`hooks` in schemathesis.toml) that signs valid webhook requests as the provider would."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Signed(AuthBase):
 
 @schemathesis.hook
 def before_call(context: Any, case: Any, kwargs: dict[str, Any]) -> None:
-    """Sign what is right otherwise; what is wrong on purpose stays so."""
+    """Sign valid cases only, so that negative cases stay invalid."""
     is_right = case.meta is not None and case.meta.generation.mode.is_positive
     if is_right and case.operation.path.startswith(("/webhook", "/api/v1/webhooks")):
         kwargs["auth"] = Signed((case.path_parameters or {}).get("job_id"))

@@ -1,4 +1,4 @@
-"""Whatever is wrong at the start, or with a file, is said in one clear sentence, without a traceback."""
+"""Bad settings, arguments and files produce a one-line error and no traceback."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def refused(program: Program, status: int = 1) -> str:
         ({"PARSEGATE_SECRET_KEY": "short"}, "PARSEGATE_SECRET_KEY.*64"),
     ],
 )
-def test_a_setting_that_is_wrong_stops_the_start(start_program: Start, environment: dict[str, str], words: str) -> None:
+def test_invalid_setting_fails_startup(start_program: Start, environment: dict[str, str], words: str) -> None:
     assert re.search(words, refused(start_program("up", "--port", "0", environment=environment)))
 
 
@@ -63,7 +63,7 @@ def test_a_port_in_use(start_program: Start) -> None:
             assert re.search(rf"{port}.*127\.0\.0\.1.*--port", line)
 
 
-def test_who_starts_it_twice_is_told_where_it_runs(start_program: Start) -> None:
+def test_second_instance_reports_address_of_the_first(start_program: Start) -> None:
     """Another port would not help: the data folder is in use too."""
     url = start_program("up", "--port", "0").ready_url()
     for port in (url.rpartition(":")[2], "0"):
@@ -72,9 +72,7 @@ def test_who_starts_it_twice_is_told_where_it_runs(start_program: Start) -> None
 
 
 @pytest.mark.parametrize("command", PROCESSES)
-def test_a_database_that_is_not_there_is_waited_for_and_then_said(
-    start_program: Start, command: tuple[str, ...]
-) -> None:
+def test_startup_times_out_on_unreachable_database(start_program: Start, command: tuple[str, ...]) -> None:
     program = start_program(*command, environment=DISTRIBUTED)
     line = refused(program)
     assert re.search(r"(?i)waiting.* 127\.0\.0\.1:9/none", program.output)
@@ -82,7 +80,7 @@ def test_a_database_that_is_not_there_is_waited_for_and_then_said(
 
 
 @pytest.mark.parametrize("command", PROCESSES)
-def test_a_broker_that_is_not_there_is_waited_for_and_then_said(
+def test_startup_times_out_on_unreachable_broker(
     start_program: Start, command: tuple[str, ...], postgres_url: str
 ) -> None:
     settings = DISTRIBUTED | {"PARSEGATE_DATABASE_URL": postgres_url}
@@ -98,12 +96,12 @@ def test_a_broker_that_is_not_there_is_waited_for_and_then_said(
 
 
 @pytest.mark.parametrize("command", [("gateway", "--port", "0"), ("worker",), ("clock",)])
-def test_an_old_schema_stops_the_start(start_program: Start, command: tuple[str, ...], postgres_url: str) -> None:
+def test_old_schema_fails_startup(start_program: Start, command: tuple[str, ...], postgres_url: str) -> None:
     line = refused(start_program(*command, environment=DISTRIBUTED | {"PARSEGATE_DATABASE_URL": postgres_url}))
     assert "parsegate db migrate" in line
 
 
-def test_a_newer_schema_stops_the_start(start_program: Start, tmp_path: Path) -> None:
+def test_newer_schema_fails_startup(start_program: Start, tmp_path: Path) -> None:
     assert start_program("db", "migrate").process.wait(timeout=60) == 0
     with sqlite3.connect(tmp_path / "parsegate-data" / "parsegate.db") as connection:
         connection.execute("INSERT INTO schema_migration SELECT 9999, name, applied_at FROM schema_migration LIMIT 1")
@@ -132,7 +130,7 @@ def test_a_newer_schema_stops_the_start(start_program: Start, tmp_path: Path) ->
         (("simulator", "--fault", "webhook-lost"), "NAME=RATE"),
     ],
 )
-def test_bad_usage_is_one_sentence_and_2(
+def test_usage_error_prints_one_line_and_exits_2(
     start_program: Start, tmp_path: Path, arguments: tuple[str, ...], words: str
 ) -> None:
     (tmp_path / "a.txt").write_text("text")
@@ -150,7 +148,7 @@ def test_a_client_without_a_server_says_how_to_start_one(start_program: Start, t
     assert "parsegate up" in refused(start_program("submit", "a.txt", environment=settings))
 
 
-def test_files_that_can_not_be_taken(start_program: Start, tmp_path: Path) -> None:
+def test_submit_stops_at_an_oversized_file(start_program: Start, tmp_path: Path) -> None:
     with (tmp_path / "large.pdf").open("wb") as large:
         large.truncate(1_000_001)
     start_program("up", "--port", "0", environment={"PARSEGATE_MAX_FILE_MB": "1"}).wait_for("ready on")
@@ -164,7 +162,7 @@ def test_files_that_can_not_be_taken(start_program: Start, tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("content", [b"", b"not hex digits", b"\xff\xfe\x00"])
-def test_a_broken_secret_key_is_said(start_program: Start, tmp_path: Path, content: bytes) -> None:
+def test_corrupt_secret_key_is_reported(start_program: Start, tmp_path: Path, content: bytes) -> None:
     (tmp_path / "parsegate-data").mkdir()
     (tmp_path / "parsegate-data" / "secret-key").write_bytes(content)
     for command in (("up", "--port", "0"), ("secrets", "webhook", "0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001")):
@@ -177,7 +175,7 @@ def test_a_broken_secret_key_is_said(start_program: Start, tmp_path: Path, conte
     [("token", "list"), ("token", "revoke", "--name", "x"), ("doctor",), ("secrets", "webhook", str(UUID(int=1)))],
     ids=" ".join,
 )
-def test_a_look_in_a_wrong_folder_makes_nothing_there(
+def test_commands_in_the_wrong_directory_create_no_files(
     start_program: Start, tmp_path: Path, command: tuple[str, ...]
 ) -> None:
     program = start_program(*command, environment={"PARSEGATE_SECRET_KEY": SECRET_KEY})
@@ -186,11 +184,11 @@ def test_a_look_in_a_wrong_folder_makes_nothing_there(
     assert not (tmp_path / "parsegate-data").exists()
 
 
-def test_a_stranger_and_a_mute_server_are_known_soon(start_program: Start, tmp_path: Path) -> None:
+def test_client_fails_fast_on_foreign_or_unresponsive_server(start_program: Start, tmp_path: Path) -> None:
     (tmp_path / "a.txt").write_text("text")
     heard: list[str | None] = []
 
-    class Stranger(BaseHTTPRequestHandler):
+    class ForeignHandler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             heard.append(self.headers["Authorization"])
             self.send_error(404)
@@ -198,11 +196,11 @@ def test_a_stranger_and_a_mute_server_are_known_soon(start_program: Start, tmp_p
     def client(url: str) -> str:
         return refused(start_program("submit", "a.txt", environment={"PARSEGATE_TOKEN": "pg_x", "PARSEGATE_URL": url}))
 
-    with ThreadingHTTPServer(("127.0.0.1", 0), Stranger) as stranger:
-        Thread(target=stranger.serve_forever, daemon=True).start()
-        url = f"http://127.0.0.1:{stranger.server_port}"
+    with ThreadingHTTPServer(("127.0.0.1", 0), ForeignHandler) as foreign:
+        Thread(target=foreign.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{foreign.server_port}"
         assert re.search(f"{re.escape(url)}.*404.*PARSEGATE_URL", client(url))
-        stranger.shutdown()
+        foreign.shutdown()
     assert heard == [None]
     with socket.create_server(("127.0.0.1", 0)) as mute:
         began = time.monotonic()

@@ -1,4 +1,4 @@
-"""Jobs that a person stops or deletes, in a real process: their money, and the provider's copies."""
+"""Cancelling and deleting jobs in a real process releases reservations and removes the provider's copies."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def http(start_program: Start, tmp_path: Path, slow: str) -> Iterator[httpx.Clie
     assert "Traceback" not in up.output
 
 
-def ordered(http: httpx.Client) -> str:
+def submit(http: httpx.Client) -> str:
     answer = http.post("/v1/documents", files={"file": ("a.txt", b"a word")})
     return str(answer.raise_for_status().json()["job_id"])
 
@@ -40,10 +40,10 @@ def job_of(http: httpx.Client, job_id: str) -> dict[str, Any]:
     return dict(http.get(f"/v1/documents/{job_id}").raise_for_status().json())
 
 
-def test_a_deleted_job_leaves_nothing_here_and_there(
+def test_delete_removes_local_and_provider_data(
     http: httpx.Client, slow: str, start_program: Start, tmp_path: Path
 ) -> None:
-    job_id = ordered(http)
+    job_id = submit(http)
     until(lambda: job_of(http, job_id)["state"] == "parsing")
     settings = {"PARSEGATE_DATA_DIR": str(tmp_path / "data")}
     refused = start_program("jobs", "delete", job_id, environment=settings)
@@ -53,16 +53,16 @@ def test_a_deleted_job_leaves_nothing_here_and_there(
     assert deleted.process.wait(30) == 0, deleted.output
     assert "removed   raw file  files/user/" in deleted.output
     until(lambda: http.get(f"/v1/documents/{job_id}/erasure").json()["finished_at"] is not None)
-    told = start_program("jobs", "erasure", job_id, environment=settings)
-    assert told.process.wait(30) == 0
-    assert f"removed   provider job  {slow}/api/v2/parse/" in told.output
+    erasure = start_program("jobs", "erasure", job_id, environment=settings)
+    assert erasure.process.wait(30) == 0
+    assert f"removed   provider job  {slow}/api/v2/parse/" in erasure.output
     assert (stats_of(slow)["jobs_deleted"], stats_of(slow)["files"]) == (1, 0)
     assert not [path for path in (tmp_path / "data" / "store").rglob("*") if path.is_file()]
     assert http.get("/v1/budget").json()["reserved_usd"] == 0
 
 
-def test_a_cancelled_job_is_stopped_at_the_provider_and_its_money_is_free(http: httpx.Client, slow: str) -> None:
-    job_id = ordered(http)
+def test_cancel_stops_provider_job_and_releases_reservation(http: httpx.Client, slow: str) -> None:
+    job_id = submit(http)
     until(lambda: job_of(http, job_id)["state"] == "parsing")
     assert http.get("/v1/budget").json()["reserved_usd"] > 0
     http.post(f"/v1/documents/{job_id}/cancel").raise_for_status()

@@ -73,7 +73,7 @@ def cost_of(http: httpx.Client, job_id: str) -> int:
     return round(float(http.get(f"/v1/documents/{job_id}").json()["credits"]) * 1000)
 
 
-def test_messages_that_are_not_right_become_dead_letters_and_stop_nobody(system: Installation, tmp_path: Path) -> None:
+def test_invalid_messages_are_dead_lettered_without_blocking_others(system: Installation, tmp_path: Path) -> None:
     document = one_document(tmp_path)
     good = json.loads(submit_message(document, "fast", uuid4()))
     wrong = [
@@ -103,7 +103,7 @@ def test_messages_that_are_not_right_become_dead_letters_and_stop_nobody(system:
         assert len(system.dead_letters(queue, 1)) == 1
 
 
-def test_the_same_document_id_with_another_order_is_kept_as_a_dead_letter(system: Installation, tmp_path: Path) -> None:
+def test_conflicting_reuse_of_document_id_is_dead_lettered(system: Installation, tmp_path: Path) -> None:
     document, document_id = one_document(tmp_path), uuid4()
     message = submit_message(document, "fast", document_id)
     system.publish(message)
@@ -126,8 +126,8 @@ def test_a_message_published_as_from_the_management_page(
     """With the payload of docs/rabbitmq.md, but for the document."""
     document, document_id = one_document(tmp_path), uuid4()
     [shown] = [text for _, kind, text in blocks_of(Path("docs/rabbitmq.md")) if kind == "json" and "kwargs" in text]
-    order = json.loads(shown)
-    order["kwargs"] |= json.loads(submit_message(document, "fast", document_id))["kwargs"]
+    submission = json.loads(shown)
+    submission["kwargs"] |= json.loads(submit_message(document, "fast", document_id))["kwargs"]
     vhost = urlsplit(system.settings["PARSEGATE_AMQP_URL"]).path[1:]
     parts = urlsplit(management_url)
     login = base64.b64encode(f"{unquote(parts.username or '')}:{unquote(parts.password or '')}".encode()).decode()
@@ -137,7 +137,7 @@ def test_a_message_published_as_from_the_management_page(
         json={
             "properties": {},
             "routing_key": "",
-            "payload": json.dumps(order),
+            "payload": json.dumps(submission),
             "payload_encoding": "string",
         },
     )
@@ -145,7 +145,7 @@ def test_a_message_published_as_from_the_management_page(
     judge(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
 
 
-def test_workers_put_each_message_of_a_job_on_its_record(system: Installation, tmp_path: Path) -> None:
+def test_workers_record_each_message_of_a_job(system: Installation, tmp_path: Path) -> None:
     document, document_id = one_document(tmp_path), uuid4()
     with pika.BlockingConnection(pika.URLParameters(system.settings["PARSEGATE_AMQP_URL"])) as broker:
         broker.channel().basic_publish(SUBMIT_EXCHANGE, "", submit_message(document, "fast", document_id))
@@ -172,7 +172,7 @@ def test_dramatiq_actors_is_a_plain_worker(
             judge(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
 
 
-def test_a_switch_of_the_mode_is_in_force_without_a_restart(system: Installation, tmp_path: Path) -> None:
+def test_mode_change_takes_effect_without_a_restart(system: Installation, tmp_path: Path) -> None:
     document = one_document(tmp_path)
     answer = system.http.put("/v1/mode", json={"mode": "mock"})
     assert answer.json()["mode"] == "mock"

@@ -67,7 +67,7 @@ def test_a_killed_process_loses_nothing_and_pays_nothing_twice(start_program: St
             for number in range(part * 5, part * 5 + 5):
                 job_ids.append(upload(http, documents[number], tier_of(number), uuid4()))
             # Somewhere in the middle of the work of these, and of those of the rounds before.
-            wait_until_one_has_left(http, job_ids[-1])
+            wait_until_submitting(http, job_ids[-1])
         os.killpg(up.process.pid, signal.SIGKILL)
         up.process.wait()
     up = start_program("up", "--port", "0", environment=settings)
@@ -79,7 +79,7 @@ def test_a_killed_process_loses_nothing_and_pays_nothing_twice(start_program: St
     assert all(count == 1 for count in stats["by_parsegate_job"].values()), stats["by_parsegate_job"]
 
 
-def wait_until_one_has_left(http: httpx.Client, job_id: str) -> None:
+def wait_until_submitting(http: httpx.Client, job_id: str) -> None:
     """Until a job is on its way to the provider."""
     while http.get(f"/v1/documents/{job_id}").json()["state"] in {JobState.RECEIVED, JobState.RESERVED}:
         pass
@@ -91,7 +91,7 @@ def cost_of_all(http: httpx.Client, job_ids: list[str]) -> int:
 
 
 @pytest.mark.parametrize("route", ["/v1/documents/{}/result", "/api/v2/parse/{}?expand=markdown"])
-def test_a_lost_result_comes_back_for_who_asks_for_it(tmp_path: Path, route: str) -> None:
+def test_lost_result_is_fetched_again_on_request(tmp_path: Path, route: str) -> None:
     data = tmp_path / "parsegate-data"
     with (
         Program("up", "--simulator", "--port", "0", folder=tmp_path) as up,

@@ -1,4 +1,4 @@
-"""The examples as somebody would start them, around a whole installation."""
+"""Run the programs in `examples/` against a full installation."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ LETTER = sample_path(SAMPLES[0])
 def site(fresh_amqp_url: str, tmp_path: Path) -> Iterator[Installation]:
     programs: list[Program] = []
 
-    def start(*command: str, **said: Any) -> Program:
-        programs.append(Program(*command, folder=tmp_path, **said))
+    def start(*command: str, **options: Any) -> Program:
+        programs.append(Program(*command, folder=tmp_path, **options))
         return programs[-1]
 
     with database_of("postgresql", tmp_path) as url:
@@ -51,10 +51,10 @@ def site(fresh_amqp_url: str, tmp_path: Path) -> Iterator[Installation]:
                 program.stop()
 
 
-def test_what_is_uploaded_is_parsed_and_told(
+def test_uploaded_document_is_parsed_and_listeners_are_notified(
     site: Installation, fresh_amqp_url: str, node_modules: Path, tmp_path: Path
 ) -> None:
-    told = {"AMQP_URL": fresh_amqp_url, "UPLOADS": str(tmp_path), "PORT": "0"}
+    env = {"AMQP_URL": fresh_amqp_url, "UPLOADS": str(tmp_path), "PORT": "0"}
     node = {"SECRET": callback_secret(bytes.fromhex(SECRET_KEY), "default"), "PORT": "0"}
     (tmp_path / "node_modules").symlink_to(node_modules)
 
@@ -62,9 +62,9 @@ def test_what_is_uploaded_is_parsed_and_told(
         return Program(str(EXAMPLES / name), folder=tmp_path, environment=environment, executable=executable)
 
     with (
-        example("listen.py", told) as listener,
-        example(copy(EXAMPLES / "listen.mjs", str(tmp_path)), told, str(NODE)) as node_listener,
-        example("upload_service.py", told) as uploads,
+        example("listen.py", env) as listener,
+        example(copy(EXAMPLES / "listen.mjs", str(tmp_path)), env, str(NODE)) as node_listener,
+        example("upload_service.py", env) as uploads,
         example("callbacks.mjs", node, str(NODE)) as callbacks,
     ):
         for one in (listener, node_listener):
@@ -75,21 +75,21 @@ def test_what_is_uploaded_is_parsed_and_told(
             one.wait_for(f"document.parsed {answer.json()['document_id']} completed")
         with LETTER.open("rb") as file:
             form = {"callback_url": callbacks.ready_url(), "tier": "fast"}
-            ordered = site.http.post("/v1/documents", files={"file": file}, data=form).raise_for_status().json()
-        callbacks.wait_for(f"document.parsed {ordered['document_id']} completed")
+            submitted = site.http.post("/v1/documents", files={"file": file}, data=form).raise_for_status().json()
+        callbacks.wait_for(f"document.parsed {submitted['document_id']} completed")
         forged = httpx.post(callbacks.ready_url(), json={}, headers={"webhook-id": "1", "webhook-signature": "v1,eA=="})
         assert forged.status_code == 401
 
 
-def test_the_smallest_upload_service_says_what_parsegate_says(tmp_path: Path) -> None:
+def test_http_example_passes_on_parsegate_errors(tmp_path: Path) -> None:
     example, letter = str(EXAMPLES / "over_http.py"), LETTER.read_bytes()
-    with Program(example, folder=tmp_path, executable=sys.executable) as untold:
-        assert untold.wait() == 1
-        assert "PARSEGATE_TOKEN" in untold.output
+    with Program(example, folder=tmp_path, executable=sys.executable) as unconfigured:
+        assert unconfigured.wait() == 1
+        assert "PARSEGATE_TOKEN" in unconfigured.output
     with Program("up", "--simulator", "--port", "0", folder=tmp_path) as up:
         token = (up.ready_url(), (tmp_path / "parsegate-data" / "admin-token").read_text().strip())
-        said = dict(zip(("PARSEGATE_URL", "PARSEGATE_TOKEN"), token, strict=True)) | {"PORT": "0"}
-        with Program(example, folder=tmp_path, environment=said, executable=sys.executable) as service:
+        env = dict(zip(("PARSEGATE_URL", "PARSEGATE_TOKEN"), token, strict=True)) | {"PORT": "0"}
+        with Program(example, folder=tmp_path, environment=env, executable=sys.executable) as service:
             documents = f"{service.ready_url()}/documents"
             refused = httpx.put(f"{documents}/a.pdf", content=b"", timeout=30)
             unknown = httpx.get(f"{documents}/{uuid4()}", timeout=30)
@@ -102,12 +102,12 @@ def test_the_smallest_upload_service_says_what_parsegate_says(tmp_path: Path) ->
 def test_llamaindexs_own_reader_loads_documents(reader_python: str, tmp_path: Path) -> None:
     samples = SAMPLES[0], SAMPLES[-1]
     with Program("up", "--simulator", "--port", "0", folder=tmp_path) as up:
-        said = {"PARSEGATE_URL": up.ready_url()}
-        said["PARSEGATE_TOKEN"] = (tmp_path / "parsegate-data" / "admin-token").read_text().strip()
+        env = {"PARSEGATE_URL": up.ready_url()}
+        env["PARSEGATE_TOKEN"] = (tmp_path / "parsegate-data" / "admin-token").read_text().strip()
         example = [str(EXAMPLES / "llamaindex.py"), *(str(sample_path(sample)) for sample in samples)]
-        with Program(*example, folder=tmp_path, environment=said, executable=reader_python) as reader:
+        with Program(*example, folder=tmp_path, environment=env, executable=reader_python) as reader:
             assert reader.wait() == 0, reader.output
         asking = ["-c", IN_ONE_PIECE, str(sample_path(SAMPLES[0])), str(SAMPLES[0].snippet)]
-        with Program(*asking, folder=tmp_path, environment=said, executable=reader_python) as whole:
+        with Program(*asking, folder=tmp_path, environment=env, executable=reader_python) as whole:
             assert whole.wait() == 0, whole.output
     assert [sample.filename for sample in samples if sample.snippet not in reader.output] == []

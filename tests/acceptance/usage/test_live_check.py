@@ -1,4 +1,4 @@
-"""`parsegate live-check` against the simulator, as it should be and with each thing that Parsegate relies on broken."""
+"""`parsegate live-check` against a healthy simulator, and with each assumption about the provider broken in turn."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Any, Final
 import httpx
 import pytest
 
-from tests.support.provider.proxy import Exchange, Twist, standing_in
+from tests.support.provider.proxy import Exchange, Hook, provider_proxy
 from tests.support.system.processes import Program, environment_without_settings
 from tests.support.system.servers import free_port
 
@@ -22,7 +22,7 @@ CHECKS: Final = (
     *("end is final", "cancel", "unknown job", "same file", "failed job", "spreadsheet"),
 )
 NEVER: Final = frozenset({"list_lag", "usage_never", "webhook_lost"})
-"""Faults by which something does not come."""
+"""Faults that make a check wait until it times out."""
 Settings = dict[str, str]
 
 
@@ -31,16 +31,16 @@ def settings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Settings]:
     """Those of an embedded installation that runs, and reaches a simulator."""
     folder, port = tmp_path_factory.mktemp("live"), free_port()
     with Program("simulator", "--port", "0", "--latency", "0.2", folder=folder) as simulator:
-        said = {
+        env = {
             "LLAMA_CLOUD_BASE_URL": simulator.ready_url(),
             "LLAMA_CLOUD_API_KEY": "llx-live",
             "PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}",
             "PARSEGATE_DAILY_BUDGET_USD": "1",
             "PARSEGATE_DATA_DIR": str(folder / "data"),
         }
-        with Program("up", "--port", str(port), folder=folder, environment=said) as up:
+        with Program("up", "--port", str(port), folder=folder, environment=env) as up:
             up.ready_url()
-            yield said
+            yield env
 
 
 def check(settings: Settings, *arguments: str, said: str = "") -> subprocess.CompletedProcess[str]:
@@ -52,7 +52,7 @@ def check(settings: Settings, *arguments: str, said: str = "") -> subprocess.Com
 
 
 def found(settings: Settings, wait_s: int = 60, **faults: float) -> dict[str, Any]:
-    """What it says of each thing, for which it waits so long."""
+    """Run the checks with these faults and this timeout, and return the results by name."""
     simulator, named = settings["LLAMA_CLOUD_BASE_URL"], {name.replace("_", "-"): rate for name, rate in faults.items()}
     httpx.put(f"{simulator}/_sim/faults", json=named).raise_for_status()
     try:
@@ -64,7 +64,7 @@ def found(settings: Settings, wait_s: int = 60, **faults: float) -> dict[str, An
     return {one["name"]: one for one in answer["checks"]}
 
 
-def test_everything_is_as_it_is_taken_to_be_within_the_stated_cost(settings: Settings) -> None:
+def test_all_checks_pass_within_the_stated_cost(settings: Settings) -> None:
     simulator = settings["LLAMA_CLOUD_BASE_URL"]
     before = httpx.get(f"{simulator}/_sim/stats").json()
     checks = found(settings)
@@ -75,7 +75,7 @@ def test_everything_is_as_it_is_taken_to_be_within_the_stated_cost(settings: Set
     assert after["credits_billed"] - before["credits_billed"] <= 12
 
 
-def test_nothing_is_paid_without_a_yes(settings: Settings) -> None:
+def test_nothing_is_billed_without_confirmation(settings: Settings) -> None:
     simulator = settings["LLAMA_CLOUD_BASE_URL"]
     before = httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"]
     done = check(settings, said="n\n")
@@ -97,7 +97,7 @@ def test_nothing_is_paid_without_a_yes(settings: Settings) -> None:
         ("webhook_badly_signed", "webhook", "signature_"),
     ],
 )
-def test_what_differs_is_said_with_what_to_do(settings: Settings, fault: str, name: str, words: str) -> None:
+def test_failed_check_is_reported_with_a_fix(settings: Settings, fault: str, name: str, words: str) -> None:
     one = found(settings, 4 if fault in NEVER else 60, **{fault: 1})[name]
     assert not one["well"]
     assert words in one["words"]
@@ -109,7 +109,7 @@ _seen: list[dict[str, Any]] = []
 
 
 def jobs_in(said: Any) -> Iterator[dict[str, Any]]:
-    """The jobs that an answer tells of."""
+    """The job objects in a response body."""
     if isinstance(said, dict):
         if "user_metadata" in said:
             yield said
@@ -120,45 +120,45 @@ def jobs_in(said: Any) -> Iterator[dict[str, Any]]:
             yield from jobs_in(part)
 
 
-def any_key_is_good(each: Exchange) -> None:
+def accept_any_key(each: Exchange) -> None:
     each.headers["Authorization"] = "Bearer llx-live"
 
 
-def a_limit_counts_for_nothing(each: Exchange) -> None:
+def ignore_page_ranges(each: Exchange) -> None:
     if each.asked is not None:
         each.asked.pop("page_ranges", None)
 
 
-def a_job_forgets_our_words(each: Exchange) -> None:
+def drop_job_metadata(each: Exchange) -> None:
     if (each.method, each.path) != ("GET", PARSE):
         for job in jobs_in(each.said):
             job["user_metadata"] = None
 
 
-def the_list_forgets_our_words(each: Exchange) -> None:
+def drop_list_metadata(each: Exchange) -> None:
     if (each.method, each.path) == ("GET", PARSE):
         for job in jobs_in(each.said):
             job["user_metadata"] = None
 
 
-def it_parses_something_else(each: Exchange) -> None:
+def return_wrong_text(each: Exchange) -> None:
     if each.method == "GET" and each.said.get("text"):
         each.said["text"]["pages"][0]["text"] = "Another document."
 
 
-def what_has_ended_can_be_cancelled(each: Exchange) -> None:
+def allow_cancel_after_finish(each: Exchange) -> None:
     _seen.extend(jobs_in(each.said))
     if each.path.endswith("/cancel") and each.status >= 400:
         job_id = each.path.removesuffix("/cancel").rpartition("/")[2]
         each.status, each.said = 200, next(job for job in _seen if job["id"] == job_id)
 
 
-def a_cancelled_job_fails(each: Exchange) -> None:
+def report_cancelled_as_failed(each: Exchange) -> None:
     for job in jobs_in(each.said):
         job["status"] = "FAILED" if job["status"] == "CANCELLED" else job["status"]
 
 
-def every_job_is_there(each: Exchange) -> None:
+def never_return_404(each: Exchange) -> None:
     _seen.extend(jobs_in(each.said))
     if each.method == "GET" and each.status == 404:
         each.status, each.said = 200, {"job": _seen[0] | {"id": each.path.rpartition("/")[2]}}
@@ -167,21 +167,21 @@ def every_job_is_there(each: Exchange) -> None:
 @pytest.mark.parametrize(
     ("twist", "name", "words"),
     [
-        (any_key_is_good, "wrong key", "accepted"),
-        (a_limit_counts_for_nothing, "result", "page"),
-        (a_job_forgets_our_words, "create", "user_metadata"),
-        (the_list_forgets_our_words, "list", "user_metadata"),
-        (it_parses_something_else, "result", "'Another document.'"),
-        (what_has_ended_can_be_cancelled, "end is final", "cancelled"),
-        (a_cancelled_job_fails, "cancel", "FAILED"),
-        (every_job_is_there, "unknown job", "unknown"),
+        (accept_any_key, "wrong key", "accepted"),
+        (ignore_page_ranges, "result", "page"),
+        (drop_job_metadata, "create", "user_metadata"),
+        (drop_list_metadata, "list", "user_metadata"),
+        (return_wrong_text, "result", "'Another document.'"),
+        (allow_cancel_after_finish, "end is final", "cancelled"),
+        (report_cancelled_as_failed, "cancel", "FAILED"),
+        (never_return_404, "unknown job", "unknown"),
     ],
-    ids=lambda said: getattr(said, "__name__", None),
+    ids=lambda value: getattr(value, "__name__", None),
 )
-def test_a_provider_that_is_another_one_is_noticed(settings: Settings, twist: Twist, name: str, words: str) -> None:
-    is_asked = twist in {any_key_is_good, a_limit_counts_for_nothing}
-    asks, tells = (twist, lambda each: None) if is_asked else (lambda each: None, twist)
-    with standing_in(settings["LLAMA_CLOUD_BASE_URL"], asks, tells) as url:
+def test_changed_provider_behaviour_is_detected(settings: Settings, twist: Hook, name: str, words: str) -> None:
+    alters_request = twist in {accept_any_key, ignore_page_ranges}
+    on_request, on_response = (twist, lambda each: None) if alters_request else (lambda each: None, twist)
+    with provider_proxy(settings["LLAMA_CLOUD_BASE_URL"], on_request, on_response) as url:
         done = check(settings | {"LLAMA_CLOUD_BASE_URL": url}, "--yes", "--json", "--wait", "60")
     [one] = [one for one in json.loads(done.stdout)["checks"] if one["name"] == name]
     assert (done.returncode, one["well"]) == (1, False)

@@ -18,7 +18,7 @@ from tests.support.system.processes import Program
 Start = Callable[..., Program]
 
 
-def answer(program: Program, status: int = 0) -> str:
+def output_of(program: Program, status: int = 0) -> str:
     """The output of a program that ended as it should have."""
     assert program.process.wait(timeout=60) == status, program.output
     assert "Traceback" not in program.output
@@ -27,7 +27,7 @@ def answer(program: Program, status: int = 0) -> str:
 
 def said(program: Program) -> dict[str, Any]:
     """Its JSON."""
-    return dict(json.loads(answer(program)))
+    return dict(json.loads(output_of(program)))
 
 
 @pytest.fixture
@@ -40,88 +40,88 @@ def run(start_program: Start, tmp_path: Path) -> Start:
     return start_program
 
 
-def test_quote_and_dry_run_say_the_same_and_order_nothing(run: Start) -> None:
-    quote = answer(run("quote", "7.pdf", "[red]notes.txt", "--tier", "agentic"))
+def test_quote_and_dry_run_agree_and_submit_nothing(run: Start) -> None:
+    quote = output_of(run("quote", "7.pdf", "[red]notes.txt", "--tier", "agentic"))
     assert re.search(r"7\.pdf +7 +agentic +70 +\$0\.09 +now", quote)
     assert re.search(r"\[red\]notes\.txt +~1, <= 5 +agentic +50 +\$0\.06 +now", quote)
     assert re.search(r"2 documents +12 +120 +\$0\.15 +now", quote)
-    assert answer(run("submit", "7.pdf", "[red]notes.txt", "--tier", "agentic", "--dry-run")) == quote
+    assert output_of(run("submit", "7.pdf", "[red]notes.txt", "--tier", "agentic", "--dry-run")) == quote
     as_json = said(run("quote", "7.pdf", "--json"))
     assert (as_json["credits"], as_json["fits"]) == (21, True)
     assert said(run("submit", "7.pdf", "--dry-run", "--json")) == as_json
-    mocked = answer(run("submit", "7.pdf", "--mode", "mock", "--dry-run"))
+    mocked = output_of(run("submit", "7.pdf", "--mode", "mock", "--dry-run"))
     assert "mock" in mocked
-    assert "mock" not in answer(run("submit", "7.pdf", "--dry-run"))
+    assert "mock" not in output_of(run("submit", "7.pdf", "--dry-run"))
     assert said(run("usage", "--json"))["rows"] == []
 
 
-def test_quote_says_what_does_not_fit(run: Start) -> None:
-    answer(run("budget", "set", "22credits"))
-    quote = answer(run("quote", "7.pdf", "7.pdf", "7.pdf"))
+def test_quote_reports_files_that_exceed_the_budget(run: Start) -> None:
+    output_of(run("budget", "set", "22credits"))
+    quote = output_of(run("quote", "7.pdf", "7.pdf", "7.pdf"))
     assert len(re.findall(r"\$0\.03 +\d{4}-\d\d-\d\d 00:00 UTC", quote)) == 2
     assert re.search(r"^7\.pdf: .*(\$0\.03.*\$0\.00125|21 credits.* 1 credit)", quote, re.M)
     assert "wait" in quote
-    answer(run("budget", "set", "0"))
-    assert "never" in answer(run("quote", "1.pdf"))
+    output_of(run("budget", "set", "0"))
+    assert "never" in output_of(run("quote", "1.pdf"))
 
 
 def test_many_files_are_quoted_as_one(run: Start) -> None:
-    answer(run("budget", "set", "99credits"))
+    output_of(run("budget", "set", "99credits"))
     quote = said(run("quote", *["1.pdf"] * 120, "--tier", "fast", "--json"))
     assert (len(quote["files"]), quote["credits"]) == (120, 120)
     assert sum(file["fits"] for file in quote["files"]) == 99
 
 
 def test_budget_is_set_and_shown(run: Start) -> None:
-    assert re.search(r"global/day +\$10\.00 +\$0\.00 ", answer(run("budget", "show")))
+    assert re.search(r"global/day +\$10\.00 +\$0\.00 ", output_of(run("budget", "show")))
     assert said(run("budget", "set", "12.50", "--json"))["daily_limit_usd"] == 12.5
-    assert "8,000 credits" in answer(run("budget", "set", "8000credits", "--budget", "tenant:acme/month"))
+    assert "8,000 credits" in output_of(run("budget", "set", "8000credits", "--budget", "tenant:acme/month"))
     until = (datetime.now(UTC) + timedelta(hours=2)).isoformat(timespec="seconds")
-    shown = answer(run("budget", "set", "--extra", "5", "--until", until))
+    shown = output_of(run("budget", "set", "--extra", "5", "--until", until))
     assert re.search(r"global/day +\$12\.50 \+ \$5\.00 +\$0\.00 +\$0\.00 +\$17\.50 ", shown)
     assert re.search(r"tenant:acme/month +8,000 credits +0 credits ", shown)
     assert re.search(rf"^global/day: .*\$5\.00 .*{until[:10]}", shown, re.M)
     assert said(run("budget", "set", "--extra", "0", "--json"))["free_usd"] == 12.5
-    assert re.search(r"global/day +unlimited .* - ", answer(run("budget", "set", "unlimited")))
+    assert re.search(r"global/day +unlimited .* - ", output_of(run("budget", "set", "unlimited")))
     assert said(run("budget", "show", "--json"))["daily_limit_usd"] == "unlimited"
-    changes = answer(run("audit", "--what", "budget.limit"))
+    changes = output_of(run("audit", "--what", "budget.limit"))
     assert re.search(r"global/day +\$10\.00 +\$12\.50 ", changes)
     assert re.search(r"tenant:acme/month +- +8,000 credits", changes)
 
 
-def test_usage_says_what_was_settled(run: Start) -> None:
-    answer(run("submit", "7.pdf", "--tier", "fast", "--wait"))
-    table = answer(run("usage", "--by", "tier"))
+def test_usage_reports_settled_costs(run: Start) -> None:
+    output_of(run("submit", "7.pdf", "--tier", "fast", "--wait"))
+    table = output_of(run("usage", "--by", "tier"))
     assert re.search(r"fast +1 +7 +7 +\$0\.00875", table)
     assert re.search(r"total +1 +7 +7 +\$0\.00875", table)
     assert said(run("usage", "--by", "provenance", "--json"))["credits"] == 7
-    head, row = csv.reader(answer(run("usage", "--by", "tenant", "--csv")).splitlines())
+    head, row = csv.reader(output_of(run("usage", "--by", "tenant", "--csv")).splitlines())
     assert (head, row) == (["tenant", "documents", "pages", "credits", "usd"], ["default", "1", "7", "7", "0.00875"])
     assert said(run("usage", "--until", "2020-01-01", "--json"))["credits"] == 0
     budget = said(run("budget", "show", "--json"))
     assert (budget["spent_usd"], budget["reserved_usd"]) == (0.00875, 0)
 
 
-def test_a_bill_that_is_not_what_was_priced_is_shown_and_explained(start_program: Start, tmp_path: Path) -> None:
+def test_billing_discrepancy_can_be_listed_and_explained(start_program: Start, tmp_path: Path) -> None:
     provider = start_program("simulator", "--port", "0", "--fault", "usage-zero=1").wait_for(r"(http://\S+)")[1]
     settings = {"LLAMA_CLOUD_API_KEY": "llx-test", "LLAMA_CLOUD_BASE_URL": provider, "PARSEGATE_DAILY_BUDGET_USD": "1"}
     start_program("up", "--port", "0", environment=settings).wait_for("ready on")
     (tmp_path / "7.pdf").write_bytes(pdf(7))
-    assert len(answer(start_program("drifts", "list")).splitlines()) == 1
-    answer(start_program("submit", "7.pdf", "--wait"))
-    shown = answer(start_program("drifts", "list", environment={"COLUMNS": "80"}))
+    assert len(output_of(start_program("drifts", "list")).splitlines()) == 1
+    output_of(start_program("submit", "7.pdf", "--wait"))
+    shown = output_of(start_program("drifts", "list", environment={"COLUMNS": "80"}))
     assert re.search(r"^ 1 +unexplained zero +21 +0 +21 \(assumed\) ", shown, re.M)
     assert re.search(r"^1: job [-0-9a-f]{36}: .* \S+ \S+ UTC$", shown, re.M)
-    explained = answer(start_program("drifts", "explain", "1", "free of charge", "--billed", "0"))
+    explained = output_of(start_program("drifts", "explain", "1", "free of charge", "--billed", "0"))
     assert re.search(r"^ 1 +unexplained zero +21 +0 +0 ", explained, re.M)
     assert "free of charge (admin of the data folder)\n" in explained
-    assert len(answer(start_program("drifts", "list")).splitlines()) == 1
-    (kept,) = json.loads(answer(start_program("drifts", "list", "--all", "--json")))
+    assert len(output_of(start_program("drifts", "list")).splitlines()) == 1
+    (kept,) = json.loads(output_of(start_program("drifts", "list", "--all", "--json")))
     assert (kept["explanation"], kept["settled_credits"]) == ("free of charge", 0)
-    assert "$1.00 " in answer(start_program("budget", "show"))
-    assert " 9" in answer(start_program("drifts", "explain", "9", "why"), 1)
+    assert "$1.00 " in output_of(start_program("budget", "show"))
+    assert " 9" in output_of(start_program("drifts", "explain", "9", "why"), 1)
     for amount in ("much", "NaN", "1e400", "-1"):
-        refused = answer(start_program("drifts", "explain", "1", "why", "--billed", amount), 2)
+        refused = output_of(start_program("drifts", "explain", "1", "why", "--billed", amount), 2)
         assert f"'{amount}'" in refused
 
 
@@ -147,17 +147,17 @@ def test_a_bill_that_is_not_what_was_priced_is_shown_and_explained(start_program
         (("usage", "--csv", "--json"), "--csv"),
     ],
 )
-def test_bad_usage_is_one_sentence_and_2(start_program: Start, arguments: tuple[str, ...], words: str) -> None:
-    assert words in answer(start_program(*arguments), 2).strip().splitlines()[-1]
+def test_usage_error_prints_one_line_and_exits_2(start_program: Start, arguments: tuple[str, ...], words: str) -> None:
+    assert words in output_of(start_program(*arguments), 2).strip().splitlines()[-1]
 
 
-def test_what_the_server_refuses_is_one_sentence_and_1(run: Start) -> None:
+def test_server_rejection_prints_one_line_and_exits_1(run: Start) -> None:
     late = ("budget", "set", "--extra", "5", "--until", "2020-01-01T00:00:00Z")
-    assert re.search("until|2020-01-01", answer(run(*late), 1))
-    assert "since" in answer(run("usage", "--since", "yesterday"), 1)
+    assert re.search("until|2020-01-01", output_of(run(*late), 1))
+    assert "since" in output_of(run("usage", "--since", "yesterday"), 1)
 
 
 @pytest.mark.parametrize(("name", "value"), [("PARSEGATE_PRICES", "fast=-1"), ("PARSEGATE_USD_PER_CREDIT", "NaN")])
-def test_a_price_that_is_none_stops_the_start(start_program: Start, name: str, value: str) -> None:
-    line = answer(start_program("up", "--port", "0", environment={name: value}), 1).strip().splitlines()[-1]
+def test_invalid_price_fails_startup(start_program: Start, name: str, value: str) -> None:
+    line = output_of(start_program("up", "--port", "0", environment={name: value}), 1).strip().splitlines()[-1]
     assert re.match(f"parsegate: .*{name}", line)

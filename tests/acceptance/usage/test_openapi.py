@@ -1,4 +1,4 @@
-"""What `/openapi.json` says is true: schemathesis asks every operation for what it may and may not be asked for."""
+"""Schemathesis checks every operation against `/openapi.json` with valid and invalid requests."""
 
 from __future__ import annotations
 
@@ -35,17 +35,17 @@ from models.tables import Job
 from tests.acceptance.usage.signing import SECRET_003
 from tests.support import arrange
 from tests.support.database import state_of
-from tests.support.dead_letters import graves_of
+from tests.support.dead_letters import dead_letter_queues
 from tests.support.gateway_harness import Gateway, complete, end, running_gateway, settings_of, uuid_of, walk
 from tests.support.money import hold, limit
 
 ROOT: Final = Path(__file__).parents[3]
 CONFIGURATION: Final = Path(__file__).with_name("schemathesis.toml")
-LEAST_REQUESTS: Final = 2_000
+MIN_REQUESTS: Final = 2_000
 FASTER: Final = 1_000
-"""The gateway's clock for spans of time: a stream of events, which goes on for ten minutes, ends in under a second."""
+"""Speed-up of the gateway's monotonic clock, so that a ten-minute event stream ends within a second."""
 KEY: Final = {"LLAMA_CLOUD_API_KEY": "llx-test", "LLAMAPARSE_WEBHOOK_SECRET": SECRET_003}
-NEVER_RIGHT: Final = {"takeEvent003"}
+NEVER_SUCCEEDS: Final = {"takeEvent003"}
 """Its body must name one of the jobs, which is left to the tests of those webhooks."""
 URLS: Final = ["https://example.org/a.pdf", "https://example.org/b.pdf"]
 IMAGE_NAME: Final = "page_1.jpg"
@@ -65,12 +65,12 @@ def gateway(tmp_path: Path, fresh_amqp_url: str) -> Iterator[Gateway]:
 @pytest.fixture
 def dead(fresh_amqp_url: str) -> None:
     """Dead letters, enough of them to be dropped and sent again."""
-    with graves_of(fresh_amqp_url) as graves:
+    with dead_letter_queues(fresh_amqp_url) as graves:
         for number in range(40):
-            graves.bury("notify", f"{number}".encode(), "the body is not a JSON object")
+            graves.add_dead_letter("notify", f"{number}".encode(), "the body is not a JSON object")
 
 
-def ordered(http: httpx.Client, tier: str = "agentic") -> str:
+def submit(http: httpx.Client, tier: str = "agentic") -> str:
     """A job that was just made."""
     files = {"file": ("note.txt", f"A note, {uuid4()}".encode())}
     answer = http.post("/v1/documents", files=files, data={"tier": tier}).raise_for_status()
@@ -90,7 +90,7 @@ def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
     """Jobs in several states, files, drifts and a link, by the names that the configuration has for them."""
     limit(GLOBAL_DAY, 8000)
     # Some of each, since they are also cancelled and deleted.
-    waiting, parsing, done, failed = ([ordered(http) for _ in range(4)] for _ in range(4))
+    waiting, parsing, done, failed = ([submit(http) for _ in range(4)] for _ in range(4))
     for job_id in parsing:
         walk(get_job(uuid_of(job_id)), JobState.RESERVED, JobState.SUBMITTING, JobState.PARSING)
     for job_id in done:
@@ -113,9 +113,9 @@ def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
         "image_job": [done[1]],
         **{f"image_{name}": [image_link.params[name]] for name in ("ends", "signature")},
         "ended": failed[2:],
-        "unstarted": [ordered(http) for _ in range(4)],
+        "unstarted": [submit(http) for _ in range(4)],
         "batches": [http.post("/v1/batches", json={"documents": URLS}).raise_for_status().json()["batch_id"]],
-        "deliveries": told(http),
+        "deliveries": completed_deliveries(http),
         "endpoints": failing(),
         "files": files[1:],
         "drifts": drifted(),
@@ -126,10 +126,10 @@ def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
     }
 
 
-def told(http: httpx.Client) -> list[str]:
-    """Events that a receiver has taken: what is on its way is not sent again."""
-    order = {"source_url": URLS[0], "callback_url": "https://example.org/hook"}
-    job_id = http.post("/v1/documents", json=order).raise_for_status().json()["job_id"]
+def completed_deliveries(http: httpx.Client) -> list[str]:
+    """Create completed deliveries, because pending ones cannot be redelivered."""
+    submission = {"source_url": URLS[0], "callback_url": "https://example.org/hook"}
+    job_id = http.post("/v1/documents", json=submission).raise_for_status().json()["job_id"]
     http.post(f"/v1/documents/{job_id}/cancel").raise_for_status()
     ids = [one["delivery_id"] for one in http.get("/v1/deliveries").raise_for_status().json()["items"]]
     for delivery_id in ids:
@@ -155,9 +155,9 @@ def drifted() -> list[int]:
     return [drift.drift_id for drift in drifts.list_drifts(10, include_explained=True)]
 
 
-def closed(said: Any) -> Any:
-    """The description, in which answers have no members but those that it names: others are to be found."""
-    schemas, waiting, seen = said["components"]["schemas"], [operation_answers(said)], set[str]()
+def forbid_extra_fields(said: Any) -> Any:
+    """Forbid additional properties in response schemas, so that undocumented fields fail the test."""
+    schemas, waiting, seen = said["components"]["schemas"], [operation_responses(said)], set[str]()
     while waiting:
         for name in set(re.findall(r"#/components/schemas/(\w+)", json.dumps(waiting.pop()))) - seen:
             seen.add(name)
@@ -167,7 +167,7 @@ def closed(said: Any) -> Any:
     return said
 
 
-def operation_answers(said: Any) -> list[Any]:
+def operation_responses(said: Any) -> list[Any]:
     """What is answered where nothing is wrong; problems may have members of their own."""
     return [operation["responses"] for item in said["paths"].values() for operation in item.values()]
 
@@ -177,7 +177,9 @@ def run(gateway: Gateway, token: str, values: dict[str, list[Any]], folder: Path
     folder.mkdir()
     known = "\n".join(f"[dictionaries.{name}]\nvalues = {json.dumps(each)}\n" for name, each in values.items())
     (folder / "schemathesis.toml").write_text(f"{CONFIGURATION.read_text()}\n{known}")
-    (folder / "openapi.json").write_text(json.dumps(closed(httpx.get(f"{gateway.url}/openapi.json").json())))
+    (folder / "openapi.json").write_text(
+        json.dumps(forbid_extra_fields(httpx.get(f"{gateway.url}/openapi.json").json()))
+    )
     command = Path(sysconfig.get_path("scripts")) / "schemathesis"
     return subprocess.run(
         [command, "--config-file", "schemathesis.toml", "run", "openapi.json", "--url", gateway.url],
@@ -199,8 +201,8 @@ def test_schemathesis_finds_nothing(gateway: Gateway, tmp_path: Path) -> None:
     done = run(gateway, token, values, tmp_path / "schemathesis")
     assert done.returncode == 0, done.stdout + done.stderr
     sent = requests_in(tmp_path / "schemathesis")
-    assert len(sent) >= LEAST_REQUESTS
-    assert never_right(tmp_path / "schemathesis", sent) <= NEVER_RIGHT
+    assert len(sent) >= MIN_REQUESTS
+    assert never_succeeded(tmp_path / "schemathesis", sent) <= NEVER_SUCCEEDS
 
 
 def requests_in(folder: Path) -> list[tuple[str, str, int]]:
@@ -211,10 +213,10 @@ def requests_in(folder: Path) -> list[tuple[str, str, int]]:
     ]
 
 
-def never_right(folder: Path, sent: Sequence[tuple[str, str, int]]) -> set[str]:
-    """Operations that never did what they are for: what is only ever refused shows little."""
+def never_succeeded(folder: Path, sent: Sequence[tuple[str, str, int]]) -> set[str]:
+    """Operations that never succeeded, and so were barely tested."""
     paths = json.loads((folder / "openapi.json").read_text())["paths"]
-    # A path without parameters is nobody else's.
+    # Literal paths take precedence over templated ones.
     forms = {path: re.compile(re.sub(r"{\w+}", "[^/]+", path)) for path in sorted(paths, key=lambda path: "{" in path)}
     worked = {
         (next((path for path, form in forms.items() if form.fullmatch(asked)), ""), method.lower())

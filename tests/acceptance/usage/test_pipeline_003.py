@@ -1,6 +1,6 @@
-"""The old upload service and its mock parser against both old routes of a running installation, message by message.
+"""The legacy upload service and its mock parser against both legacy webhook routes of a running installation.
 
-Each step says what was answered, and what the job, its history, its file and the money are afterwards.
+Each step checks the response, then the job, its history, its result file and the ledger.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from tests.support.provider.pipeline_003 import (
     EARLIER_SECRET,
     SECRET,
     Money,
-    Ordered,
     Pipeline,
+    Submitted,
     Upload,
     artifact,
     old_pipeline,
@@ -56,10 +56,10 @@ FORMS: dict[str, tuple[Mapping[str, Any], str]] = {
 
 
 OF_EACH_KIND = ("documented", "an object", "pages", "at the top")
-"""What is enough of them where only the way through the processes is another one."""
+"""A representative subset, used for the distributed installation."""
 
 both = pytest.mark.parametrize("pipeline", ["embedded", "distributed"], indirect=True, scope="module")
-"""In one process, and in processes of their own over RabbitMQ and PostgreSQL: orders by message, events out."""
+"""Run embedded, and as separate processes over RabbitMQ and PostgreSQL with submissions and events as messages."""
 
 
 @pytest.fixture(scope="module", params=["embedded"])
@@ -70,47 +70,47 @@ def pipeline(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 @pytest.fixture(autouse=True)
 def _silent_provider(pipeline: Pipeline) -> None:
-    """Its jobs stay as they are, and it sends no events: what happens is what the old mock says."""
+    """Freeze provider jobs and drop their webhooks, so that only the legacy mock drives the jobs."""
     pipeline.mock.faults(job_stuck=1, webhook_lost=1, usage_never=0)
 
 
-def check_answer(answer: httpx.Response, ordered: Ordered, status: str) -> None:
+def check_answer(answer: httpx.Response, submitted: Submitted, status: str) -> None:
     """The answer that these routes always gave."""
     assert answer.status_code == 200, answer.text
-    said = answer.json()
-    assert list(said) == ["success", "message", "job_id", "document_id", "processed_at"]
-    assert said["success"] is True
-    assert status in said["message"]
-    assert (said["job_id"], said["document_id"]) == (ordered.job_id, str(ordered.upload.document_id))
-    at = datetime.fromisoformat(said["processed_at"])
+    payload = answer.json()
+    assert list(payload) == ["success", "message", "job_id", "document_id", "processed_at"]
+    assert payload["success"] is True
+    assert status in payload["message"]
+    assert (payload["job_id"], payload["document_id"]) == (submitted.job_id, str(submitted.upload.document_id))
+    at = datetime.fromisoformat(payload["processed_at"])
     assert abs((at - datetime.now(UTC)).total_seconds()) < 60
 
 
-def body_of(ordered: Ordered, said: Mapping[str, Any]) -> bytes:
-    return json.dumps({**ordered.ids, **said}).encode()
+def body_of(submitted: Submitted, said: Mapping[str, Any]) -> bytes:
+    return json.dumps({**submitted.ids, **said}).encode()
 
 
 @both
-def test_the_old_names_of_settings_are_in_force(pipeline: Pipeline) -> None:
-    said = pipeline.service.http.get("/v1/mode").json()
-    assert (said["mode"], said["source"], said["provider"]) == ("real", "setting", pipeline.provider_url)
+def test_legacy_setting_names_are_honoured(pipeline: Pipeline) -> None:
+    payload = pipeline.service.http.get("/v1/mode").json()
+    assert (payload["mode"], payload["source"], payload["provider"]) == ("real", "setting", pipeline.provider_url)
 
 
 @both
 @pytest.mark.parametrize("with_job", [True, False], ids=["job in the route", "job in the body"])
-def test_every_form_of_a_result_ends_its_job(pipeline: Pipeline, with_job: bool) -> None:
+def test_every_result_format_completes_the_job(pipeline: Pipeline, with_job: bool) -> None:
     service, mock = pipeline.service, pipeline.mock
     forms = list(FORMS.values()) if service.system is None else [FORMS[name] for name in OF_EACH_KIND]
-    ordered = pipeline.parsing(len(forms) + 1)
+    submitted = pipeline.parsing(len(forms) + 1)
     money = pipeline.money()
     assert money.most_for_one == 1
-    bodies = [(body_of(one, said), markdown) for one, (said, markdown) in zip(ordered, forms, strict=False)]
+    bodies = [(body_of(one, payload), markdown) for one, (payload, markdown) in zip(submitted, forms, strict=False)]
     # Its client also posted JSON in a JSON string.
-    bodies.append((json.dumps(body_of(ordered[-1], FORMS["documented"][0]).decode()).encode(), MARKDOWN))
-    for number, (one, (body, _)) in enumerate(zip(ordered, bodies, strict=True)):
+    bodies.append((json.dumps(body_of(submitted[-1], FORMS["documented"][0]).decode()).encode(), MARKDOWN))
+    for number, (one, (body, _)) in enumerate(zip(submitted, bodies, strict=True)):
         secret = EARLIER_SECRET if number % 2 else SECRET
         check_answer(mock.post(body, one.job_id if with_job else None, secret=secret), one, "parsed")
-    for one, (_, markdown) in zip(ordered, bodies, strict=True):
+    for one, (_, markdown) in zip(submitted, bodies, strict=True):
         ended = service.wait_for(one, "parsed")
         assert ended.file == markdown.encode()
         assert (ended.provenance, ended.reason, ended.credits) == ("real", None, 0)
@@ -120,39 +120,39 @@ def test_every_form_of_a_result_ends_its_job(pipeline: Pipeline, with_job: bool)
     assert pipeline.money() == money, "what it cost is the provider's to say"
 
 
-def check_event(pipeline: Pipeline, ordered: Ordered, kind: str) -> None:
-    """Its end went out once, with the id that it came in with."""
+def check_event(pipeline: Pipeline, submitted: Submitted, kind: str) -> None:
+    """Check that one final event was published, with the submission's correlation id."""
     if pipeline.service.system is None:
         return
-    event, now = pipeline.service.event(ordered), pipeline.service.standing(ordered)
+    event, now = pipeline.service.event(submitted), pipeline.service.standing(submitted)
     assert event["type"] == kind
-    assert event["data"]["correlation_id"] == str(ordered.upload.correlation_id)
+    assert event["data"]["correlation_id"] == str(submitted.upload.correlation_id)
     assert (event["data"]["status_003"], event["data"]["reason"]) == (now.status_003, now.reason)
     assert (event["data"]["parsed_path"], event["data"]["parsed_sha256"]) == (now.parsed_path, now.parsed_sha256)
 
 
 @both
 @pytest.mark.parametrize("with_job", [True, False], ids=["job in the route", "job in the body"])
-def test_a_failure_ends_its_job_and_costs_what_the_provider_says(pipeline: Pipeline, with_job: bool) -> None:
+def test_failure_event_fails_the_job_and_settles_at_the_billed_cost(pipeline: Pipeline, with_job: bool) -> None:
     service, mock, money = pipeline.service, pipeline.mock, pipeline.money()
-    ordered = pipeline.parsing(2)
+    submitted = pipeline.parsing(2)
     assert pipeline.money().held > money.held
-    for one, said in zip(ordered, ({"error": "scan too dark", **META}, {}), strict=True):
-        body = body_of(one, {"status": "failed", **said})
+    for one, payload in zip(submitted, ({"error": "scan too dark", **META}, {}), strict=True):
+        body = body_of(one, {"status": "failed", **payload})
         check_answer(mock.post(body, one.job_id if with_job else None), one, "failed")
         failed = service.wait_for(one, "failed_parse")
         assert (failed.state, failed.reason) == ("failed", "failed_003")
-        assert failed.message == said["error"] if said else failed.message
+        assert failed.message == payload["error"] if payload else failed.message
         assert service.statuses(one) == ["uploaded", "parse_queued", "failed_parse"]
         check_event(pipeline, one, "document.failed")
-    # Nobody waits for them any more: they are stopped at the provider, which bills nothing for it, and says so.
+    # The failed jobs are cancelled at the provider, which reports a cost of zero.
     until(lambda: pipeline.money().held == money.held, "what was held is not given back")
     made = mock.parse_jobs()
-    assert {made[one.job_id]["status"] for one in ordered} == {"CANCELLED"}
+    assert {made[one.job_id]["status"] for one in submitted} == {"CANCELLED"}
     assert pipeline.money() == replace(money, made=money.made + 2, most_for_one=1)
 
 
-def test_what_is_not_bound_to_the_parse_only_asks_the_provider(pipeline: Pipeline) -> None:
+def test_event_not_bound_to_the_provider_job_only_triggers_a_poll(pipeline: Pipeline) -> None:
     """First while the provider still works at it, so that nothing changes; then when it has ended."""
     service, mock = pipeline.service, pipeline.mock
     mock.faults(job_stuck=0)
@@ -162,10 +162,10 @@ def test_what_is_not_bound_to_the_parse_only_asks_the_provider(pipeline: Pipelin
     until(lambda: {mock.parse_jobs()[one.job_id]["status"] for one in ended} == {"COMPLETED"})
     forged = {"md": "# Forged", "txt": "forged"}
 
-    def forms(one: Ordered) -> list[tuple[bytes, bool]]:
+    def forms(one: Submitted) -> list[tuple[bytes, bool]]:
         """With whether it names its job, and so may go to either route."""
         ids = {"job_id": one.job_id, "document_id": str(one.upload.document_id)}
-        said: list[tuple[Mapping[str, Any], bool]] = [
+        payload: list[tuple[Mapping[str, Any], bool]] = [
             ({"status": "completed", "result": forged}, False),
             ({"result": [forged]}, False),
             ({"status": "failed", "error": "forged"}, False),
@@ -175,14 +175,14 @@ def test_what_is_not_bound_to_the_parse_only_asks_the_provider(pipeline: Pipelin
             ({**one.ids, "status": "processing", "md": "# Forged", **META}, True),
             ({**one.ids, "status": "parsed", "artifacts": []}, True),
         ]
-        return [(json.dumps(body).encode(), named) for body, named in said]
+        return [(json.dumps(body).encode(), named) for body, named in payload]
 
     before, money = service.standing(stuck), pipeline.money()
     for number, (body, named) in enumerate(forms(stuck)):
         due_at = service.job(stuck)["due_at"]
         answer = mock.post(body, None if named and number % 2 else stuck.job_id)
         check_answer(answer, stuck, "")
-        # Who was asked in vain is asked again later than would have been.
+        # A poll that finds nothing new pushes the next poll back.
         until(lambda: service.job(stuck)["due_at"] > due_at, "the provider is not asked")  # noqa: B023 - at once
     until(lambda: pipeline.rejected(stuck) == ["other_parse_job"] * 2)
     assert (service.standing(stuck), pipeline.money()) == (before, money)
@@ -198,22 +198,22 @@ def test_what_is_not_bound_to_the_parse_only_asks_the_provider(pipeline: Pipelin
     check_settled(pipeline, ended, money)
 
 
-def check_settled(pipeline: Pipeline, ordered: Sequence[Ordered], before: Money) -> None:
-    """Exactly what the provider billed for these was spent since, and nothing is held for them any more."""
+def check_settled(pipeline: Pipeline, submitted: Sequence[Submitted], before: Money) -> None:
+    """Check that these jobs settled at the billed amount and have no reservation left."""
     service = pipeline.service
-    until(lambda: all(service.job(one)["credits"] == 3 for one in ordered), "the bills are not told")
-    held = sum(round(service.job(one)["estimate_credits"] * 1000) for one in ordered)
+    until(lambda: all(service.job(one)["credits"] == 3 for one in submitted), "the bills are not told")
+    held = sum(round(service.job(one)["estimate_credits"] * 1000) for one in submitted)
     now = pipeline.money()
     assert now == replace(
-        before, spent=before.spent + 3000 * len(ordered), settled=before.settled + 3000 * len(ordered),
+        before, spent=before.spent + 3000 * len(submitted), settled=before.settled + 3000 * len(submitted),
         held=before.held - held, billed=now.billed,
     )  # fmt: skip
     assert now.spent == now.settled == now.billed
 
 
 @pytest.mark.parametrize("with_job", [True, False], ids=["job in the route", "job in the body"])
-def test_the_provider_is_paid_what_it_bills_whoever_brings_the_result(pipeline: Pipeline, with_job: bool) -> None:
-    """The mock is faster than the provider's own word, which has not come when the job ends."""
+def test_result_from_legacy_event_settles_at_the_billed_cost(pipeline: Pipeline, with_job: bool) -> None:
+    """The mock's event finishes the job before the provider's own webhook arrives."""
     service, mock = pipeline.service, pipeline.mock
     mock.faults(job_stuck=0)
     (one,) = pipeline.parsing(1)
@@ -247,17 +247,17 @@ REFUSED: dict[str, tuple[Mapping[str, Any], str]] = {
     "a result that is text": ({"result": MARKDOWN}, "malformed_event"),
     "the same page twice": ({"result": [{"page": 1, "md": "# A"}, {"page": 1, "md": "# B"}]}, "malformed_event"),
 }
-"""Signed events of the right job that can't be meant, and why."""
+"""Correctly signed but invalid events, with their rejection reasons."""
 
 
 @both
-def test_what_is_signed_and_can_t_be_meant_changes_nothing(pipeline: Pipeline) -> None:
+def test_signed_but_invalid_event_changes_nothing(pipeline: Pipeline) -> None:
     service, mock = pipeline.service, pipeline.mock
     one, other = pipeline.parsing(2)
     before, money = [service.standing(one), service.standing(other)], pipeline.money()
     answers, reasons = [], list[str]()
-    for said, reason in REFUSED.values():
-        answers += [mock.post(body_of(one, said), one.job_id), mock.post(body_of(one, said))]
+    for payload, reason in REFUSED.values():
+        answers += [mock.post(body_of(one, payload), one.job_id), mock.post(body_of(one, payload))]
         # The route without a job knows none to put on record.
         reasons.append(reason)
     right = body_of(one, FORMS["documented"][0])
@@ -274,7 +274,7 @@ def test_what_is_signed_and_can_t_be_meant_changes_nothing(pipeline: Pipeline) -
     assert service.standing(other) == before[1]
 
 
-def test_what_is_not_signed_as_it_must_be_is_answered_401(pipeline: Pipeline) -> None:
+def test_invalid_signature_returns_401(pipeline: Pipeline) -> None:
     service, mock = pipeline.service, pipeline.mock
     (one,) = pipeline.parsing(1)
     before, money = service.standing(one), pipeline.money()
@@ -304,7 +304,7 @@ def test_what_is_not_signed_as_it_must_be_is_answered_401(pipeline: Pipeline) ->
     }
     assert {key: answer.status_code for key, answer in answers.items()} == dict.fromkeys(answers, 401)
     assert len({answer.json()["detail"] for answer in answers.values()}) == 1
-    # Its own words changed after it was signed, and an event of nobody's job.
+    # A body changed after signing, and an event for an unknown job.
     assert mock.post(body.replace(b"Policy", b"policy"), headers=[(name, right)]).status_code == 401
     assert mock.post(body, str(uuid4()), headers=[]).status_code == 401
     until(lambda: len(pipeline.rejected(one)) == len(faults))
@@ -312,10 +312,10 @@ def test_what_is_not_signed_as_it_must_be_is_answered_401(pipeline: Pipeline) ->
     assert (service.standing(one), pipeline.money()) == (before, money)
 
 
-def late(pipeline: Pipeline, ordered: Ordered, count: int) -> None:
-    """So many events came for a job that had ended; their sender was told that they arrived."""
-    until(lambda: len(pipeline.logged("late", ordered)) >= count, "late events were not looked at")
-    assert len(pipeline.logged("late", ordered)) == count
+def late(pipeline: Pipeline, submitted: Submitted, count: int) -> None:
+    """Check that `count` events were logged as arriving after the job finished."""
+    until(lambda: len(pipeline.logged("late", submitted)) >= count, "late events were not looked at")
+    assert len(pipeline.logged("late", submitted)) == count
 
 
 def test_repeats_and_late_events_change_nothing(pipeline: Pipeline) -> None:
@@ -335,10 +335,10 @@ def test_repeats_and_late_events_change_nothing(pipeline: Pipeline) -> None:
         {"result": PAGES},
     ]
     for one in (parsed, failed):
-        for said in (FORMS["documented"][0], FORMS["documented"][0], *later):
+        for payload in (FORMS["documented"][0], FORMS["documented"][0], *later):
             for in_route in (one.job_id, None):
-                check_answer(mock.post(body_of(one, said), in_route), one, "")
-        # What names another parse is no late event, but one that can't be.
+                check_answer(mock.post(body_of(one, payload), in_route), one, "")
+        # An event for another provider job is rejected rather than counted as late.
         check_answer(mock.post({**one.ids, "parse_job_id": "pjb-another", "result": PAGES}), one, "parsed")
         late(pipeline, one, 2 * (2 + len(later)))
         until(lambda: pipeline.rejected(one) == ["no_such_parse"])  # noqa: B023 - at once
@@ -347,13 +347,13 @@ def test_repeats_and_late_events_change_nothing(pipeline: Pipeline) -> None:
     assert not list((service.store / "staging").glob("*.003-*"))
 
 
-def _quiet(pipeline: Pipeline, failed: Ordered) -> Money | None:
-    """The money, once the provider has told what a job cost that failed."""
+def _quiet(pipeline: Pipeline, failed: Submitted) -> Money | None:
+    """The ledger totals once the provider has reported the failed job's cost, else None."""
     has_ended = ("sent", "cancelled") in pipeline.service.standing(failed).history
     return pipeline.money() if has_ended else None
 
 
-def test_an_event_of_one_job_is_none_of_another(pipeline: Pipeline) -> None:
+def test_event_replayed_against_another_job_has_no_effect(pipeline: Pipeline) -> None:
     """Somebody who has seen one signed event posts it wherever there is a route."""
     service, mock = pipeline.service, pipeline.mock
     seen, victim = pipeline.parsing(2)
@@ -362,7 +362,7 @@ def test_an_event_of_one_job_is_none_of_another(pipeline: Pipeline) -> None:
     service.wait_for(seen, "parsed")
     before, money = service.standing(victim), pipeline.money()
     assert mock.post(named, victim.job_id).status_code == 422
-    # Without a job in it, its signature holds on any route: it only makes us ask.
+    # A body without a job id is validly signed for any route, so it only triggers a poll.
     check_answer(mock.post(unnamed, victim.job_id), victim, "parsed")
     mixed = {**victim.ids, "parse_job_id": seen.parse_job_id, "result": PAGES}
     check_answer(mock.post(mixed, victim.job_id), victim, "parsed")
@@ -370,21 +370,21 @@ def test_an_event_of_one_job_is_none_of_another(pipeline: Pipeline) -> None:
     assert (service.standing(victim), pipeline.money()) == (before, money)
 
 
-def test_a_retry_is_not_ended_by_the_events_of_what_failed(pipeline: Pipeline) -> None:
+def test_retry_ignores_events_of_the_failed_job(pipeline: Pipeline) -> None:
     service, mock = pipeline.service, pipeline.mock
     (first,) = pipeline.parsing(1)
     check_answer(mock.post(body_of(first, {"status": "failed", "error": "x"})), first, "failed")
     until(lambda: _quiet(pipeline, first), "the provider has not told what it cost")
     answer = service.http.post(f"/v1/documents/{first.job_id}/retry")
     assert answer.status_code == 202, answer.text
-    again = Ordered(first.upload, str(answer.json()["job_id"]))
+    again = Submitted(first.upload, str(answer.json()["job_id"]))
     until(lambda: service.job(again)["state"] == "parsing")
     again = replace(again, parse_job_id=mock.parse_jobs()[again.job_id]["id"])
     assert again.parse_job_id != first.parse_job_id
     before, money = service.standing(again), pipeline.money()
-    for said in (FORMS["documented"][0], {"status": "failed", "error": "x"}):
-        check_answer(mock.post(body_of(first, said)), first, "")
-        check_answer(mock.post({**again.ids, "parse_job_id": first.parse_job_id, **said}), again, "")
+    for payload in (FORMS["documented"][0], {"status": "failed", "error": "x"}):
+        check_answer(mock.post(body_of(first, payload)), first, "")
+        check_answer(mock.post({**again.ids, "parse_job_id": first.parse_job_id, **payload}), again, "")
     late(pipeline, first, 2)
     until(lambda: pipeline.rejected(again) == ["other_parse_job"] * 2)
     assert (service.standing(again), pipeline.money()) == (before, money)
@@ -402,8 +402,8 @@ def test_an_event_about_a_job_that_was_not_sent_changes_nothing(pipeline: Pipeli
     until(lambda: service.job(one)["state"] == "deferred")
     before, money = service.standing(one), pipeline.money()
     assert before.status_003 == "uploaded"
-    for said in (FORMS["documented"][0], {"status": "failed"}, {"status": "processing"}):
-        check_answer(mock.post({**one.ids, "parse_job_id": "pjb-guessed", **said}), one, "")
+    for payload in (FORMS["documented"][0], {"status": "failed"}, {"status": "processing"}):
+        check_answer(mock.post({**one.ids, "parse_job_id": "pjb-guessed", **payload}), one, "")
     until(lambda: pipeline.rejected(one) == ["no_such_parse"] * 3)
     assert (service.standing(one), pipeline.money()) == (before, money)
     service.http.put("/v1/budget", json={"daily_limit_usd": 50}).raise_for_status()
@@ -414,7 +414,7 @@ def test_an_event_about_a_job_that_was_not_sent_changes_nothing(pipeline: Pipeli
 
 
 @both
-def test_of_many_events_at_once_one_counts(pipeline: Pipeline) -> None:
+def test_only_one_of_many_parallel_events_is_applied(pipeline: Pipeline) -> None:
     service, mock = pipeline.service, pipeline.mock
     (one,) = pipeline.parsing(1)
     money, contents = pipeline.money(), [f"# Result {number}\n" for number in range(8)]
@@ -434,21 +434,21 @@ def test_of_many_events_at_once_one_counts(pipeline: Pipeline) -> None:
 
 
 @pytest.mark.parametrize("pipeline", ["distributed"], indirect=True, scope="module")
-def test_a_switch_of_the_mode_is_in_force_within_five_seconds(pipeline: Pipeline) -> None:
+def test_mode_change_takes_effect_within_five_seconds(pipeline: Pipeline) -> None:
     service, mock, money = pipeline.service, pipeline.mock, pipeline.money()
     for mode, provenance in (("mock", "mock"), ("hybrid", "real"), ("mock", "mock"), ("real", "real")):
         service.http.put("/v1/mode", json={"mode": mode}).raise_for_status()
         began = time.monotonic()
         mock.faults(job_stuck=0, webhook_lost=0)
         while True:
-            ordered_at = time.monotonic()
+            submitted_at = time.monotonic()
             one = service.order(Upload())
             service.wait_for(one, "parsed")
             if service.standing(one).provenance == provenance:
                 break
-            assert ordered_at - began < 5, "it was ordered later than that, and done as before"
+            assert submitted_at - began < 5, "it was ordered later than that, and done as before"
         check_event(pipeline, one, "document.parsed")
-        # The mock's word about what was parsed here is about no parse.
+        # No provider job has this id, so the event is rejected.
         check_answer(mock.post({**one.ids, "parse_job_id": "pjb-1", "result": PAGES}, one.job_id), one, "parsed")
         until(lambda: pipeline.rejected(one) == ["no_such_parse"])  # noqa: B023 - at once
     until(lambda: pipeline.money().spent == pipeline.money().billed, "the bills are not told")
@@ -458,7 +458,7 @@ def test_a_switch_of_the_mode_is_in_force_within_five_seconds(pipeline: Pipeline
 
 
 def test_an_event_is_handled_in_less_than_a_tenth_of_a_second(pipeline: Pipeline) -> None:
-    """The dearest ones: each with a result of its own that waits in the store for who takes it in."""
+    """Worst case: each event carries a distinct result that must be staged in the store."""
     (one,) = pipeline.parsing(1)
     took = list[float]()
     for number in range(50):

@@ -1,4 +1,4 @@
-"""The whole path with a user of RabbitMQ for each role, whose rights are those of definitions.json."""
+"""End to end with one RabbitMQ user per role, using the permissions in definitions.json."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def as_its_user(start: Start, urls: dict[str, str]) -> Start:
 def test_each_part_works_with_the_rights_of_its_role(
     start_program: Start, urls: dict[str, str], fresh_amqp_url: str, postgres_url: str, tmp_path: Path
 ) -> None:
-    """The gateway comes first, so it declares everything; then an order by message and one over HTTP."""
+    """The gateway starts first and declares the topology. One document is submitted by message and one over HTTP."""
     one, two = [made for made in make_documents(8, tmp_path, seed=5) if made.failure is None][:2]
     with installation(as_its_user(start_program, urls), fresh_amqp_url, postgres_url, tmp_path) as system:
         by_message, by_http = uuid4(), uuid4()

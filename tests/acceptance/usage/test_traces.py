@@ -49,9 +49,9 @@ class _Handler(BaseHTTPRequestHandler):
             body = gzip.decompress(body)
         assert isinstance(self.server, Collector)
         for resource in ExportTraceServiceRequest.FromString(body).resource_spans:
-            said = {pair.key: pair.value.string_value for pair in resource.resource.attributes}
+            attributes = {pair.key: pair.value.string_value for pair in resource.resource.attributes}
             for scope in resource.scope_spans:
-                self.server.spans.extend((said["service.name"], span) for span in scope.spans)
+                self.server.spans.extend((attributes["service.name"], span) for span in scope.spans)
         self.send_response(200)
         self.end_headers()
 
@@ -67,15 +67,15 @@ def collector() -> Iterator[Collector]:
         server.shutdown()
 
 
-def test_an_order_is_one_trace_within_its_callers(
+def test_submission_continues_the_callers_trace(
     start_program: Start, amqp_url: str, postgres_url: str, tmp_path: Path, collector: Collector
 ) -> None:
     """From the request over three queues to the provider and back by its webhook, in three processes.
 
     The worker sends nothing before it ends: what was left then must be there too.
     """
-    told = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector.url, "OTEL_BSP_SCHEDULE_DELAY": "100"}
-    with installation(start_program, amqp_url, postgres_url, tmp_path, workers=(), **told) as system:
+    env = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector.url, "OTEL_BSP_SCHEDULE_DELAY": "100"}
+    with installation(start_program, amqp_url, postgres_url, tmp_path, workers=(), **env) as system:
         worker = start_program("worker", environment={**system.settings, "OTEL_BSP_SCHEDULE_DELAY": "3600000"})
         answer = system.http.post("/v1/documents", files=FILE, headers={"traceparent": CALLER})
         assert answer.headers["Correlation-Id"] == str(UUID(TRACE))
@@ -101,10 +101,9 @@ def test_an_order_is_one_trace_within_its_callers(
     assert not [span for _, span in collector.spans if any(secret in str(span) for secret in secrets)]
 
 
-def test_a_collector_that_is_away_holds_nobody_up(tmp_path: Path) -> None:
-    """Neither at work nor at the end."""
-    told = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:9", "PARSEGATE_DAILY_BUDGET_USD": "1"}
-    with Program("up", "--simulator", "--port", "0", folder=tmp_path, environment=told) as up:
+def test_unreachable_collector_delays_neither_jobs_nor_shutdown(tmp_path: Path) -> None:
+    env = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:9", "PARSEGATE_DAILY_BUDGET_USD": "1"}
+    with Program("up", "--simulator", "--port", "0", folder=tmp_path, environment=env) as up:
         url = up.ready_url()
         token = (tmp_path / "parsegate-data" / "admin-token").read_text().strip()
         with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}) as http:

@@ -22,7 +22,7 @@ BLOCK = re.compile(r"^```bash ?(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 ADDRESS: Final = "127.0.0.1:8080"
 
 
-def tells(url: str, words: str) -> bool:
+def page_contains(url: str, words: str) -> bool:
     """Whether a page has these words now."""
     return words in httpx.get(url, timeout=30).text
 
@@ -33,7 +33,7 @@ def checkout(folder: Path) -> None:
         (folder / name).symlink_to(ROOT / name)
 
 
-def test_every_command_does_what_it_is_said_to_do(tmp_path: Path) -> None:
+def test_tutorial_commands_work_as_documented(tmp_path: Path) -> None:
     """On ports that are free."""
     checkout(tmp_path)
     port, own_port = str(free_port()), str(free_port())
@@ -58,7 +58,7 @@ def test_every_command_does_what_it_is_said_to_do(tmp_path: Path) -> None:
             assert (done.returncode != 0) == (kind == "fails"), f"{commands}\n{done.stdout}\n{done.stderr}"
             if "--upload-file" in commands:
                 job = f"http://127.0.0.1:{own_port}/documents/{json.loads(done.stdout)['job_id']}"
-                until(partial(tells, job, "HH-204-7781"), 30)
+                until(partial(page_contains, job, "HH-204-7781"), 30)
 
 
 @pytest.mark.parametrize("page", ["README.md", "docs/submit.md", "docs/sdk.md", "docs/budgets.md"])

@@ -14,7 +14,7 @@ from tests.support.system.processes import environment_without_settings
 from tests.support.system.servers import ROOT
 
 
-def borrow(packages: Path) -> None:
+def link_runtime_dependencies(packages: Path) -> None:
     """Link what stands in requirements/runtime.txt, and nothing that only tests need."""
     here = Path(sysconfig.get_path("purelib"))
     names = re.findall(r"^([\w.-]+)==", (ROOT / "requirements" / "runtime.txt").read_text(), re.MULTILINE)
@@ -26,7 +26,7 @@ def borrow(packages: Path) -> None:
 
 
 def test_an_installed_wheel_passes_the_demo(tmp_path: Path) -> None:
-    """Only what it says that it depends on is borrowed from this environment."""
+    """Only the declared runtime dependencies are linked from this environment."""
     pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
     build = ["wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(tmp_path / "wheel")]
     source = tmp_path / "source"
@@ -42,11 +42,11 @@ def test_an_installed_wheel_passes_the_demo(tmp_path: Path) -> None:
     subprocess.run([*pip, "--python", str(python), "install", "--no-deps", str(wheel)], check=True)
     ask = "import site; print(site.getsitepackages()[0])"
     packages = Path(subprocess.check_output([python, "-c", ask], text=True).strip())
-    borrow(packages)
+    link_runtime_dependencies(packages)
     ask = "import parsegate, gateway; print(parsegate.__file__, gateway.__file__)"
     where = subprocess.check_output([python, "-c", ask], cwd=tmp_path, text=True)
     assert where.count(str(packages)) == 2
-    said = subprocess.run(
+    demo = subprocess.run(
         [python.with_name("parsegate"), "demo"],
         cwd=tmp_path,
         env=environment_without_settings(),
@@ -55,5 +55,5 @@ def test_an_installed_wheel_passes_the_demo(tmp_path: Path) -> None:
         check=False,
         timeout=120,
     )
-    assert said.returncode == 0, said.stdout + said.stderr
-    assert "policy-letter.pdf" in said.stdout
+    assert demo.returncode == 0, demo.stdout + demo.stderr
+    assert "policy-letter.pdf" in demo.stdout

@@ -1,4 +1,4 @@
-"""The brokers' promises on a real RabbitMQ: what can't be done now goes back, what never can is kept."""
+"""Broker guarantees on a real RabbitMQ: transient failures are requeued and permanent ones are dead-lettered."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from domain.wire.messages import (
     queue_arguments,
 )
 from models.admin.dead_letters import open_dead_letters
-from tests.support.system.tcp_proxy import line_to
+from tests.support.system.tcp_proxy import proxy_to
 from tests.support.waiting import until
 
 LIMIT_S = 30.0
@@ -64,9 +64,9 @@ def channel(fresh_amqp_url: str) -> Iterator[Any]:
 
 
 def rabbit(
-    url: str, services: Callable[[], Context], probe: Callable[[], None] = lambda: None, **said: Any
+    url: str, services: Callable[[], Context], probe: Callable[[], None] = lambda: None, **options: Any
 ) -> RabbitBroker:
-    broker = RabbitBroker(confirm_delivery=True, middleware=[Correlation(), FailureHandler(probe)], **said)
+    broker = RabbitBroker(confirm_delivery=True, middleware=[Correlation(), FailureHandler(probe)], **options)
     broker.connect_to(url)
     declare_actors(broker, services)
     broker.declare_topology()
@@ -102,10 +102,10 @@ def test_every_queue_is_a_quorum_queue_and_dead_letters_stay(fresh_amqp_url: str
     broker.close()
 
 
-def test_a_message_says_which_job_order_and_tenant_it_is_about(fresh_amqp_url: str, channel: Any) -> None:
+def test_message_headers_identify_the_job_correlation_id_and_tenant(fresh_amqp_url: str, channel: Any) -> None:
     """In its queue, and as a dead letter."""
     labels = {"correlation_id": str(uuid4()), "tenant": "Bäckerei"}
-    broker = rabbit(fresh_amqp_url, never, labels_of=lambda said: labels)
+    broker = rabbit(fresh_amqp_url, never, labels_of=lambda kwargs: labels)
     message = job_message()
     broker.send(message)
     seen = channel.basic_get("budget-check")
@@ -119,7 +119,7 @@ def test_a_message_says_which_job_order_and_tenant_it_is_about(fresh_amqp_url: s
     broker.close()
 
 
-def test_a_message_waits_while_the_store_is_away_and_is_done_afterwards(fresh_amqp_url: str, channel: Any) -> None:
+def test_message_waits_out_a_store_outage(fresh_amqp_url: str, channel: Any) -> None:
     away, tries = threading.Event(), []
     away.set()
 
@@ -148,10 +148,10 @@ def test_a_message_waits_while_the_store_is_away_and_is_done_afterwards(fresh_am
     broker.close()
 
 
-def test_a_header_that_pika_can_not_read_stops_nobody(
+def test_header_that_pika_cannot_decode_does_not_stop_the_worker(
     fresh_amqp_url: str, channel: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A time in the year 146 billion, which whoever may order documents can write."""
+    """Any submitter can send a timestamp in the year 146 billion."""
     broker = rabbit(fresh_amqp_url, never)
     with monkeypatch.context() as patched:
         patched.setattr("pika.data.calendar.timegm", lambda _: 2**62)
@@ -167,20 +167,20 @@ def test_a_header_that_pika_can_not_read_stops_nobody(
     broker.close()
 
 
-def test_who_may_order_can_do_nothing_else(fresh_amqp_url: str, channel: Any) -> None:
-    """A nudge about a job comes by the queue of orders too, and its failures count on that job."""
+def test_submit_exchange_rejects_internal_messages(fresh_amqp_url: str, channel: Any) -> None:
+    """Internal job messages share the submit queue, and their failures count against the job."""
     broker = rabbit(fresh_amqp_url, never)
-    nudge = Message("fetch_source", {"job_id": str(uuid4())}, str(uuid4()), 1).encode()
+    internal_message = Message("fetch_source", {"job_id": str(uuid4())}, str(uuid4()), 1).encode()
     forged = pika.BasicProperties(headers={"x-delivery-count": MAX_DELIVERIES})
-    channel.basic_publish(SUBMIT_EXCHANGE, "", nudge, forged)
+    channel.basic_publish(SUBMIT_EXCHANGE, "", internal_message, forged)
     with working(broker):
         body, reason = dead_letter(channel, "submit")
-    assert body == nudge
+    assert body == internal_message
     assert SUBMIT_EXCHANGE in reason
     broker.close()
 
 
-def test_what_a_stopping_worker_holds_goes_back_to_its_queue(fresh_amqp_url: str, channel: Any) -> None:
+def test_stopping_worker_requeues_its_messages(fresh_amqp_url: str, channel: Any) -> None:
     tried = threading.Event()
 
     def services() -> Context:
@@ -200,14 +200,14 @@ def test_what_a_stopping_worker_holds_goes_back_to_its_queue(fresh_amqp_url: str
 
 
 def test_a_message_that_no_worker_finishes_counts_on_its_job(fresh_amqp_url: str, channel: Any) -> None:
-    """RabbitMQ would drop it later without a word to its job, and the clock would send the next one for ever."""
+    """Otherwise RabbitMQ would drop it silently and the scheduler would resend it forever."""
     reached, counted = threading.Event(), []
 
     def services() -> Context:
         reached.set()
         raise LookupError("reached the actor")
 
-    outcome = FailureHandler(lambda: None, lambda said, error: counted.append((said, type(error).__name__)))
+    outcome = FailureHandler(lambda: None, lambda kwargs, error: counted.append((kwargs, type(error).__name__)))
     broker = RabbitBroker(confirm_delivery=True, middleware=[outcome])
     broker.connect_to(fresh_amqp_url)
     declare_actors(broker, services)
@@ -247,11 +247,11 @@ def test_a_late_acknowledgement_does_not_hit_another_message(fresh_amqp_url: str
     broker.close()
 
 
-def test_a_message_whose_line_was_cut_comes_again(fresh_amqp_url: str) -> None:
-    """What was done for it is said on no other connection."""
+def test_message_is_redelivered_after_a_lost_connection(fresh_amqp_url: str) -> None:
+    """Its acknowledgement is not sent on another connection."""
     address = urlsplit(fresh_amqp_url)
     assert address.port is not None
-    with line_to(address.port) as line:
+    with proxy_to(address.port) as line:
         broker = rabbit(fresh_amqp_url.replace(f":{address.port}/", f":{line.port}/"), never)
         broker.send(job_message())
         consumer = broker.consume("budget-check", prefetch=1, timeout=100)
@@ -260,14 +260,14 @@ def test_a_message_whose_line_was_cut_comes_again(fresh_amqp_url: str) -> None:
         with pytest.raises(ConnectionClosed):
             until(lambda: next(consumer), what="nothing more")
         consumer.ack(held)
-        line.mend()
+        line.resume()
         following = broker.consume("budget-check", prefetch=1, timeout=100)
         assert until(lambda: next(following), what="the message again").message_id == held.message_id
         following.close()
         broker.close()
 
 
-def test_a_broker_that_is_away_is_said_in_one_sentence() -> None:
+def test_unreachable_broker_raises_store_unavailable_without_the_password() -> None:
     broker = RabbitBroker(confirm_delivery=True, middleware=[])
     broker.connect_to("amqp://user:hush@127.0.0.1:9/v?connection_attempts=1&socket_timeout=1")
     for call in (broker.declare_topology, lambda: broker.send(job_message())):
@@ -283,7 +283,7 @@ def silent_url() -> Iterator[str]:
         yield f"amqp://user:hush@127.0.0.1:{silent.getsockname()[1]}/v?stack_timeout=0.2"
 
 
-def test_a_broker_that_says_nothing_is_away(silent_url: str) -> None:
+def test_unresponsive_broker_raises_store_unavailable(silent_url: str) -> None:
     broker = RabbitBroker(confirm_delivery=True, middleware=[])
     broker.connect_to(silent_url)
     for call in (broker.declare_topology, lambda: broker.send(job_message())):
@@ -294,7 +294,7 @@ def test_a_broker_that_says_nothing_is_away(silent_url: str) -> None:
         broker.consume("budget-check", timeout=100)
 
 
-def test_a_broker_that_refuses_us_says_so(fresh_amqp_url: str) -> None:
+def test_broker_access_denial_raises_store_refused(fresh_amqp_url: str) -> None:
     parts = urlsplit(fresh_amqp_url)
     wrong = parts._replace(netloc=parts.netloc.replace(f":{parts.password}@", ":hush@")).geturl()
     for url, words in ((wrong, "ACCESS_REFUSED"), (parts._replace(path="/nowhere").geturl(), "nowhere")):
@@ -305,13 +305,13 @@ def test_a_broker_that_refuses_us_says_so(fresh_amqp_url: str) -> None:
         assert "hush" not in str(caught.value)
 
 
-def test_an_event_without_listeners_is_no_fault(fresh_amqp_url: str) -> None:
+def test_event_without_listeners_is_not_an_error(fresh_amqp_url: str) -> None:
     broker = rabbit(fresh_amqp_url, never)
     broker.emit_event("document.parsed", "{}", event_id="e", headers={})
     broker.close()
 
 
-def test_a_connection_that_the_server_closed_is_made_anew(fresh_amqp_url: str, channel: Any) -> None:
+def test_connection_closed_by_the_server_is_reopened(fresh_amqp_url: str, channel: Any) -> None:
     broker = rabbit(fresh_amqp_url, never)
     broker.send(job_message())
     with broker._pool.channel() as first, broker._pool.channel() as second, broker._pool.channel() as third:
@@ -355,8 +355,8 @@ def test_a_queue_that_is_lost_under_a_worker_is_declared_again(fresh_amqp_url: s
     assert open_connections() <= before, "one for each try would be left"
 
 
-def test_a_lost_queue_of_orders_has_its_binding_again(fresh_amqp_url: str, channel: Any) -> None:
-    """Else RabbitMQ would confirm each order that an upload service sends to the exchange, and drop it."""
+def test_deleted_submit_queue_is_redeclared_with_its_binding(fresh_amqp_url: str, channel: Any) -> None:
+    """Otherwise RabbitMQ would confirm and then drop every submission sent to the exchange."""
     broker = rabbit(fresh_amqp_url, never)
     with working(broker):
         until(lambda: consumers(fresh_amqp_url, "submit"), what="the worker listens")
@@ -368,7 +368,7 @@ def test_a_lost_queue_of_orders_has_its_binding_again(fresh_amqp_url: str, chann
     broker.close()
 
 
-def test_lost_dead_letters_stop_nobody(fresh_amqp_url: str, channel: Any) -> None:
+def test_deleted_dead_letter_queue_does_not_stop_the_worker(fresh_amqp_url: str, channel: Any) -> None:
     broker = rabbit(fresh_amqp_url, never)
     with working(broker):
         for _ in range(2):
@@ -386,9 +386,10 @@ def test_lost_dead_letters_stop_nobody(fresh_amqp_url: str, channel: Any) -> Non
 
 
 def open_connections() -> int:
-    """To any RabbitMQ, of this process."""
+    """Count this process's open RabbitMQ connections."""
     made = [each for each in gc.get_objects() if isinstance(each, pika.BlockingConnection)]
-    return sum(each.is_open for each in made if each._impl is not None)  # None: it never came to be
+    # None if the connection was never established
+    return sum(each.is_open for each in made if each._impl is not None)
 
 
 def consumers(url: str, queue: str) -> int:

@@ -1,4 +1,4 @@
-"""What those who may order, or listen, can do to RabbitMQ, and so to everybody else."""
+"""Submitters and event listeners cannot disrupt RabbitMQ for other clients."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ from domain.wire.messages import EVENTS_EXCHANGE, Message
 from models.outbox.deliveries import GIVE_UP_AFTER
 from models.tables import Delivery
 from tests.integration.actors.test_broker import dead_letter, never, rabbit, working
-from tests.support.dead_letters import graves_of
+from tests.support.dead_letters import dead_letter_queues
 from tests.support.waiting import until
 from tests.support.world import World
 
 
-def test_an_order_is_buried_by_a_worker_before_rabbitmq_would(fresh_amqp_url: str) -> None:
-    """RabbitMQ 3.10's own dead-lettering can be stopped for good by anybody who may order."""
+def test_worker_dead_letters_a_submission_before_rabbitmq_would(fresh_amqp_url: str) -> None:
+    """Any submitter can permanently stall RabbitMQ 3.10's own dead-lettering."""
     broker = RabbitBroker(confirm_delivery=True, middleware=[FailureHandler(lambda: None)])
     broker.connect_to(fresh_amqp_url)
     declare_actors(broker, never)
-    with graves_of(fresh_amqp_url) as graves:
+    with dead_letter_queues(fresh_amqp_url) as graves:
         broker.send(Message("submit_document", {"document_id": str(uuid4()), "source": "file:///a.txt"}, "m", 1))
         for _ in range(MAX_SUBMISSION_DELIVERIES):
             graves.channel.basic_nack(until(lambda: graves.channel.basic_get("submit")[0]).delivery_tag, requeue=True)
@@ -43,7 +43,7 @@ def test_a_listener_that_refuses_events_floods_no_other_and_is_given_up(world: W
         for queue, arguments in {"good": {}, "full": {"x-max-length": 0, "x-overflow": "reject-publish"}}.items():
             channel.queue_declare(queue, arguments=arguments)
             channel.queue_bind(queue, EVENTS_EXCHANGE, "document.parsed")
-        world.run_until(world.order_sample())
+        world.run_until(world.submit_sample())
         until(lambda: channel.basic_get("good", auto_ack=True)[0])
         assert channel.queue_declare("good", passive=True).method.message_count == 0
         assert (Delivery.get().tries, Delivery.get().given_up_at) == (1, None)

@@ -1,4 +1,4 @@
-"""The order that a message is about, on both databases, in one query."""
+"""Looking up a message's correlation id and tenant, on both databases."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from models.db.database import close_connection, open_database
 from models.jobs import records
 from models.jobs.correlation import labels_of
 from models.outbox.deliveries import EventSubject, add_deliveries
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 
 NOON: Final = datetime(2026, 11, 24, 12, tzinfo=UTC)
 
@@ -27,7 +27,7 @@ def _state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
 
 @pytest.mark.usefixtures("_state")
 def test_a_message_is_about_a_job_or_an_event_of_one() -> None:
-    one, other = (records.accept_submission(an_order(), who="test", now=NOON, due_at=NOON).job for _ in range(2))
+    one, other = (records.accept_submission(make_submission(), who="test", now=NOON, due_at=NOON).job for _ in range(2))
     assert one.correlation_id != other.correlation_id
     for job in (one, other):
         (delivery,) = add_deliveries(EventSubject(job.tenant, job.job_id), "document.parsed", {"events": "{}"}, NOON)
@@ -35,11 +35,17 @@ def test_a_message_is_about_a_job_or_an_event_of_one() -> None:
         assert labels_of({"job_id": str(job.job_id)}) == labels
         assert labels_of({"delivery_id": str(delivery)}) == labels
     (of_none,) = add_deliveries(EventSubject(), "budget.exhausted", {"events": "{}"}, NOON)
-    for said in ({"delivery_id": of_none}, {"job_id": uuid4()}, {"delivery_id": uuid4()}, {"document_id": uuid4()}, {}):
-        assert labels_of({name: str(value) for name, value in said.items()}) == {}
+    for kwargs in (
+        {"delivery_id": of_none},
+        {"job_id": uuid4()},
+        {"delivery_id": uuid4()},
+        {"document_id": uuid4()},
+        {},
+    ):
+        assert labels_of({name: str(value) for name, value in kwargs.items()}) == {}
 
 
-def test_an_absent_database_hinders_nobody(tmp_path: Path) -> None:
+def test_labels_are_empty_when_the_database_is_unavailable(tmp_path: Path) -> None:
     open_database("postgresql://nobody@127.0.0.1:1/nothing")
     try:
         assert labels_of({"job_id": str(uuid4())}) == {}

@@ -1,4 +1,4 @@
-"""Messages in a job's story: a real worker with the production middleware, and what it leaves in the database."""
+"""Messages in a job's timeline, recorded by a real worker with the production middleware."""
 
 from __future__ import annotations
 
@@ -41,13 +41,13 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
 
 
 class Disconnects(dramatiq.Middleware):
-    """Elsewhere a thread's connection ends with its process."""
+    """Close each worker thread's connection. In production it closes with the process."""
 
     def before_worker_thread_shutdown(self, broker: dramatiq.Broker, thread: object) -> None:
         close_connection()
 
 
-def work_off(world: World, *messages: Message) -> None:
+def run_worker(world: World, *messages: Message) -> None:
     """A worker takes these and all that follow from them, and stops."""
     broker = EmbeddedBroker(middleware=[*build_middleware(lambda: services), Disconnects()])
     services = replace(world.services, send=broker.send)
@@ -63,29 +63,29 @@ def work_off(world: World, *messages: Message) -> None:
         worker.stop()
 
 
-def an_order(world: World) -> Message:
+def submission_message(world: World) -> Message:
     path = world.folder / "note.txt"
     path.write_text("A note.")
     return Message("submit_document", {"document_id": str(uuid4()), "source": path.as_uri()}, "m", 0)
 
 
 @contextmanager
-def in_hand(world: World, journal: MessageLog, job: Job) -> Iterator[DeliveredMessage]:
+def processing(world: World, log: MessageLog, job: Job) -> Iterator[DeliveredMessage]:
     message = DeliveredMessage(
         to_dramatiq_message(Message.for_actor("start_parse", world.now(), job_id=job.job_id), "parse"), None, 1
     )
     with bound_contextvars(job_id=str(job.job_id)):
-        journal.before_process_message(BROKER, message)
+        log.before_process_message(BROKER, message)
         yield message
 
 
-def test_a_story_has_every_message_from_the_order_to_the_event(world: World) -> None:
-    order = an_order(world)
-    work_off(world, order)
-    work_off(world, order, Message.for_actor("notify", world.now(), delivery_id=Delivery.get().delivery_id))
-    story = load_timeline(Job.get().job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
-    shown = [moment.description for moment in story if moment.kind == "message"]
-    assert story[0].kind == "message"
+def test_timeline_has_every_message_from_submission_to_event(world: World) -> None:
+    submission = submission_message(world)
+    run_worker(world, submission)
+    run_worker(world, submission, Message.for_actor("notify", world.now(), delivery_id=Delivery.get().delivery_id))
+    timeline = load_timeline(Job.get().job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+    shown = [moment.description for moment in timeline if moment.kind == "message"]
+    assert timeline[0].kind == "message"
     assert "2 times" in shown[0]
     queues = {"submit_document": "submit", "check_budget": "budget-check", "upload_file": "parse", "notify": "notify"}
     for words, (actor, queue) in zip(shown, queues.items(), strict=True):
@@ -94,61 +94,61 @@ def test_a_story_has_every_message_from_the_order_to_the_event(world: World) -> 
         assert OUTCOME_LABELS[MessageOutcome.DONE] in words
 
 
-def test_what_is_about_no_known_job_leaves_nothing(world: World) -> None:
+def test_messages_for_unknown_jobs_are_not_recorded(world: World) -> None:
     now = world.now()
-    strays = (
+    unknown = (
         Message.for_actor("start_parse", now, job_id=uuid4()),
         Message.for_actor("notify", now, delivery_id=uuid4()),
     )
-    work_off(world, Message.for_actor("check_waiting", now), *strays)
+    run_worker(world, Message.for_actor("check_waiting", now), *unknown)
     assert PastMessage.select().count() == 0
 
 
 @pytest.mark.parametrize(
     ("error", "fate"), [(StoreUnavailable("full"), MessageOutcome.INTERRUPTED), (KeyError(), MessageOutcome.FAILED)]
 )
-def test_an_outage_is_told_from_a_failure(world: World, error: Exception, fate: MessageOutcome) -> None:
-    job, journal = a_job(world.now()), MessageLog(world.now)
-    with in_hand(world, journal, job) as message:
-        journal.after_process_message(BROKER, message, exception=error)
+def test_outage_is_distinguished_from_a_failure(world: World, error: Exception, fate: MessageOutcome) -> None:
+    job, log = a_job(world.now()), MessageLog(world.now)
+    with processing(world, log, job) as message:
+        log.after_process_message(BROKER, message, exception=error)
         message.requeue = fate is MessageOutcome.INTERRUPTED
         message.fail()
-        journal.after_skip_message(BROKER, message)
-    journal.flush()
+        log.after_skip_message(BROKER, message)
+    log.flush()
     assert [(row.fate, row.times) for row in messages_of(job.job_id)] == [(fate, 2)]
 
 
-def test_what_comes_during_a_write_waits_for_the_next(world: World) -> None:
-    job, journal = a_job(world.now()), MessageLog(world.now)
-    with in_hand(world, journal, job) as message:
-        journal.after_process_message(BROKER, message)
+def test_entry_added_during_a_flush_is_written_by_the_next(world: World) -> None:
+    job, log = a_job(world.now()), MessageLog(world.now)
+    with processing(world, log, job) as message:
+        log.after_process_message(BROKER, message)
 
         def another(_: object) -> None:
             database.obj.query_hooks.clear()
-            journal.after_process_message(BROKER, message)
+            log.after_process_message(BROKER, message)
 
         database.obj.query_hooks.append(another)
         for times in (1, 2):
-            journal.flush()
+            log.flush()
             assert PastMessage.get().times == times
 
 
 @pytest.mark.parametrize("world", ["postgresql"], indirect=True)
-def test_what_the_database_refuses_does_not_end_the_journal(world: World) -> None:
-    job, journal = a_job(world.now()), MessageLog(world.now)
+def test_database_error_does_not_stop_the_message_log(world: World) -> None:
+    job, log = a_job(world.now()), MessageLog(world.now)
     for change in ("ADD CONSTRAINT refuses CHECK (false)", "DROP CONSTRAINT refuses"):
         database.execute_sql(f"ALTER TABLE past_message {change}")
-        with in_hand(world, journal, job) as message:
-            journal.after_process_message(BROKER, message)
-        journal.flush()
+        with processing(world, log, job) as message:
+            log.after_process_message(BROKER, message)
+        log.flush()
     assert PastMessage.get().times == 1
 
 
-def test_a_story_tells_of_actors_that_are_no_more(world: World) -> None:
+def test_timeline_shows_actors_that_no_longer_exist(world: World) -> None:
     job = a_job(world.now())
     record_messages([HandledMessage(("job_id", job.job_id), "renamed", MessageOutcome.DONE, world.now())])
-    story = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
-    assert (story[-1].kind, "renamed" in story[-1].description) == ("message", True)
+    timeline = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+    assert (timeline[-1].kind, "renamed" in timeline[-1].description) == ("message", True)
 
 
 def test_workers_may_write_in_any_order(world: World) -> None:
@@ -159,18 +159,18 @@ def test_workers_may_write_in_any_order(world: World) -> None:
     assert (row.times, row.first_at, row.last_at) == (4, min(times), max(times))
 
 
-def test_while_the_database_is_away_notes_are_held_up_to_a_limit(world: World) -> None:
-    job, journal, there = a_job(world.now()), MessageLog(world.now), database.obj
+def test_entries_are_buffered_up_to_a_limit_during_a_database_outage(world: World) -> None:
+    job, log, there = a_job(world.now()), MessageLog(world.now), database.obj
     open_database("postgresql://nobody@127.0.0.1:1/away")
     try:
-        with in_hand(world, journal, job) as message:
-            journal.after_skip_message(BROKER, message)
-            journal.flush()
+        with processing(world, log, job) as message:
+            log.after_skip_message(BROKER, message)
+            log.flush()
             for _ in range(MAX_BUFFERED + 7):
-                journal.after_process_message(BROKER, message)
+                log.after_process_message(BROKER, message)
     finally:
         database.initialize(there)
-    journal.flush()
+    log.flush()
     assert {row.fate: row.times for row in messages_of(job.job_id)} == {
         MessageOutcome.POSTPONED: 1,
         MessageOutcome.DONE: MAX_BUFFERED,

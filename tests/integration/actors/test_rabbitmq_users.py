@@ -1,4 +1,4 @@
-"""A node with definitions.json: who may do what, and what happens when something is too large or full."""
+"""A RabbitMQ node with definitions.json: user permissions, message size limits and full queues."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.support.system.servers import ROOT, RabbitMQ
 from tests.support.waiting import until
 
 USERS: Final = ("admin", "gateway", "worker", "clock", "uploads", "events")
-MOST_BYTES: Final = 4 * 1024 * 1024
+MAX_BYTES: Final = 4 * 1024 * 1024
 FULL_AT: Final = 3
 
 
@@ -76,7 +76,7 @@ def channel(url: str) -> Iterator[Any]:
         connection.close()
 
 
-def lets_in(url: str) -> bool:
+def can_connect(url: str) -> bool:
     try:
         with channel(url):
             return True
@@ -85,7 +85,7 @@ def lets_in(url: str) -> bool:
 
 
 def code_of(url: str, act: Callable[[Any], object]) -> int | None:
-    """With what RabbitMQ closes the channel of whoever does this; None if it lets them."""
+    """Return the code with which RabbitMQ closes the channel, or None if the action is allowed."""
     with channel(url) as opened:
         opened.confirm_delivery()
         try:
@@ -101,7 +101,7 @@ def purged(rabbit: NodeWithUsers, queue: str) -> int:
         return int(outside.queue_purge(queue).method.message_count)
 
 
-def test_the_upload_service_may_order_and_nothing_else(rabbit: NodeWithUsers) -> None:
+def test_upload_service_may_only_submit(rabbit: NodeWithUsers) -> None:
     url, forbidden = rabbit.url("uploads"), 403
     assert code_of(url, lambda to: to.basic_publish(SUBMIT_EXCHANGE, "", b"{}", mandatory=True)) is None
     assert purged(rabbit, "submit") == 1
@@ -120,12 +120,12 @@ def test_the_upload_service_may_order_and_nothing_else(rabbit: NodeWithUsers) ->
     assert {what: code_of(url, act) for what, act in others.items()} == dict.fromkeys(others, forbidden)
 
 
-def test_who_may_not_look_at_dead_letters_is_told_at_once(rabbit: NodeWithUsers) -> None:
+def test_user_without_dead_letter_access_is_refused_immediately(rabbit: NodeWithUsers) -> None:
     with pytest.raises(StoreRefused, match="ACCESS_REFUSED"):
         open_dead_letters(rabbit.url("uploads")).__enter__()
 
 
-def test_who_listens_to_events_has_queues_of_their_own(rabbit: NodeWithUsers) -> None:
+def test_event_listener_may_use_only_its_own_queues(rabbit: NodeWithUsers) -> None:
     url = rabbit.url("events")
     with channel(url) as listening, channel(rabbit.url("worker")) as worker:
         listening.queue_declare("events.archive", durable=True)
@@ -147,8 +147,8 @@ def test_who_listens_to_events_has_queues_of_their_own(rabbit: NodeWithUsers) ->
 
 def test_a_message_over_the_limit_is_refused(rabbit: NodeWithUsers) -> None:
     url = rabbit.url("uploads")
-    assert code_of(url, lambda to: to.basic_publish(SUBMIT_EXCHANGE, "", bytes(MOST_BYTES))) is None
-    assert code_of(url, lambda to: to.basic_publish(SUBMIT_EXCHANGE, "", bytes(MOST_BYTES + 1))) == 406
+    assert code_of(url, lambda to: to.basic_publish(SUBMIT_EXCHANGE, "", bytes(MAX_BYTES))) is None
+    assert code_of(url, lambda to: to.basic_publish(SUBMIT_EXCHANGE, "", bytes(MAX_BYTES + 1))) == 406
     assert purged(rabbit, "submit") == 1
 
 
@@ -224,15 +224,15 @@ def test_a_full_queue_is_a_503_until_there_is_room(rabbit: NodeWithUsers, tmp_pa
         until(lambda: gateway.post_event(jobs[0]).status_code == 204, what="there is room again")
 
 
-def test_nobody_is_let_in_before_a_password_is_set(rabbit: NodeWithUsers) -> None:
-    """With definitions.json alone; then as docs/rabbitmq.md says. It takes them away, so it stands last."""
+def test_no_user_can_connect_before_a_password_is_set(rabbit: NodeWithUsers) -> None:
+    """Follows docs/rabbitmq.md. This clears the passwords, so it must be the last test in the module."""
     node = rabbit.node
-    assert all(lets_in(rabbit.url(user)) for user in USERS)
+    assert all(can_connect(rabbit.url(user)) for user in USERS)
     node.control("import_definitions", str(ROOT / "definitions.json"))
     urls = [rabbit.url(user, word) for user in USERS for word in ("", user, rabbit.passwords[user])]
     with ThreadPoolExecutor(len(urls)) as pool:  # RabbitMQ takes seconds to refuse somebody
-        assert not any(pool.map(lets_in, urls))
+        assert not any(pool.map(can_connect, urls))
     node.control("change_password", "uploads", "set-by-hand")
-    assert lets_in(rabbit.url("uploads", "set-by-hand"))
+    assert can_connect(rabbit.url("uploads", "set-by-hand"))
     node.restart()
-    assert lets_in(rabbit.url("uploads", "set-by-hand"))
+    assert can_connect(rabbit.url("uploads", "set-by-hand"))

@@ -1,4 +1,4 @@
-"""The clock looks again just in time: for a slot a little before it, for everything else not before it is due."""
+"""Scheduler timing: jobs waiting for a permit are enqueued slightly early, and all others only when due."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from models.money.budgets import set_budget
 from models.ratelimit.limiter import Granted, Scheduled
 from models.recovery.checkpoint import mark_restored
 from models.tables import Attempt, Job
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.world import World, world_of
 
 
@@ -46,7 +46,7 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
 
 
 def a_job(due_at: datetime, state: JobState, **attempt: object) -> Job:
-    job = records.accept_submission(an_order(), who="test", now=due_at, due_at=due_at).job
+    job = records.accept_submission(make_submission(), who="test", now=due_at, due_at=due_at).job
     Job.update(state=state).where(Job.job_id == job.job_id).execute()
     Attempt.create(
         attempt_id=uuid4(),
@@ -61,7 +61,7 @@ def a_job(due_at: datetime, state: JobState, **attempt: object) -> Job:
     return job
 
 
-def test_the_next_moment_is_the_earliest_of_everything_that_is_due(world: World) -> None:
+def test_next_due_is_the_earliest_due_time(world: World) -> None:
     assert next_due() is None
     later, sooner = world.now() + timedelta(hours=2), world.now() + timedelta(hours=1)
     job = a_job(later, JobState.PARSING)
@@ -70,21 +70,23 @@ def test_the_next_moment_is_the_earliest_of_everything_that_is_due(world: World)
     assert next_due() == sooner
 
 
-def test_only_who_waits_for_a_slot_is_looked_at_before_its_time(world: World) -> None:
+def test_only_jobs_waiting_for_a_permit_are_enqueued_early(world: World) -> None:
     soon = world.now() + timedelta(seconds=30)
     a_job(soon, JobState.IN_DOUBT)
     uploaded = a_job(soon, JobState.RESERVED, file_id="dfl-1")
     unsent = a_job(soon, JobState.RESERVED)
     assert sweep(world.services) == 0
     assert sweep(world.services, ahead=timedelta(minutes=1)) == 2
-    nudged = {str(message.kwargs["job_id"]): message.actor_name for message in world.queue}
-    assert nudged == {str(uploaded.job_id): "start_parse", str(unsent.job_id): "upload_file"}
+    enqueued = {str(message.kwargs["job_id"]): message.actor_name for message in world.queue}
+    assert enqueued == {str(uploaded.job_id): "start_parse", str(unsent.job_id): "upload_file"}
 
 
-def test_those_that_wait_to_be_admitted_are_looked_at_with_one_message(world: World) -> None:
-    """However many they are, they don't stand before the message about another tenant's new document."""
+def test_jobs_awaiting_admission_are_checked_with_one_message(world: World) -> None:
+    """A large backlog must not delay the message for another tenant's new document."""
     before = world.now() - timedelta(seconds=1)
-    found = [records.accept_submission(an_order(), who="test", now=before, due_at=before).job for _ in range(300)]
+    found = [
+        records.accept_submission(make_submission(), who="test", now=before, due_at=before).job for _ in range(300)
+    ]
     Job.update(turn=1, estimate=3000, state=JobState.DEFERRED, waits_for="global/day").execute()
     assert sweep(world.services, waiting=False) == 0
     assert sweep(world.services) == 0
@@ -102,10 +104,10 @@ def test_those_that_wait_to_be_admitted_are_looked_at_with_one_message(world: Wo
     assert not world.queue
 
 
-def test_who_was_admitted_meanwhile_is_not_taken_back(world: World) -> None:
-    """A batch takes seconds: by its turn a job may be anywhere, and somebody else may have done the same work."""
+def test_job_admitted_in_the_meantime_is_not_admitted_again(world: World) -> None:
+    """A batch takes seconds, so another worker may already have advanced the job."""
     before = world.now() - timedelta(seconds=1)
-    job = records.accept_submission(an_order(mode="mock"), who="test", now=before, due_at=before).job
+    job = records.accept_submission(make_submission(mode="mock"), who="test", now=before, due_at=before).job
     known = records.get_job(job.job_id)
     for state in (JobState.RESERVED, JobState.PARSING, JobState.INGESTING):
         Job.update(state=state, turn=None).where(Job.job_id == job.job_id).execute()
@@ -117,7 +119,7 @@ def test_who_was_admitted_meanwhile_is_not_taken_back(world: World) -> None:
 def test_waiting_jobs_get_one_message_per_lease(world: World) -> None:
     """Nothing piles up in the broker while the workers are away."""
     before = world.now() - timedelta(seconds=1)
-    records.accept_submission(an_order(), who="test", now=before, due_at=before)
+    records.accept_submission(make_submission(), who="test", now=before, due_at=before)
     Job.update(turn=1, estimate=3000).execute()
     for _ in range(20):
         sweep(world.services)
@@ -136,8 +138,8 @@ def test_waiting_jobs_get_one_message_per_lease(world: World) -> None:
     assert len(world.queue) == 1, "a clock that was set back delays nothing"
 
 
-def test_a_slot_is_nudged_when_it_comes_not_at_the_next_sweep(world: World) -> None:
-    """The clock runs for real: nothing but the time that it wakes up at is judged."""
+def test_job_is_enqueued_at_its_permit_time_not_at_the_next_sweep(world: World) -> None:
+    """The scheduler runs in real time. Only its wakeup time is checked."""
     first = world.services.limiter.acquire(Route.CREATE, uuid4())
     assert isinstance(first, Granted)
     world.services.limiter.finish(first.permit_id)
@@ -149,8 +151,8 @@ def test_a_slot_is_nudged_when_it_comes_not_at_the_next_sweep(world: World) -> N
     assert promised.at - LOOKAHEAD <= woke_at < promised.at + timedelta(seconds=1)
 
 
-def test_a_clock_that_was_set_back_holds_up_nobody(world: World) -> None:
-    """It was an hour ahead, and then right: what was to be looked at soon would be so in an hour."""
+def test_clock_set_back_does_not_delay_jobs(world: World) -> None:
+    """The system clock was an hour ahead, so after the correction due times are an hour late."""
     clock, asked = world.services.clock, count()
     a_job(world.now() + timedelta(minutes=61), JobState.PARSING)
     ahead = timedelta(hours=1)
@@ -159,17 +161,17 @@ def test_a_clock_that_was_set_back_holds_up_nobody(world: World) -> None:
     assert message.actor_name == "ingest_result"
 
 
-def test_who_waits_is_woken_once_a_minute(world: World) -> None:
-    """Whoever raised the limit died before it could tell."""
+def test_deferred_jobs_are_rechecked_once_a_minute(world: World) -> None:
+    """The process that raised the limit died before waking them."""
     far = world.now() + timedelta(days=20)
-    records.accept_submission(an_order(), who="test", now=world.now(), due_at=far)
+    records.accept_submission(make_submission(), who="test", now=world.now(), due_at=far)
     Job.update(turn=1, estimate=3000, state=JobState.DEFERRED, waits_for="global/month").execute()
     message, _ = first_message(world)
     assert message.actor_name == "check_waiting"
 
 
-def test_a_restored_copy_is_compared_as_soon_as_that_can_be(world: World) -> None:
-    """Everybody waits for it: not until a minute is over."""
+def test_restored_database_is_reconciled_as_soon_as_possible(world: World) -> None:
+    """All jobs wait for this, so it must not wait for the next one-minute tick."""
     soon = world.now() + timedelta(seconds=2)
     mark_restored(soon - timedelta(seconds=world.services.settings.doubt_seconds))
     message, woke_at = first_message(world)
@@ -177,11 +179,11 @@ def test_a_restored_copy_is_compared_as_soon_as_that_can_be(world: World) -> Non
     assert woke_at >= soon
 
 
-def test_while_no_worker_comes_the_clock_does_not_run_hot(world: World) -> None:
-    """Those about whom the provider is asked together stay due until somebody takes the one message about them."""
+def test_scheduler_does_not_busy_loop_without_workers(world: World) -> None:
+    """Batch-polled jobs stay due until a worker handles their shared message."""
 
     class Stop(threading.Event):
-        """Set when the clock has paused five times, which takes no time."""
+        """Set after the scheduler has paused five times. The pauses return immediately."""
 
         def __init__(self) -> None:
             super().__init__()
@@ -202,7 +204,7 @@ def test_while_no_worker_comes_the_clock_does_not_run_hot(world: World) -> None:
 
 
 def first_message(world: World) -> tuple[Message, datetime]:
-    """What the clock sends first, and when."""
+    """Return the scheduler's first message and when it was sent."""
     stop, sent = threading.Event(), list[tuple[Message, datetime]]()
 
     def send(message: Message) -> None:

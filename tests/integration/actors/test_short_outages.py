@@ -1,4 +1,4 @@
-"""A database or a store that is slow, or away for a moment, holds up nothing for longer than that."""
+"""A slow or briefly unavailable database or store delays work only for as long as that lasts."""
 
 from __future__ import annotations
 
@@ -34,14 +34,16 @@ def about_to_upload(world: World) -> tuple[EmbeddedBroker, DeliveredMessage]:
         middleware=[FailureHandler(lambda: None, pause=lambda _: False), RateLimit(lambda: world.services)]
     )
     declare_actors(broker, lambda: world.services)
-    world.order_sample()
+    world.submit_sample()
     while (message := world.queue.popleft()).actor_name != "upload_file":
         world.handle(message)
     return broker, DeliveredMessage(broker.get_actor("upload_file").message(**message.kwargs), None, 1, {})
 
 
-def test_a_message_goes_back_if_the_limiter_has_no_database(simulator: RunningSimulator, tmp_path: Path) -> None:
-    """It may be that of a worker that died in an upload, whose job is not due for a quarter of an hour."""
+def test_message_is_requeued_if_the_limiter_cannot_reach_the_database(
+    simulator: RunningSimulator, tmp_path: Path
+) -> None:
+    """The message may be a redelivery from a worker that died mid-upload, and its job is not due for 15 minutes."""
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world, pytest.MonkeyPatch.context() as patched:
         broker, message = about_to_upload(world)
         patched.setattr(RateLimiter, "acquire", away)
@@ -55,7 +57,7 @@ def test_a_message_goes_back_if_the_limiter_has_no_database(simulator: RunningSi
 def test_no_budget_is_locked_while_a_result_is_put_in_place(
     simulator: RunningSimulator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A store elsewhere copies it, for as long as that takes."""
+    """A remote store copies the file, which can take a long time."""
     move_all, free = Store.move_all, list[int]()
 
     def looking(store, targets):
@@ -65,7 +67,7 @@ def test_no_budget_is_locked_while_a_result_is_put_in_place(
 
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
         set_budget(GLOBAL_DAY, Millicredits(10**9), who="test", now=world.now(), zone=ZoneInfo("UTC"))
-        job = world.order_sample()
+        job = world.submit_sample()
         monkeypatch.setattr(Store, "move_all", looking)
         assert world.run_until(job).cost
     assert free[-1] == 1

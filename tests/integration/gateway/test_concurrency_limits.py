@@ -1,4 +1,4 @@
-"""How much may be under way at once: the same `Idempotency-Key`, and one token's uploads."""
+"""Limits on in-flight requests, per `Idempotency-Key` and per token."""
 
 from __future__ import annotations
 
@@ -17,20 +17,20 @@ from tests.support.gateway_harness import Gateway, RawConnection, running_gatewa
 
 FILE = b"a word " * 100_000
 PART = b'--b\r\nContent-Disposition: form-data; name="file"; filename="a.txt"\r\n\r\n' + FILE + b"\r\n--b--\r\n"
-REST = 9
+TAIL_BYTES = 9
 """Bytes that are sent last."""
-FEW = 3
+MAX_UPLOADS = 3
 """Uploads of a token at once, here."""
 
 
 @pytest.fixture
 def gateway(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Gateway]:
-    monkeypatch.setattr(uploads, "MAX_PER_TOKEN", FEW)
+    monkeypatch.setattr(uploads, "MAX_PER_TOKEN", MAX_UPLOADS)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as running:
         yield running
 
 
-def begun(gateway: Gateway, token: str, key: str | None) -> RawConnection:
+def start_upload(gateway: Gateway, token: str, key: str | None) -> RawConnection:
     """An upload whose last bytes are still to come."""
     connection = RawConnection(gateway.address)
     named = "" if key is None else f"\nIdempotency-Key: {key}"
@@ -41,7 +41,7 @@ Authorization: Bearer {token}
 Content-Type: multipart/form-data; boundary=b
 Content-Length: {len(PART)}{named}
 """,
-        PART[:-REST],
+        PART[:-TAIL_BYTES],
     )
     return connection
 
@@ -57,16 +57,16 @@ def wait_for_a_file(gateway: Gateway, count: int) -> None:
         assert gateway.http.get("/healthz").status_code == 200
 
 
-def test_a_key_that_is_in_flight_is_refused_and_then_answered_alike(gateway: Gateway) -> None:
+def test_in_flight_idempotency_key_is_409_then_replays_response(gateway: Gateway) -> None:
     token, other = gateway.token(Scope.SUBMIT), gateway.token(Scope.SUBMIT)
-    with begun(gateway, token, "k") as first:
+    with start_upload(gateway, token, "k") as first:
         wait_for_a_file(gateway, 1)
         refused = uploaded(gateway, token, "k")
         assert (refused.status_code, refused.json()["type"]) == (409, "/problems/request_in_flight")
         assert refused.headers["retry-after"] == "1"
         assert uploaded(gateway, token, "another").status_code == 202
         assert uploaded(gateway, other, "k").status_code == 202, "another token's key is another key"
-        first.socket.sendall(PART[-REST:])
+        first.socket.sendall(PART[-TAIL_BYTES:])
         status, _, body = first.answer()
     assert status == 202
     again = uploaded(gateway, token, "k")
@@ -74,8 +74,8 @@ def test_a_key_that_is_in_flight_is_refused_and_then_answered_alike(gateway: Gat
     assert Job.select().count() == 3
 
 
-def test_a_key_is_in_flight_at_every_gateway(tmp_path: Path) -> None:
-    """Two gateways before one database: neither knows of the other but by that."""
+def test_in_flight_idempotency_key_is_shared_across_gateways(tmp_path: Path) -> None:
+    """The two gateways share state only through the database."""
     settings = settings_of(PARSEGATE_AMQP_URL="amqp://127.0.0.1/parsegate")
     with (
         state_of("postgresql", tmp_path),
@@ -83,15 +83,15 @@ def test_a_key_is_in_flight_at_every_gateway(tmp_path: Path) -> None:
         running_gateway(tmp_path / "store", settings=settings) as other,
     ):
         token = gateway.token(Scope.SUBMIT)
-        with begun(gateway, token, "k") as first:
+        with start_upload(gateway, token, "k") as first:
             wait_for_a_file(gateway, 1)
             refused = uploaded(other, token, "k")
             assert (refused.status_code, refused.json()["type"]) == (409, "/problems/request_in_flight")
-            first.socket.sendall(PART[-REST:])
+            first.socket.sendall(PART[-TAIL_BYTES:])
             status, _, body = first.answer()
         again = uploaded(other, token, "k")
         assert (status, again.status_code, again.content) == (202, 202, body)
-        with begun(gateway, token, "cut off"):
+        with start_upload(gateway, token, "cut off"):
             wait_for_a_file(gateway, 2)
         answer = uploaded(other, token, "cut off")
         while answer.status_code == 409:
@@ -102,7 +102,7 @@ def test_a_key_is_in_flight_at_every_gateway(tmp_path: Path) -> None:
 
 def test_a_key_whose_request_was_cut_off_is_free_again(gateway: Gateway) -> None:
     token = gateway.token(Scope.SUBMIT)
-    with begun(gateway, token, "k"):
+    with start_upload(gateway, token, "k"):
         wait_for_a_file(gateway, 1)
     answer = uploaded(gateway, token, "k")
     while answer.status_code == 409:
@@ -110,10 +110,10 @@ def test_a_key_whose_request_was_cut_off_is_free_again(gateway: Gateway) -> None
     assert answer.status_code == 202
 
 
-def test_one_tokens_uploads_keep_nobody_else_out(gateway: Gateway) -> None:
+def test_upload_limit_is_per_token(gateway: Gateway) -> None:
     token, other = gateway.token(Scope.SUBMIT), gateway.token(Scope.SUBMIT)
-    with begun(gateway, token, None), begun(gateway, token, None), begun(gateway, token, None):
-        wait_for_a_file(gateway, FEW)
+    with start_upload(gateway, token, None), start_upload(gateway, token, None), start_upload(gateway, token, None):
+        wait_for_a_file(gateway, MAX_UPLOADS)
         refused = uploaded(gateway, token)
         assert (refused.status_code, refused.json()["type"]) == (503, "/problems/too_many_uploads")
         assert uploaded(gateway, other, str(uuid4())).status_code == 202

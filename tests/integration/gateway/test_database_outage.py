@@ -1,4 +1,4 @@
-"""What the gateway does while the database is away, or slow: it says so, loses nothing, and goes on afterwards."""
+"""The gateway reports a database outage or slowdown, loses nothing and recovers."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, end, running_gateway, worker_threads
 from tests.support.money import a_job
 
-AWAY = "postgresql://nobody:nothing@127.0.0.1:1/none"
+UNREACHABLE_URL = "postgresql://nobody:nothing@127.0.0.1:1/none"
 
 
 @contextmanager
 def with_a_job(folder: Path) -> Iterator[tuple[Gateway, Clocks, Job]]:
-    """A gateway by clocks of the test's, and a job that waits."""
+    """A gateway with fake clocks, and a pending job."""
     clocks = Clocks()
     with (
         state_of("sqlite", folder),
@@ -44,8 +44,8 @@ def with_a_job(folder: Path) -> Iterator[tuple[Gateway, Clocks, Job]]:
         yield gateway, clocks, a_job(host_now())
 
 
-def test_the_metrics_say_that_it_is_away(tmp_path: Path) -> None:
-    open_database(AWAY)
+def test_metrics_report_database_down(tmp_path: Path) -> None:
+    open_database(UNREACHABLE_URL)
     with running_gateway(tmp_path) as gateway:
         numbers(gateway)
         found = numbers(gateway)
@@ -53,33 +53,33 @@ def test_the_metrics_say_that_it_is_away(tmp_path: Path) -> None:
     assert found["parsegate_request_seconds_count", "GET", "/metrics", "200"] == 1, "this process still tells of itself"
 
 
-def test_who_follows_a_job_is_told_the_rest_once_it_is_back(tmp_path: Path) -> None:
+def test_event_stream_resumes_after_outage(tmp_path: Path) -> None:
     with with_a_job(tmp_path) as (gateway, clocks, job):
         http = gateway.client(Scope.READ)
         with http.stream("GET", f"/v1/documents/{job.job_id}/events", timeout=20) as answer:
             lines = answer.iter_lines()
-            told = events(lines)
-            assert next(told)["data"]["after"] == "received"
+            stream = events(lines)
+            assert next(stream)["data"]["after"] == "received"
             clocks.is_away = True
             clocks.seconds += TOKEN_CHECK_S
             assert next(line for line in lines if line.startswith(":")) == ": keep-alive"
             clocks.is_away = False
             end(job, JobState.RECEIVED, JobState.CANCELLED)
-            assert [event["event"] for event in told] == ["step", "end"]
+            assert [event["event"] for event in stream] == ["step", "end"]
 
 
-def test_who_follows_a_job_for_long_comes_again(tmp_path: Path) -> None:
+def test_event_stream_closes_after_max_duration(tmp_path: Path) -> None:
     with with_a_job(tmp_path) as (gateway, clocks, job):
         with gateway.client(Scope.READ).stream("GET", f"/v1/documents/{job.job_id}/events", timeout=20) as answer:
-            told = events(answer.iter_lines())
-            assert next(told)["event"] == "step"
+            stream = events(answer.iter_lines())
+            assert next(stream)["event"] == "step"
             clocks.seconds += MAX_DURATION_S
-            assert list(told) == []
+            assert list(stream) == []
         assert get_job(job.job_id).state == JobState.RECEIVED
 
 
-def test_an_event_that_can_not_be_kept_in_time_is_sent_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The provider waits for seconds only: 503 in time is better than an answer that nobody hears."""
+def test_webhook_is_503_when_it_cannot_be_stored_in_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The provider times out within seconds, so a prompt 503 is better than a late success."""
     monkeypatch.setattr("gateway.publishing.publisher.SEND_TIMEOUT_S", 0.2)
     enqueued: list[Message] = []
 
@@ -95,7 +95,7 @@ def test_an_event_that_can_not_be_kept_in_time_is_sent_again(tmp_path: Path, mon
         assert [message.kwargs["job_id"] for message in enqueued] == [job_id]
 
 
-def test_rejected_webhooks_are_counted_once_it_is_back(tmp_path: Path) -> None:
+def test_rejected_webhooks_are_counted_after_outage(tmp_path: Path) -> None:
     """In a flood the last ones are kept, and the others counted."""
     request = falcon.testing.create_asgi_req()
     request.scope["headers"] = []
@@ -105,7 +105,7 @@ def test_rejected_webhooks_are_counted_once_it_is_back(tmp_path: Path) -> None:
         for reason, count in reasons.items():
             for _ in range(count):
                 rejections.record(request, reason, job_id=str(uuid4()))
-        open_database(AWAY)
+        open_database(UNREACHABLE_URL)
         await rejections.flush()
         open_database(url)
         await rejections.flush()

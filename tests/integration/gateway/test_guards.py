@@ -1,4 +1,4 @@
-"""What every answer says for safety, a token's rate, and whose word about the sender is believed."""
+"""Security headers, per-token limits, trusted proxies and user-bound tokens."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def gateway(tmp_path: Path) -> Iterator[Gateway]:
         yield running
 
 
-def test_every_answer_is_guarded(gateway: Gateway) -> None:
+def test_every_response_has_security_headers(gateway: Gateway) -> None:
     for path, status in (("/healthz", 200), ("/v1/documents", 401), ("/nowhere", 404)):
         answer = httpx.get(gateway.url + path)
         assert answer.status_code == status
@@ -71,8 +71,8 @@ def test_every_answer_is_guarded(gateway: Gateway) -> None:
         assert "server" not in answer.headers
 
 
-def test_the_event_loop_reads_no_long_json(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two megabytes of it take a second, in which nobody else would be answered."""
+def test_large_json_is_parsed_off_the_event_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Parsing 2 MB takes a second, which would stall every other request."""
     decode, lengths = json.JSONDecoder.decode, {"in the loop": [0], "beside it": [0]}
 
     def decoded(decoder: json.JSONDecoder, text: str) -> object:
@@ -98,10 +98,8 @@ def test_the_event_loop_reads_no_long_json(tmp_path: Path, monkeypatch: pytest.M
     assert lengths["beside it"].count(len(long)) == len(paths) + len(forms)
 
 
-def test_a_long_request_waits_for_others_of_its_token_for_seconds_only(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """It is in memory meanwhile."""
+def test_large_request_times_out_waiting_behind_same_token(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The wait is bounded because the body stays in memory."""
     monkeypatch.setattr("gateway.dependencies.PARSE_WAIT_S", 0.01)
     settings, asked = settings_of(), request()
     asked.context.bearer = Bearer(uuid4(), "one", Scope.READ, "default")
@@ -119,8 +117,8 @@ def test_a_long_request_waits_for_others_of_its_token_for_seconds_only(
         assert asyncio.run(ask(Dependencies(settings, RecordingPublisher(), store, host_now, Mode.REAL, pool))) == 2
 
 
-def test_who_asks_for_the_metrics_meanwhile_gets_the_same_ones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nobody needs a token for them: they must not take every thread."""
+def test_overlapping_metrics_requests_share_one_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The endpoint needs no token, so it must not be able to exhaust the thread pool."""
     calls = list[datetime]()
 
     def read(now: datetime, zone: ZoneInfo) -> Gauges:
@@ -149,7 +147,7 @@ def test_who_asks_for_the_metrics_meanwhile_gets_the_same_ones(tmp_path: Path, m
             assert (len(set(answers)), len(calls)) == (1, round_)
 
 
-def test_a_token_that_sends_too_much_waits_and_others_do_not(gateway: Gateway) -> None:
+def test_rate_limit_is_per_token(gateway: Gateway) -> None:
     busy, other = gateway.token(Scope.READ), gateway.token(Scope.READ)
 
     def asked(token: str) -> httpx.Response:
@@ -162,7 +160,7 @@ def test_a_token_that_sends_too_much_waits_and_others_do_not(gateway: Gateway) -
     assert asked(other).status_code == 200
 
 
-def test_a_rate_is_counted_anew_in_the_next_window() -> None:
+def test_rate_limit_resets_in_next_window() -> None:
     now = [9.5]
     rates = TokenRateLimiter((Rate(2, 10), Rate(3, 60)), lambda: now[0])
     token_id = uuid4()
@@ -174,7 +172,7 @@ def test_a_rate_is_counted_anew_in_the_next_window() -> None:
 
 
 @pytest.mark.parametrize(("options", "scheme"), [((), "http"), (("--proxy-headers", "127.0.0.1"), "https")])
-def test_a_proxys_word_counts_only_if_it_is_named(
+def test_forwarded_headers_are_used_only_from_trusted_proxies(
     start_program: Start, tmp_path: Path, options: tuple[str, ...], scheme: str
 ) -> None:
     up = start_program("up", "--port", "0", *options)
@@ -186,24 +184,26 @@ def test_a_proxys_word_counts_only_if_it_is_named(
     assert link["url"].startswith(f"{scheme}://")
 
 
-def test_a_proxy_that_is_no_address_stops_the_start() -> None:
+def test_trusted_proxy_must_be_an_ip_address() -> None:
     with pytest.raises(BadSetting, match="PARSEGATE_TRUSTED_PROXIES"):
         read_settings({"PARSEGATE_TRUSTED_PROXIES": "proxy.example.org"}, None)
 
 
-def test_a_token_that_is_bound_to_a_user_orders_for_that_one(tmp_path: Path) -> None:
+def test_user_bound_token_submits_only_for_its_user(tmp_path: Path) -> None:
     user, other = uuid4(), uuid4()
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
         token = create_token("bound", Scope.SUBMIT, now=host_now(), user_id=user)
         headers = {"Authorization": f"Bearer {token}"}
-        order = {"source_url": "https://example.org/a.pdf"}
-        for said in ({}, {"user_id": str(user)}):
-            made = httpx.post(f"{gateway.url}/v1/documents", json=order | said, headers=headers).raise_for_status()
+        submission = {"source_url": "https://example.org/a.pdf"}
+        for fields in ({}, {"user_id": str(user)}):
+            made = httpx.post(
+                f"{gateway.url}/v1/documents", json=submission | fields, headers=headers
+            ).raise_for_status()
             job = httpx.get(gateway.url + made.headers["location"], headers=headers).json()
             assert job["user_id"] == str(user)
-        refused = httpx.post(f"{gateway.url}/v1/documents", json=order | {"user_id": str(other)}, headers=headers)
+        refused = httpx.post(f"{gateway.url}/v1/documents", json=submission | {"user_id": str(other)}, headers=headers)
         assert (refused.status_code, refused.json()["type"]) == (403, "/problems/foreign_user")
-        batch = {"documents": [order["source_url"], order | {"user_id": str(other)}]}
+        batch = {"documents": [submission["source_url"], submission | {"user_id": str(other)}]}
         assert httpx.post(f"{gateway.url}/v1/batches", json=batch, headers=headers).status_code == 403
         file = httpx.post(
             f"{gateway.url}/api/v1/beta/files",
@@ -216,7 +216,7 @@ def test_a_token_that_is_bound_to_a_user_orders_for_that_one(tmp_path: Path) -> 
         assert Document.get(Document.document_id == get_job(uuid_of(made.json()["id"])).document_id).user_id == user
 
 
-def test_a_token_that_is_bound_to_a_user_changes_nothing_of_another_one(tmp_path: Path) -> None:
+def test_user_bound_token_cannot_modify_other_users_data(tmp_path: Path) -> None:
     user, other = uuid4(), uuid4()
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
         bound = create_token("bound", Scope.SUBMIT, now=host_now(), user_id=user)
@@ -226,9 +226,9 @@ def test_a_token_that_is_bound_to_a_user_changes_nothing_of_another_one(tmp_path
             headers = {"Authorization": f"Bearer {token}"}
             return httpx.request(method, gateway.url + path, json=said, headers=headers)
 
-        order = {"source_url": "https://example.org/a.pdf", "user_id": str(other)}
-        job = asked(free, "POST", "/v1/documents", order).raise_for_status().json()["job_id"]
-        batch = asked(free, "POST", "/v1/batches", {"documents": [order]}).raise_for_status().json()["batch_id"]
+        submission = {"source_url": "https://example.org/a.pdf", "user_id": str(other)}
+        job = asked(free, "POST", "/v1/documents", submission).raise_for_status().json()["job_id"]
+        batch = asked(free, "POST", "/v1/batches", {"documents": [submission]}).raise_for_status().json()["batch_id"]
         paths = [
             *(("POST", f"/v1/documents/{job}/{rest}") for rest in ("cancel", "retry")),
             *(("DELETE", f"/v1/documents/{job}"), ("POST", f"/v1/batches/{batch}/cancel")),
@@ -256,7 +256,7 @@ def test_a_token_that_is_bound_to_a_user_changes_nothing_of_another_one(tmp_path
         assert (f"user:{user}/day" in shown, f"user:{other}/day" in shown) == (True, False)
 
 
-def test_however_many_tokens_are_in_use_each_is_let_in(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tokens_are_accepted_beyond_cache_size(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Only so many are remembered; the others are looked up again."""
     monkeypatch.setattr("gateway.http.auth.CACHE_SIZE", 2)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
@@ -266,9 +266,7 @@ def test_however_many_tokens_are_in_use_each_is_let_in(tmp_path: Path, monkeypat
             assert gateway.http.get("/v1/mode", headers=headers).status_code == 200
 
 
-def test_the_description_is_written_once_however_many_ask_for_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_openapi_document_is_generated_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written = list[object]()
 
     def write(table: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Publishing to a real RabbitMQ: returned means safe, and an outage is a clear word and then over."""
+"""Publishing to a real RabbitMQ: a send returns only once confirmed, and outages fail fast and recover."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameter
 from gateway.publishing.publisher import AmqpPublisher, EmbeddedPublisher, Publisher
 from models.db.database import open_database
 from models.jobs.records import accept_submission, get_job
-from tests.support.database import an_order, state_of
+from tests.support.database import make_submission, state_of
 from tests.support.gateway_harness import RecordingPublisher, running_gateway, worker_threads
 from tests.support.system.servers import RabbitMQ, start_rabbitmq
 
@@ -61,8 +61,8 @@ async def until(holds: Callable[[], bool], within_s: float = READY_S) -> None:
 
 
 @asynccontextmanager
-async def started(url: str, *, ready: bool = True, **said: Any) -> AsyncIterator[AmqpPublisher]:
-    publisher = AmqpPublisher(url, random=Random(SEED), **said)
+async def started(url: str, *, ready: bool = True, **options: Any) -> AsyncIterator[AmqpPublisher]:
+    publisher = AmqpPublisher(url, random=Random(SEED), **options)
     await publisher.start()
     try:
         if ready:
@@ -136,7 +136,7 @@ def test_ready_means_that_everything_is_declared(fresh_amqp_url: str) -> None:
     assert [body for _, body in take_all(fresh_amqp_url, "submit")] == [b"{}"]
 
 
-def test_many_at_once_arrive_once_each_in_bounded_numbers(amqp_url: str) -> None:
+def test_bulk_sends_arrive_once_with_bounded_unconfirmed_count(amqp_url: str) -> None:
     """2,000 sends together, at most 50 unconfirmed: each is in the queue, none twice."""
     messages = [event() for _ in range(2000)]
     outstanding = 0
@@ -175,38 +175,38 @@ def test_deleted_queue_is_declared_again(fresh_amqp_url: str) -> None:
     assert len(take_all(fresh_amqp_url)) == 20
 
 
-def test_refused_message_is_not_safe(fresh_amqp_url: str, management_url: str) -> None:
-    """A full queue refuses (`reject-publish`): the sender is told. When there is room again, it goes on."""
+def test_send_raises_when_broker_rejects_message(fresh_amqp_url: str, management_url: str) -> None:
+    """A full queue (`reject-publish`) makes the send raise. Sends succeed again once it drains."""
 
     async def test() -> None:
         async with started(fresh_amqp_url) as publisher:
-            let_it_be_full(fresh_amqp_url, management_url)
-            words = ""
+            limit_queue_length(fresh_amqp_url, management_url)
+            error_text = ""
             async with asyncio.timeout(READY_S):
-                while not words:  # a policy takes a moment to be in force
+                while not error_text:  # a policy takes a moment to be in force
                     try:
                         await publisher.send(event())
                     except StoreUnavailable as error:
-                        words = str(error)
-            assert Outcome.REJECTED.value in words
+                        error_text = str(error)
+            assert Outcome.REJECTED.value in error_text
             assert publisher.ready
             assert take_all(fresh_amqp_url)
             last = event()
-            await sent_at_last(publisher, last)
+            await send_until_confirmed(publisher, last)
             assert [validate_message(body, QUEUE) for _, body in take_all(fresh_amqp_url)] == [last]
 
     run(test)
 
 
-def let_it_be_full(amqp_url: str, management_url: str) -> None:
-    """Ten messages are enough for the queue from now on; a moment later that is in force."""
+def limit_queue_length(amqp_url: str, management_url: str) -> None:
+    """Limit the queue to ten messages. The policy takes a moment to apply."""
     vhost = urlsplit(amqp_url).path.removeprefix("/")
     policy = f"{management_url}/api/policies/{quote(vhost, safe='')}/full"
     limit = {"pattern": f"^{QUEUE}$", "definition": {"max-length": 10}, "apply-to": "queues"}
     httpx.put(policy, json=limit).raise_for_status()
 
 
-def test_what_refuses_for_long_is_asked_over_a_new_connection(
+def test_persistent_rejections_trigger_reconnect(
     fresh_amqp_url: str, management_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """RabbitMQ may refuse a channel for as long as a node is away, though others lead its queues by then."""
@@ -218,7 +218,7 @@ def test_what_refuses_for_long_is_asked_over_a_new_connection(
             async with started(fresh_amqp_url) as publisher, asyncio.timeout(READY_S):
                 first = publisher._session
                 assert first is not None
-                let_it_be_full(fresh_amqp_url, management_url)
+                limit_queue_length(fresh_amqp_url, management_url)
                 while not first.closed.done():
                     with suppress(StoreUnavailable):
                         await publisher.send(event())
@@ -230,9 +230,7 @@ def test_what_refuses_for_long_is_asked_over_a_new_connection(
     run(test)
 
 
-def test_a_new_connection_that_does_not_last_leaves_the_old_one(
-    fresh_amqp_url: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_falls_back_to_old_connection_when_new_one_closes(fresh_amqp_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test() -> None:
         async with started(fresh_amqp_url) as publisher, asyncio.timeout(READY_S):
             first = publisher._session
@@ -246,7 +244,7 @@ def test_a_new_connection_that_does_not_last_leaves_the_old_one(
     run(test)
 
 
-async def sent_at_last(publisher: Publisher, message: Message) -> None:
+async def send_until_confirmed(publisher: Publisher, message: Message) -> None:
     """Send it until it is safe."""
     async with asyncio.timeout(READY_S):
         while True:
@@ -256,7 +254,7 @@ async def sent_at_last(publisher: Publisher, message: Message) -> None:
                 await asyncio.sleep(0.05)
 
 
-def test_wrong_password_is_said_without_the_password(amqp_url: str) -> None:
+def test_login_failure_is_logged_without_the_password(amqp_url: str) -> None:
     """One visible line an attempt, with growing waits; nothing secret in line, error or repr."""
     parts = urlsplit(amqp_url)
     url = parts._replace(netloc=f"{parts.username}:wr0ng-secret@{parts.hostname}:{parts.port}").geturl()
@@ -265,28 +263,28 @@ def test_wrong_password_is_said_without_the_password(amqp_url: str) -> None:
         with structlog.testing.capture_logs() as lines:
             async with started(url, ready=False) as publisher:
                 await until(lambda: len(lines) >= 3)
-                words, _ = await refused(publisher.send(event()))
+                error_text, _ = await refused(publisher.send(event()))
         assert {line["log_level"] for line in lines} == {"warning"}
         assert "ACCESS_REFUSED" in lines[0]["reason"]
-        written = repr(lines) + words + repr(publisher) + str(vars(publisher))
+        written = repr(lines) + error_text + repr(publisher) + str(vars(publisher))
         assert "wr0ng-secret" not in written
         assert all("\n" not in str(line["reason"]) for line in lines)
 
     run(test)
 
 
-def test_waits_between_attempts_grow_and_scatter(unused_port: int) -> None:
-    """Half a second, one, two, each scattered by the random numbers it was given."""
+def test_reconnect_backoff_grows_with_jitter(unused_port: int) -> None:
+    """Waits are 0.5, 1 and 2 seconds, with jitter from the injected random source."""
 
     async def test() -> None:
         with structlog.testing.capture_logs() as lines:
             async with started(f"amqp://a:b@127.0.0.1:{unused_port}/x", ready=False):
                 await until(lambda: len(lines) >= 3)
-        expected = [backoff_s(tries, first_s=0.5, max_s=10.0, random=scatter) for tries in range(3)]
+        expected = [backoff_s(tries, first_s=0.5, max_s=10.0, random=jitter) for tries in range(3)]
         assert [line["wait_s"] for line in lines[:3]] == [round(wait_s, 1) for wait_s in expected]
         assert "ConnectionRefusedError" in lines[0]["reason"]
 
-    scatter = Random(SEED)
+    jitter = Random(SEED)
     run(test)
 
 
@@ -320,7 +318,7 @@ def frozen(broker: RabbitMQ) -> Iterator[None]:
             os.killpg(broker.main.pid, signal.SIGCONT)
 
 
-def test_outage_fails_at_once_and_is_over_by_itself(broker: RabbitMQ) -> None:
+def test_outage_fails_fast_and_recovers(broker: RabbitMQ) -> None:
     """Stopped and started again: a refusal without waiting, then the same publisher works, and nothing was lost."""
     before, after = event(), event()
 
@@ -329,8 +327,8 @@ def test_outage_fails_at_once_and_is_over_by_itself(broker: RabbitMQ) -> None:
             await publisher.send(before)
             await asyncio.to_thread(broker.stop_app)
             await until(lambda: not publisher.ready)
-            words, took_s = await refused(publisher.send(event()))
-            assert "not connected" in words
+            error_text, took_s = await refused(publisher.send(event()))
+            assert "not connected" in error_text
             assert took_s < 0.5
             with structlog.testing.capture_logs() as lines:
                 await publisher.nudge(event())
@@ -343,23 +341,23 @@ def test_outage_fails_at_once_and_is_over_by_itself(broker: RabbitMQ) -> None:
     assert [validate_message(body, QUEUE) for _, body in take_all(broker.url)] == [before, after]
 
 
-def test_unconfirmed_message_is_not_safe(broker: RabbitMQ) -> None:
-    """The broker stands still: the sender waits for as long as it was told, and no longer."""
+def test_send_times_out_without_confirm(broker: RabbitMQ) -> None:
+    """With the broker frozen, the send waits for the configured timeout and no longer."""
 
     async def test() -> None:
         async with started(broker.url, confirm_timeout_s=1.0) as publisher:
             with frozen(broker):
-                words, took_s = await refused(publisher.send(event()))
-            assert "1 s" in words, "names the timeout"
+                error_text, took_s = await refused(publisher.send(event()))
+            assert "1 s" in error_text, "names the timeout"
             assert 0.9 < took_s < 5
-            await sent_at_last(publisher, event())
+            await send_until_confirmed(publisher, event())
 
     run(test)
     assert take_all(broker.url)
 
 
-def test_room_is_made_by_confirms_and_not_by_giving_up(broker: RabbitMQ) -> None:
-    """With room for three, a fourth waits behind them, and those who gave up still take their room."""
+def test_timed_out_sends_count_as_outstanding_until_confirmed(broker: RabbitMQ) -> None:
+    """With a limit of three, a fourth send waits even after the first three have timed out."""
 
     async def test() -> None:
         async with started(broker.url, confirm_timeout_s=1.0, max_outstanding=3) as publisher:
@@ -376,8 +374,8 @@ def test_room_is_made_by_confirms_and_not_by_giving_up(broker: RabbitMQ) -> None
     assert len(take_all(broker.url)) == 3 + 9
 
 
-def test_lost_connection_fails_what_is_not_confirmed(broker: RabbitMQ) -> None:
-    """A power cut at the broker: who waits for a confirm learns of it at once, not when the time is up."""
+def test_lost_connection_fails_unconfirmed_sends(broker: RabbitMQ) -> None:
+    """When the broker is killed, pending sends fail immediately rather than at the timeout."""
 
     async def test() -> None:
         async with started(broker.url, confirm_timeout_s=60.0) as publisher:
@@ -387,8 +385,8 @@ def test_lost_connection_fails_what_is_not_confirmed(broker: RabbitMQ) -> None:
                 assert publisher._session is not None
                 assert len(publisher._session._outstanding) == 1
                 await asyncio.to_thread(broker.kill)
-                words, took_s = await sending
-            assert "lost" in words
+                error_text, took_s = await sending
+            assert "lost" in error_text
             assert took_s < 5
             await asyncio.to_thread(broker.launch)
             await until(lambda: publisher.ready)
@@ -398,7 +396,7 @@ def test_lost_connection_fails_what_is_not_confirmed(broker: RabbitMQ) -> None:
     assert take_all(broker.url)
 
 
-def test_alarm_blocks_at_once_until_it_is_over(broker: RabbitMQ) -> None:
+def test_disk_alarm_fails_sends_until_cleared(broker: RabbitMQ) -> None:
     """A disk alarm: not ready, and refused without waiting; afterwards what was under way arrives too."""
     under_way, after = event(), event()
 
@@ -408,8 +406,8 @@ def test_alarm_blocks_at_once_until_it_is_over(broker: RabbitMQ) -> None:
             # The broker says that it is blocked when something is published to it.
             await refused(publisher.send(under_way))
             await until(lambda: not publisher.ready)
-            words, took_s = await refused(publisher.send(event()))
-            assert "alarm" in words
+            error_text, took_s = await refused(publisher.send(event()))
+            assert "alarm" in error_text
             assert took_s < 0.5
             await asyncio.to_thread(broker.control, "set_disk_free_limit", "50MB")
             await until(lambda: publisher.ready)
@@ -419,7 +417,7 @@ def test_alarm_blocks_at_once_until_it_is_over(broker: RabbitMQ) -> None:
     assert [validate_message(body, QUEUE) for _, body in take_all(broker.url)] == [under_way, after]
 
 
-def test_broker_that_comes_later_is_found(broker: RabbitMQ) -> None:
+def test_connects_to_broker_that_starts_later(broker: RabbitMQ) -> None:
     """Started before the broker: not ready, then ready, with everything declared."""
     broker.stop_app()
 
@@ -434,7 +432,7 @@ def test_broker_that_comes_later_is_found(broker: RabbitMQ) -> None:
     assert len(take_all(broker.url)) == 1
 
 
-def test_webhook_is_204_when_in_the_queue_and_503_while_there_is_none(broker: RabbitMQ, tmp_path: Path) -> None:
+def test_webhook_is_204_when_queued_and_503_while_broker_is_down(broker: RabbitMQ, tmp_path: Path) -> None:
     """The whole way: socket, signature, confirm. `/readyz` says the same."""
     jobs = [str(uuid4()) for _ in range(3)]
 
@@ -458,26 +456,26 @@ def test_webhook_is_204_when_in_the_queue_and_503_while_there_is_none(broker: Ra
         answer = gateway.post_event(jobs[1])
         assert (answer.status_code, answer.json()["type"]) == (503, "/problems/store_unavailable")
         assert broker.password not in answer.text
-        ordered = gateway.client().post("/v1/documents", files={"file": ("a.pdf", b"%PDF")})
-        assert ordered.status_code == 202
+        submitted = gateway.client().post("/v1/documents", files={"file": ("a.pdf", b"%PDF")})
+        assert submitted.status_code == 202
         broker.start_app()
         asyncio.run(wait_until_ready(True))
         assert gateway.post_event(jobs[2]).status_code == 204
     assert [validate_message(body, QUEUE).kwargs["job_id"] for _, body in take_all(broker.url)] == [jobs[2]]
 
 
-class NoScatter(Random):
-    """A fault inside the one who keeps the connection."""
+class FailingRandom(Random):
+    """Injects a fault into the reconnect task."""
 
     def random(self) -> float:
         raise LookupError("nobody thought of this")
 
 
-def test_a_keeper_that_ends_by_itself_is_seen() -> None:
-    """And whoever waits for the connection is told why there will be none."""
+def test_crashed_reconnect_task_is_detected() -> None:
+    """Callers waiting for the connection get the cause."""
 
     async def test() -> None:
-        publisher = AmqpPublisher("amqp://nobody:hush@127.0.0.1:1/v", random=NoScatter())
+        publisher = AmqpPublisher("amqp://nobody:hush@127.0.0.1:1/v", random=FailingRandom())
         await publisher.start()
         assert publisher.is_running
         await until(lambda: not publisher.is_running)
@@ -509,15 +507,15 @@ def with_password(url: str, password: str) -> str:
     return parts._replace(netloc=parts.netloc.replace(f":{parts.password}@", f":{password}@")).geturl()
 
 
-def test_a_confirm_that_comes_after_the_end_hurts_nobody(amqp_url: str) -> None:
+def test_confirm_after_close_is_ignored(amqp_url: str) -> None:
     """pika still hands out what it had read already."""
 
     async def test() -> None:
         session = await AmqpSession.open(amqp_parameters(amqp_url))
-        said: list[Outcome] = []
-        session.publish(event(), said.append)
+        outcomes: list[Outcome] = []
+        session.publish(event(), outcomes.append)
         await session.close()
-        assert said == [Outcome.LOST]
+        assert outcomes == [Outcome.LOST]
         for multiple in (False, True):
             session._on_confirm(pika.frame.Method(1, pika.spec.Basic.Ack(1, multiple)))
 
@@ -526,15 +524,16 @@ def test_a_confirm_that_comes_after_the_end_hurts_nobody(amqp_url: str) -> None:
 
 
 @pytest.mark.parametrize(("was_s", "due_s"), [(3600, 10), (2, 2)], ids=["sooner", "never later"])
-def test_embedded_event_is_safe_by_a_commit(tmp_path: Path, was_s: int, due_s: int) -> None:
-    """Its job is due soon before the message is in the queue, which may lose it.
+def test_embedded_send_commits_due_time_before_enqueueing(tmp_path: Path, was_s: int, due_s: int) -> None:
+    """The in-memory queue can lose the message, so the job is first made due soon.
 
-    Not at once: the clock would have the provider asked while the message, which may bring a result, is on its way.
+    It is not due immediately, or the scheduler would poll the provider while the message, which may carry a result, is
+    in flight.
     """
     now = host_now()
     due_when_enqueued: list[datetime | None] = []
     with state_of("sqlite", tmp_path), worker_threads() as pool:
-        job = accept_submission(an_order(), who="test", now=now, due_at=now + timedelta(seconds=was_s)).job
+        job = accept_submission(make_submission(), who="test", now=now, due_at=now + timedelta(seconds=was_s)).job
 
         async def test() -> None:
             publisher = EmbeddedPublisher(
@@ -548,7 +547,7 @@ def test_embedded_event_is_safe_by_a_commit(tmp_path: Path, was_s: int, due_s: i
     assert due_when_enqueued == [now + timedelta(seconds=was_s), now + timedelta(seconds=due_s)]
 
 
-def test_embedded_event_without_the_database_is_not_safe() -> None:
+def test_embedded_send_fails_without_database() -> None:
     """No commit, no 2xx, nothing enqueued."""
     open_database("postgresql://nobody:nothing@127.0.0.1:1/none")
     kept = RecordingPublisher()

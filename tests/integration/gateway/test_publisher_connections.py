@@ -1,4 +1,4 @@
-"""Connections to RabbitMQ that begin late, end early, or are refused: who sends is told, and nothing is left over."""
+"""RabbitMQ connections that open late, close early or are refused: senders get an error and nothing leaks."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from tests.integration.gateway.test_publisher import (
 
 
 def test_nothing_is_sent_over_a_connection_that_is_ending(amqp_url: str) -> None:
-    """Such as pika ends when it hears no heartbeat. Those who were refused take no room."""
+    """pika closes a connection like this after missed heartbeats. Failed sends do not count as outstanding."""
     last = event()
 
     async def test() -> None:
@@ -44,7 +44,7 @@ def test_nothing_is_sent_over_a_connection_that_is_ending(amqp_url: str) -> None
     assert [validate_message(body, QUEUE) for _, body in take_all(amqp_url)] == [last]
 
 
-def test_who_waits_for_room_learns_that_the_connection_is_gone(amqp_url: str) -> None:
+def test_queued_senders_fail_when_connection_closes(amqp_url: str) -> None:
     async def test() -> None:
         async with started(amqp_url, max_outstanding=1) as publisher:
             session = publisher._session
@@ -52,8 +52,12 @@ def test_who_waits_for_room_learns_that_the_connection_is_gone(amqp_url: str) ->
             sending = [asyncio.ensure_future(refused(publisher.send(event()))) for _ in range(3)]
             await asyncio.sleep(0)
             await session.close()
-            words = [said for said, _ in await asyncio.gather(*sending)]
-            assert ["lost" in words[0], *("not connected" in said for said in words[1:])] == [True, True, True]
+            words = [error_text for error_text, _ in await asyncio.gather(*sending)]
+            assert ["lost" in words[0], *("not connected" in error_text for error_text in words[1:])] == [
+                True,
+                True,
+                True,
+            ]
             await until(lambda: publisher.ready)
             await publisher.send(event())
 
@@ -61,7 +65,7 @@ def test_who_waits_for_room_learns_that_the_connection_is_gone(amqp_url: str) ->
     take_all(amqp_url)
 
 
-def test_a_queue_that_exists_otherwise_is_said_until_it_is_gone(fresh_amqp_url: str) -> None:
+def test_conflicting_queue_declaration_is_reported_until_deleted(fresh_amqp_url: str) -> None:
     with channel(fresh_amqp_url) as outside:
         outside.queue_declare(QUEUE, durable=True, arguments={"x-max-length": 7})
 
@@ -81,8 +85,8 @@ def test_a_publisher_that_never_started_can_be_stopped() -> None:
     run(AmqpPublisher("amqp://nobody:hush@127.0.0.1:1/v").stop)
 
 
-class Door:
-    """A way to RabbitMQ that is shut at first: who connects is let in, and hears nothing until it is opened."""
+class GatedProxy:
+    """A proxy to RabbitMQ that accepts connections but forwards nothing until `open` is set."""
 
     def __init__(self, url: str) -> None:
         self._parts = urlsplit(url)
@@ -116,15 +120,15 @@ class Door:
         writer.close()
 
 
-def test_a_broker_that_answers_too_late_is_left_again(amqp_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_connection_that_opens_after_timeout_is_closed(amqp_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gateway.publishing.amqp_session.CONNECT_TIMEOUT_S", 0.1)
 
     async def test() -> None:
-        door = Door(amqp_url)
-        async with door.built(), asyncio.timeout(READY_S):
+        proxy = GatedProxy(amqp_url)
+        async with proxy.built(), asyncio.timeout(READY_S):
             with pytest.raises(StoreUnavailable, match="in time"):
-                await AmqpSession.open(amqp_parameters(door.url))
-            door.open.set()
-            await door.left.wait()
+                await AmqpSession.open(amqp_parameters(proxy.url))
+            proxy.open.set()
+            await proxy.left.wait()
 
     asyncio.run(test())  # uvloop would wait for ever for a connection that is left open

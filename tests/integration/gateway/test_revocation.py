@@ -1,4 +1,4 @@
-"""A token that is revoked, or expires, while a body is on its way: nothing is ordered with it, and nothing is kept."""
+"""A token that is revoked or expires during a request body creates no job and stores nothing."""
 
 from __future__ import annotations
 
@@ -58,8 +58,8 @@ def expire() -> None:
 def sent_slowly(gateway: Gateway, body: str, meanwhile: Callable[[], None]) -> int:
     """The status of a request with a new token, once `meanwhile` was done between two halves of its body."""
     token = create_token("leaving", Scope.ADMIN, now=host_now())
-    method, path, said = BODIES[body]
-    request = httpx.Request(method, gateway.url + path, **said)
+    method, path, request_args = BODIES[body]
+    request = httpx.Request(method, gateway.url + path, **request_args)
     content = request.read()
     head = f"""{method} {path} HTTP/1.1
         Host: parsegate
@@ -77,37 +77,37 @@ def sent_slowly(gateway: Gateway, body: str, meanwhile: Callable[[], None]) -> i
 
 
 @pytest.mark.parametrize("body", BODIES)
-def test_a_token_that_goes_while_a_body_comes_does_nothing(gateway: Gateway, body: str) -> None:
+def test_token_revoked_during_body_has_no_effect(gateway: Gateway, body: str) -> None:
     assert sent_slowly(gateway, body, revoke) == 401
     assert [table.select().count() for table in (Document, Job, UploadFile)] == [0, 0, 0]
     assert gateway.files() == set()
 
 
 @pytest.mark.parametrize("body", BODIES)
-def test_a_token_that_stays_is_good_for_a_slow_body(gateway: Gateway, body: str) -> None:
+def test_valid_token_is_accepted_for_slow_body(gateway: Gateway, body: str) -> None:
     assert sent_slowly(gateway, body, lambda: None) in {200, 202}
 
 
-def test_a_token_that_expires_while_a_body_comes_orders_nothing(gateway: Gateway) -> None:
+def test_token_expiring_during_body_creates_no_job(gateway: Gateway) -> None:
     assert sent_slowly(gateway, "document", expire) == 401
     assert (Job.select().count(), gateway.files()) == (0, set())
 
 
-def test_a_body_of_whom_nobody_has_looked_at_is_a_mistake_of_ours() -> None:
+def test_recheck_without_prior_authentication_is_a_programming_error() -> None:
     with pytest.raises(AttributeError, match="look_again"):
         asyncio.run(recheck_token(create_asgi_req()))
 
 
-class Slow(Store):
-    """A store in which somebody revokes the token while a file is copied."""
+class RevokingStore(Store):
+    """A store that revokes the token while it copies a file."""
 
     def link(self, source: str, target: str) -> None:
         revoke()
         super().link(source, target)
 
 
-def test_a_token_that_goes_while_a_file_is_copied_orders_nothing(tmp_path: Path) -> None:
-    store = Slow(str(tmp_path / "store"))
+def test_token_revoked_during_file_copy_creates_no_job(tmp_path: Path) -> None:
+    store = RevokingStore(str(tmp_path / "store"))
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", store=store) as gateway:
         headers = {"Authorization": f"Bearer {create_token('leaving', Scope.SUBMIT, now=host_now())}"}
         with httpx.Client(base_url=gateway.url, headers=headers) as http:

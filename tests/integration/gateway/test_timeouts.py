@@ -1,4 +1,4 @@
-"""Slow and silent senders: each is given up in time, and none keeps another one out."""
+"""Slow and idle clients time out and cannot starve other clients."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def serving(folder: Path, patience: ConnectionLimits) -> Iterator[Gateway]:
         yield gateway
 
 
-def everything(connection: socket.socket) -> bytes:
+def read_until_closed(connection: socket.socket) -> bytes:
     """What comes until the other end closes."""
     connection.settimeout(20)
     received = b""
@@ -96,16 +96,16 @@ def everything(connection: socket.socket) -> bytes:
         "sent ahead",
     ],
 )
-def test_who_falls_silent_is_given_up(tmp_path: Path, said: bytes, answer: bytes) -> None:
+def test_idle_connection_is_closed(tmp_path: Path, said: bytes, answer: bytes) -> None:
     with serving(tmp_path, SHORT) as gateway, socket.create_connection(gateway.address) as connection:
         connection.sendall(said)
-        assert everything(connection).startswith(answer)
+        assert read_until_closed(connection).startswith(answer)
 
 
 @pytest.mark.parametrize(
     "said", [b"GET / HTTP/1.1\r\nX: ", HALF_EVENT, HALF_003, REFUSED_UPLOAD], ids=["head", "event", "003", "rest"]
 )
-def test_a_byte_now_and_then_buys_no_time(tmp_path: Path, said: bytes) -> None:
+def test_trickled_bytes_do_not_extend_timeout(tmp_path: Path, said: bytes) -> None:
     with serving(tmp_path, SHORT) as gateway, socket.create_connection(gateway.address) as connection:
         connection.sendall(said)
         closed = threading.Event()
@@ -119,12 +119,12 @@ def test_a_byte_now_and_then_buys_no_time(tmp_path: Path, said: bytes) -> None:
 
         dripping = threading.Thread(target=drip)
         dripping.start()
-        everything(connection)
+        read_until_closed(connection)
         closed.set()
         dripping.join()
 
 
-def test_a_head_has_a_limit(tmp_path: Path) -> None:
+def test_header_size_is_limited(tmp_path: Path) -> None:
     """Whether it comes at once or in pieces; a large one that is allowed still is."""
     with serving(tmp_path, ConnectionLimits()) as gateway:
         for pieces in (1, 50):
@@ -135,12 +135,12 @@ def test_a_head_has_a_limit(tmp_path: Path) -> None:
                         connection.sendall(b"X-%d: " % number + b"a" * (5_000_000 // pieces) + b"\r\n")
                 except ConnectionError:
                     pass
-                assert everything(connection)[:12] in (b"HTTP/1.1 431", b"")
+                assert read_until_closed(connection)[:12] in (b"HTTP/1.1 431", b"")
         fits = {f"X-{number}": "a" * 1000 for number in range(40)}
         assert gateway.http.get("/healthz", headers=fits).status_code == 200
 
 
-def test_events_that_nobody_vouches_for_share_their_memory(tmp_path: Path) -> None:
+def test_unverified_webhook_bodies_share_a_memory_limit(tmp_path: Path) -> None:
     """Twenty half-sent events of 8 MB: what is beyond 64 MiB is refused, and a right one gets in afterwards."""
     size = 7_000_000
     head = HALF_003.replace(b"5000000", b"%d" % (size + 10)).removesuffix(b"half")
@@ -166,7 +166,7 @@ def test_events_that_nobody_vouches_for_share_their_memory(tmp_path: Path) -> No
         until(lambda: gateway.post_event(JOB).status_code == 204, 10)
 
 
-def test_an_upload_may_take_long_if_it_goes_on(tmp_path: Path) -> None:
+def test_slow_upload_succeeds_above_minimum_rate(tmp_path: Path) -> None:
     """2 KB with a token, at about 500 bytes a second where 250 are asked for; then at a tenth of that."""
     patience = replace(SHORT, head_s=2.0, body_s=2.0, idle_s=2.0, bytes_per_s=250)
     with serving(tmp_path, patience) as gateway:
@@ -192,7 +192,7 @@ def uploaded(gateway: Gateway, *, pieces: int, pause_s: float) -> tuple[int, flo
 @pytest.mark.parametrize(
     "half", [HALF_EVENT, HALF_EVENT.replace(b" /", b" //", 1), HALF_LOG_IN], ids=["event", "another way", "log-in"]
 )
-def test_the_longest_waiting_make_room(tmp_path: Path, half: bytes) -> None:
+def test_oldest_waiting_connections_are_evicted(tmp_path: Path, half: bytes) -> None:
     """Of a hundred half-sent events twenty stay; events and uploads under way go through all the same."""
     with serving(tmp_path, ConnectionLimits(connections=20)) as gateway, ExitStack() as stack:
         upload = stack.enter_context(RawConnection(gateway.address))
@@ -201,13 +201,13 @@ def test_the_longest_waiting_make_room(tmp_path: Path, half: bytes) -> None:
         gateway.http.get("/healthz").raise_for_status()
         halves = [stack.enter_context(half_sent(gateway.address, half)) for _ in range(100)]
         assert [gateway.post_event(JOB).status_code for _ in range(5)] == [204] * 5
-        assert everything(halves[0]) == b""
+        assert read_until_closed(halves[0]) == b""
         upload.socket.sendall(FORM[100:])
         assert upload.answer()[0] == 202
 
 
-def test_no_token_keeps_everybody_out(tmp_path: Path) -> None:
-    """One has all connections but one, each for a body that never comes: others are served, and go on with theirs."""
+def test_one_token_cannot_exhaust_connections(tmp_path: Path) -> None:
+    """One token fills all but one connection with stalled bodies. Other clients are still served."""
     with serving(tmp_path, ConnectionLimits(connections=20)) as gateway, ExitStack() as stack:
         upload = stack.enter_context(RawConnection(gateway.address))
         head = "POST /v1/documents HTTP/1.1\nHost: x\nExpect: 100-continue\nAuthorization: Bearer"
@@ -224,7 +224,7 @@ def test_no_token_keeps_everybody_out(tmp_path: Path) -> None:
         assert upload.answer()[0] == 202
 
 
-def test_who_reads_no_answer_locks_nobody_out(tmp_path: Path) -> None:
+def test_clients_that_never_read_do_not_lock_out_others(tmp_path: Path) -> None:
     """Two of two connections ask and ask, and read nothing: the third one is served, and they are closed."""
     with serving(tmp_path, replace(SHORT, connections=2)) as gateway, ExitStack() as stack:
         deaf = [stack.enter_context(socket.create_connection(gateway.address)) for _ in range(2)]
@@ -241,27 +241,29 @@ def test_who_reads_no_answer_locks_nobody_out(tmp_path: Path) -> None:
             return False
 
         until(is_served, what="nobody else gets in")
-        # Looked at, and not read: who reads is served.
-        until(lambda: not any(is_held(gateway.address[1], one.getsockname()[1]) for one in deaf), what="it is open")
+        # Check without reading: reading would keep the connection alive.
+        until(
+            lambda: not any(is_socket_open(gateway.address[1], one.getsockname()[1]) for one in deaf), what="it is open"
+        )
 
 
-def is_held(port: int, peers_port: int) -> bool:
+def is_socket_open(port: int, peers_port: int) -> bool:
     """True while a process has a server's end of a connection open: a peer that reads nothing may never be told."""
     rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:])
     return any((row[1][-4:], row[2][-4:]) == (f"{port:04X}", f"{peers_port:04X}") and row[9] != "0" for row in rows)
 
 
 @pytest.mark.parametrize("beyond", [0, 1, 500])
-def test_only_so_many_requests_may_be_sent_ahead(tmp_path: Path, beyond: int) -> None:
+def test_pipelined_request_count_is_limited(tmp_path: Path, beyond: int) -> None:
     """Each is kept until it is answered, and anybody can send them faster than that."""
     with serving(tmp_path, ConnectionLimits()) as gateway, socket.create_connection(gateway.address) as connection:
         ask = b"GET /healthz HTTP/1.1\r\nHost: x\r\n"
         connection.sendall((ask + b"\r\n") * (MAX_PIPELINED + beyond) + ask + b"Connection: close\r\n\r\n")
-        statuses = re.findall(rb"HTTP/1.1 (\d+)", everything(connection))
+        statuses = re.findall(rb"HTTP/1.1 (\d+)", read_until_closed(connection))
     assert statuses == [b"200"] * (MAX_PIPELINED + 1) + [b"429"] * bool(beyond)
 
 
-def test_only_so_many_bytes_may_be_sent_ahead() -> None:
+def test_pipelined_bytes_are_limited() -> None:
     """Far fewer requests than may wait, each with a head of nearly the largest size."""
 
     async def waiting() -> int:
@@ -285,7 +287,7 @@ def half_sent(address: tuple[str, int], said: bytes) -> socket.socket:
     return connection
 
 
-def test_half_sent_events_lock_nobody_out_of_a_process_with_few_files(tmp_path: Path) -> None:
+def test_partial_webhooks_do_not_lock_out_clients_under_low_file_limit(tmp_path: Path) -> None:
     """300 of them against a process that may open 256 files: every signed event gets its 204."""
     command = f"ulimit -n 256; exec {sys.executable} -m tests.support.gateway_process {tmp_path}"
     with (

@@ -1,4 +1,4 @@
-"""The provider's events at the door: what gets in, what does not, and that 204 means safe."""
+"""Provider webhooks: which are accepted, which are rejected, and that 204 means durably queued."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_chunked_and_plain_events_get_the_same_response(gateway: Gateway, publis
     lines = [
         f"POST /webhooks/llamaparse/{JOB} HTTP/1.1",
         "Host: x",
-        *(f"{name}: {said}" for name, said in signed.items()),
+        *(f"{name}: {value}" for name, value in signed.items()),
     ]
     answers = []
     for head, body in (
@@ -110,10 +110,10 @@ def test_provider_s_default_format_is_a_json_string_that_holds_json(
         ({"data": {"job_id": {"a": 1}, "id": "pjb-4"}}, {}),
     ],
 )  # fmt: skip
-def test_what_an_event_says_is_cut_to_what_the_queue_takes(
+def test_event_fields_are_trimmed_to_the_message_schema(
     gateway: Gateway, publisher: RecordingPublisher, event: dict[str, object], said: dict[str, str]
 ) -> None:
-    """Unknown names and members are accepted; what has a wrong type is left out. It nudges in any case."""
+    """Unknown event types and fields are accepted, and mistyped fields dropped. A message is always enqueued."""
     body = json.dumps(event).encode()
     assert gateway.post_event(JOB, body).status_code == 204
     [message] = publisher.sent
@@ -121,33 +121,33 @@ def test_what_an_event_says_is_cut_to_what_the_queue_takes(
     check_payload(ACTORS["ingest_result"], dict(message.kwargs))
 
 
-RIGHT = sign(JOB, BODY)
+SIGNED = sign(JOB, BODY)
 REFUSED = {
     "missing": (MISSING, BODY),
     "empty": ([""], BODY),
-    "doubled": ([RIGHT, RIGHT], BODY),
-    "right, then wrong": ([RIGHT, "sha256=" + "0" * 64], BODY),
-    "both in one header": ([f"{RIGHT}, {RIGHT}"], BODY),
-    "without its prefix": ([RIGHT.removeprefix("sha256=")], BODY),
-    "another prefix": ([RIGHT.replace("sha256", "sha512")], BODY),
-    "upper-case hex": (["sha256=" + RIGHT[7:].upper()], BODY),
-    "upper-case prefix": (["SHA256=" + RIGHT[7:]], BODY),
-    "truncated": ([RIGHT[:-1]], BODY),
-    "too long": ([RIGHT + "0"], BODY),
-    "one digit changed": ([RIGHT[:-1] + ("0" if RIGHT[-1] != "0" else "1")], BODY),
+    "doubled": ([SIGNED, SIGNED], BODY),
+    "right, then wrong": ([SIGNED, "sha256=" + "0" * 64], BODY),
+    "both in one header": ([f"{SIGNED}, {SIGNED}"], BODY),
+    "without its prefix": ([SIGNED.removeprefix("sha256=")], BODY),
+    "another prefix": ([SIGNED.replace("sha256", "sha512")], BODY),
+    "upper-case hex": (["sha256=" + SIGNED[7:].upper()], BODY),
+    "upper-case prefix": (["SHA256=" + SIGNED[7:]], BODY),
+    "truncated": ([SIGNED[:-1]], BODY),
+    "too long": ([SIGNED + "0"], BODY),
+    "one digit changed": ([SIGNED[:-1] + ("0" if SIGNED[-1] != "0" else "1")], BODY),
     "of another body": ([sign(JOB, b"{}")], BODY),
     "of another job": ([sign(OTHER_JOB, BODY)], BODY),
     "by another key": ([sign(JOB, BODY, "1f" * 32)], BODY),
-    "of the body re-serialised": ([RIGHT], json.dumps(EVENT, separators=(",", ":")).encode()),
-    "of the body and a newline": ([RIGHT], BODY + b"\n"),
+    "of the body re-serialised": ([SIGNED], json.dumps(EVENT, separators=(",", ":")).encode()),
+    "of the body and a newline": ([SIGNED], BODY + b"\n"),
     "not ASCII": (["sha256=" + "é" * 64], BODY),
-    "of a body that is no JSON": ([RIGHT], b"{"),
+    "of a body that is no JSON": ([SIGNED], b"{"),
     "keyed with the raw key": (["sha256=" + "a" * 64], BODY),
 }
 
 
 @pytest.mark.parametrize("case", REFUSED)
-def test_whatever_is_not_signed_rightly_is_401(gateway: Gateway, publisher: RecordingPublisher, case: str) -> None:
+def test_invalid_signature_is_401(gateway: Gateway, publisher: RecordingPublisher, case: str) -> None:
     """The same answer whatever the fault, and nothing is passed on."""
     signatures, body = REFUSED[case]
     status, headers, answer = post(gateway, body, signatures)
@@ -161,7 +161,7 @@ def test_whatever_is_not_signed_rightly_is_401(gateway: Gateway, publisher: Reco
     assert publisher.sent == []
 
 
-def test_every_key_in_force_opens(tmp_path: Path, publisher: RecordingPublisher) -> None:
+def test_every_active_key_is_accepted(tmp_path: Path, publisher: RecordingPublisher) -> None:
     """While secrets rotate, events signed with the old and the new key get in, others don't."""
     open_database("postgresql://nobody:nothing@127.0.0.1:1/none")
     settings = settings_of(PARSEGATE_SECRET_KEY=f"{'1f' * 32},{'2f' * 32}")
@@ -170,7 +170,7 @@ def test_every_key_in_force_opens(tmp_path: Path, publisher: RecordingPublisher)
     assert statuses == [204, 204, 401]
 
 
-def test_without_a_secret_key_nothing_gets_in(tmp_path: Path, publisher: RecordingPublisher) -> None:
+def test_all_events_are_rejected_without_secret_key(tmp_path: Path, publisher: RecordingPublisher) -> None:
     """Fail closed."""
     open_database("postgresql://nobody:nothing@127.0.0.1:1/none")
     settings = settings_of().model_copy(update={"secret_key": ()})
@@ -178,7 +178,7 @@ def test_without_a_secret_key_nothing_gets_in(tmp_path: Path, publisher: Recordi
         assert gateway.post_event(JOB).status_code == 401
 
 
-NONSENSE = {
+MALFORMED_BODIES = {
     "nothing": b"",
     "broken off": b"{",
     "a list": b"[1]",
@@ -193,8 +193,8 @@ NONSENSE = {
 }
 
 
-@pytest.mark.parametrize("body", NONSENSE.values(), ids=NONSENSE)
-def test_signed_nonsense_is_400_and_changes_nothing(
+@pytest.mark.parametrize("body", MALFORMED_BODIES.values(), ids=MALFORMED_BODIES)
+def test_signed_malformed_body_is_400_and_changes_nothing(
     gateway: Gateway, publisher: RecordingPublisher, body: bytes
 ) -> None:
     """Signed, so it is from the provider; but no event."""
@@ -225,13 +225,17 @@ def test_content_length_over_the_limit_is_refused_before_a_byte_is_read(gateway:
     """The answer comes although the body never does."""
     with RawConnection(gateway.address) as connection:
         connection.send(
-            f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nContent-Length: {MIB + 1}\nLC-Signature: {RIGHT}"
+            f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nContent-Length: {MIB + 1}\nLC-Signature: {SIGNED}"
         )
         assert connection.answer()[0] == 413
 
 
-def test_what_has_no_signature_is_refused_before_a_byte_is_read(gateway: Gateway) -> None:
-    for signature in ("", "\nLC-Signature: sha256=0", f"\nLC-Signature: {RIGHT}\nLC-Signature: {RIGHT}"):
+def test_unsigned_request_is_rejected_before_body_is_read(gateway: Gateway) -> None:
+    for signature in (
+        "",
+        "\nLC-Signature: sha256=0",
+        f"\nLC-Signature: {SIGNED}\nLC-Signature: {SIGNED}",
+    ):
         with RawConnection(gateway.address) as connection:
             connection.send(f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nContent-Length: 1000{signature}")
             assert connection.answer()[0] == 401
@@ -240,7 +244,7 @@ def test_what_has_no_signature_is_refused_before_a_byte_is_read(gateway: Gateway
 def test_chunked_body_is_read_to_the_limit_only(gateway: Gateway) -> None:
     """The answer comes while the body has no end."""
     with RawConnection(gateway.address) as connection:
-        head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nTransfer-Encoding: chunked\nLC-Signature: {RIGHT}"
+        head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nTransfer-Encoding: chunked\nLC-Signature: {SIGNED}"
         connection.send(head)
         piece = b"10000\r\n" + b"x" * 0x10000 + b"\r\n"
         for _ in range(MIB // 0x10000 + 1):
@@ -253,15 +257,15 @@ def test_chunked_event_within_the_limit_is_taken(gateway: Gateway) -> None:
     half = len(BODY) // 2
     pieces = [BODY[:half], BODY[half:], b""]
     chunks = b"".join(b"%x\r\n%s\r\n" % (len(piece), piece) for piece in pieces)
-    head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nTransfer-Encoding: chunked\nLC-Signature: {RIGHT}"
+    head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nTransfer-Encoding: chunked\nLC-Signature: {SIGNED}"
     with RawConnection(gateway.address) as connection:
         connection.send(head, chunks)
         assert connection.answer()[0] == 204
 
 
-def test_content_length_that_says_too_little_cuts_the_body_off(gateway: Gateway, publisher: RecordingPublisher) -> None:
+def test_short_content_length_truncates_body(gateway: Gateway, publisher: RecordingPublisher) -> None:
     """Fewer bytes are another body, with another signature; the rest is not an event either."""
-    head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nContent-Length: {len(BODY) - 1}\nLC-Signature: {RIGHT}"
+    head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nContent-Length: {len(BODY) - 1}\nLC-Signature: {SIGNED}"
     with RawConnection(gateway.address) as connection:
         connection.send(head, BODY)
         # 401, unless the server has looked further: the byte that is left is no request.
@@ -273,13 +277,13 @@ def test_broken_off_event_is_not_passed_on(gateway: Gateway, publisher: Recordin
     """A sender that goes away in the middle leaves nothing behind, and the next one is served."""
     head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x"
     with RawConnection(gateway.address) as connection:
-        connection.send(f"{head}\nContent-Length: {len(BODY) + 9}\nLC-Signature: {RIGHT}", BODY)
+        connection.send(f"{head}\nContent-Length: {len(BODY) + 9}\nLC-Signature: {SIGNED}", BODY)
     assert gateway.post_event(OTHER_JOB).status_code == 204
     assert [message.kwargs["job_id"] for message in publisher.sent] == [OTHER_JOB]
 
 
-def test_503_while_it_can_t_be_made_safe(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    """The provider is told to come again, and not why."""
+def test_webhook_is_503_while_publisher_is_unavailable(gateway: Gateway, publisher: RecordingPublisher) -> None:
+    """The response asks the provider to retry and does not reveal the cause."""
     publisher.ready = False
     answer = gateway.post_event(JOB)
     assert answer.status_code == 503
@@ -290,7 +294,7 @@ def test_503_while_it_can_t_be_made_safe(gateway: Gateway, publisher: RecordingP
     assert gateway.post_event(JOB).status_code == 204
 
 
-def test_log_says_that_and_why_without_secrets(gateway: Gateway) -> None:
+def test_log_records_outcome_and_reason_without_secrets(gateway: Gateway) -> None:
     """A rejection and a success: a line each, with the correlation id, without body, signature or path."""
     correlation = str(uuid4())
     with structlog.testing.capture_logs() as lines:
@@ -305,21 +309,21 @@ def test_log_says_that_and_why_without_secrets(gateway: Gateway) -> None:
     assert {line["route"] for line in lines if line["event"] == "request"} == {"/webhooks/llamaparse/{job_id}"}
     written = repr(lines)
     assert "pjb-1" not in written
-    assert RIGHT[7:] not in written
+    assert SIGNED[7:] not in written
 
 
-def test_names_that_are_not_known_are_taken_in_and_told(gateway: Gateway) -> None:
-    said = {**EVENT, "event_type": "parse.done", "region": "eu", "a": [1]}
+def test_unknown_event_types_and_fields_are_accepted_and_logged(gateway: Gateway) -> None:
+    payload = {**EVENT, "event_type": "parse.done", "region": "eu", "a": [1]}
     with structlog.testing.capture_logs() as lines:
-        assert gateway.post_event(JOB, json.dumps(said).encode()).status_code == 204
+        assert gateway.post_event(JOB, json.dumps(payload).encode()).status_code == 204
         assert gateway.post_event(JOB, b'{"event_type": 7}').status_code == 204
         assert gateway.post_event(JOB).status_code == 204
-    told = [line for line in lines if "unknown" in line["event"]]
-    assert [(line["event_type"], line["unknown_members"]) for line in told] == [
+    logged = [line for line in lines if "unknown" in line["event"]]
+    assert [(line["event_type"], line["unknown_members"]) for line in logged] == [
         ("parse.done", ["a", "region"]),
         (None, []),
     ]
-    assert {line["job_id"] for line in told} == {JOB}
+    assert {line["job_id"] for line in logged} == {JOB}
 
 
 def test_only_post(gateway: Gateway) -> None:
@@ -330,9 +334,9 @@ def test_only_post(gateway: Gateway) -> None:
     assert answer.json()["type"] == "/problems/method_not_allowed"
 
 
-def test_a_length_that_no_body_has_is_400(gateway: Gateway) -> None:
+def test_absurd_content_length_is_400(gateway: Gateway) -> None:
     with RawConnection(gateway.address) as connection:
-        head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nContent-Length: {10**18}\nLC-Signature: {RIGHT}"
+        head = f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\nHost: x\nContent-Length: {10**18}\nLC-Signature: {SIGNED}"
         connection.send(head)
         status, _, body = connection.answer()
     assert (status, json.loads(body)["type"]) == (400, "/problems/bad_content_length")

@@ -1,4 +1,4 @@
-"""The old routes: their answers, whom they let in, and what is kept of the others."""
+"""The legacy webhook routes: responses, signature checks and the rejection log."""
 
 from __future__ import annotations
 
@@ -49,48 +49,54 @@ def post(gateway: Gateway, path: str, body: bytes, signature: str | None = None,
     return httpx.post(f"{gateway.url}{path}", content=body, headers=headers, timeout=30)
 
 
-def parsed(job_id: str, markdown: str = "# Policy", **said: Any) -> bytes:
+def parsed(job_id: str, markdown: str = "# Policy", **fields: Any) -> bytes:
     raw = markdown.encode()
     artifact = {"type": "markdown", "content": markdown, "sha256": sha256(raw).hexdigest(), "bytes": len(raw)}
-    return json.dumps({"job_id": job_id, "status": "parsed", "artifacts": [artifact], **said}).encode()
+    return json.dumps({"job_id": job_id, "status": "parsed", "artifacts": [artifact], **fields}).encode()
 
 
 def rejected(gateway: Gateway, count: int) -> dict[str, Any]:
-    """What the gateway tells of rejections, at once; there must be so many."""
-    said = dict(gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected").raise_for_status().json())
-    assert sum(said["counts"].values()) == count
-    return said
+    """Fetch the rejection report and check that it counts `count` rejections."""
+    report = dict(gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected").raise_for_status().json())
+    assert sum(report["counts"].values()) == count
+    return report
 
 
-def test_both_routes_answer_as_they_always_did(gateway: Gateway, publisher: RecordingPublisher) -> None:
+def test_both_routes_return_legacy_response(gateway: Gateway, publisher: RecordingPublisher) -> None:
     job = a_job(host_now())
     job_id, document_id = str(job.job_id), str(job.document_id)
     body = parsed(job_id, document_id=document_id, parse_job_id="pjb-1")
     for path, secret in ((f"/webhook/llamaparse/{job_id}", OLD_SECRET), ("/api/v1/webhooks/llamaparse", SECRET)):
         answer = post(gateway, path, body, secret=secret)
         assert answer.status_code == 200
-        said = answer.json()
-        assert set(said) == {"success", "message", "job_id", "document_id", "processed_at"}
-        assert (said["success"], said["job_id"], said["document_id"]) == (True, job_id, document_id)
-        assert abs((parse_utc(said["processed_at"]) - host_now()).total_seconds()) < 60
+        response_body = answer.json()
+        assert set(response_body) == {"success", "message", "job_id", "document_id", "processed_at"}
+        assert (response_body["success"], response_body["job_id"], response_body["document_id"]) == (
+            True,
+            job_id,
+            document_id,
+        )
+        assert abs((parse_utc(response_body["processed_at"]) - host_now()).total_seconds()) < 60
         message = publisher.sent.pop()
         assert (message.actor_name, message.kwargs["parse_job_id"]) == ("ingest_003", "pjb-1")
         stored = gateway.store.read(str(message.kwargs["result_path"]))
         assert decode_pages(stored).markdown == "# Policy"
 
 
-def test_a_body_that_names_no_job_only_asks_the_provider(gateway: Gateway, publisher: RecordingPublisher) -> None:
+def test_body_without_job_id_only_triggers_provider_poll(gateway: Gateway, publisher: RecordingPublisher) -> None:
     job_id = str(a_job(host_now()).job_id)
     for body in (b'{"status": "completed", "result": {"md": "# Forged?"}}', b'{"status": "failed", "error": "x"}'):
         assert post(gateway, f"/webhook/llamaparse/{job_id}", body).json()["job_id"] == job_id
         message = publisher.sent.pop()
-        told = {"job_id": job_id, "body_sha256": sha256(body).hexdigest()}
-        assert (message.actor_name, dict(message.kwargs)) == ("ingest_result", told)
+        expected = {"job_id": job_id, "body_sha256": sha256(body).hexdigest()}
+        assert (message.actor_name, dict(message.kwargs)) == ("ingest_result", expected)
     assert not [path for path in gateway.files() if "003-" in path]
 
 
 @pytest.mark.parametrize("route", ["/api/v1/webhooks/llamaparse", "/webhook/llamaparse/{job_id}"])
-def test_nothing_unsigned_gets_in(gateway: Gateway, publisher: RecordingPublisher, route: str) -> None:
+def test_invalid_signatures_are_rejected_and_logged(
+    gateway: Gateway, publisher: RecordingPublisher, route: str
+) -> None:
     """Always the same answer; which part was wrong is on our own record, without the body."""
     job_id = str(a_job(host_now()).job_id)
     path, body = route.format(job_id=job_id), parsed(job_id)
@@ -105,26 +111,24 @@ def test_nothing_unsigned_gets_in(gateway: Gateway, publisher: RecordingPublishe
     assert {answer.status_code for answer in answers} == {401}
     assert len({answer.json()["detail"] for answer in answers}) == 1
     assert publisher.sent == []
-    said = rejected(gateway, len(answers))
-    assert said["counts"] == {
+    report = rejected(gateway, len(answers))
+    assert report["counts"] == {
         "signature_doubled": 1,
         "signature_malformed": 3,
         "signature_missing": 1,
         "signature_wrong": 3,
     }
-    first = said["items"][-1]
+    first = report["items"][-1]
     assert (first["route"], first["reason"]) == (route, "signature_missing")
     # Not a byte of it was read.
     assert (first["body_sha256"], first["body_bytes"]) == (None, None)
-    last = said["items"][0]
+    last = report["items"][0]
     assert (last["body_sha256"], last["body_bytes"]) == (sha256(body).hexdigest(), len(body))
     assert ["authorization", "********"] in first["headers"]
-    assert "# Policy" not in json.dumps(said)
+    assert "# Policy" not in json.dumps(report)
 
 
-def test_what_is_signed_and_impossible_changes_nothing_and_is_kept(
-    gateway: Gateway, publisher: RecordingPublisher
-) -> None:
+def test_signed_invalid_event_is_rejected_and_logged(gateway: Gateway, publisher: RecordingPublisher) -> None:
     job = a_job(host_now())
     job_id, other = str(job.job_id), str(uuid4())
     here = f"/webhook/llamaparse/{job_id}"
@@ -156,13 +160,13 @@ def test_the_last_thousand_are_kept_and_all_are_counted(gateway: Gateway) -> Non
     assert RejectedWebhook.select().count() == 1000
     assert [row.said["number"] for row in latest_rejections(2)] == [399, 398]
     assert count_rejections() == {"dropped": 15, "reason_0": 400, "reason_1": 400, "reason_2": 400}
-    said = gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected?limit=3").json()
-    assert len(said["items"]) == 3
+    report = gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected?limit=3").json()
+    assert len(report["items"]) == 3
     assert gateway.client(Scope.READ).get("/v1/webhooks/rejected").status_code == 403
     assert gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected?limit=1001").status_code == 400
 
 
-def test_a_flood_pushes_out_its_own_kind(gateway: Gateway) -> None:
+def test_rejection_flood_evicts_only_its_own_reason(gateway: Gateway) -> None:
     record_rejections([Rejection(host_now(), "/r", "no_such_parse", payload={"provider_job_id": "pjb-1"})])
     for _ in range(3):
         record_rejections([Rejection(host_now(), "/r", "signature_wrong")] * 500)
@@ -171,7 +175,7 @@ def test_a_flood_pushes_out_its_own_kind(gateway: Gateway) -> None:
     assert items[-1]["said"] == {"provider_job_id": "pjb-1"}
 
 
-def test_of_many_headers_the_first_are_kept(gateway: Gateway) -> None:
+def test_rejection_log_truncates_headers(gateway: Gateway) -> None:
     """A flood costs no more than four kilobytes for each."""
     headers = {f"X-{number}": "x" * 400 for number in range(30)}
     assert gateway.post_event(str(uuid4()), signature="forged", headers=headers).status_code == 401
@@ -179,8 +183,8 @@ def test_of_many_headers_the_first_are_kept(gateway: Gateway) -> None:
     assert 3000 < sum(len(name) + len(value) for name, value in item["headers"]) <= MAX_HEADER_CHARACTERS
 
 
-def test_a_result_that_comes_after_the_end_is_not_stored(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    """What the provider bills is still asked for."""
+def test_result_for_finished_job_is_not_stored(gateway: Gateway, publisher: RecordingPublisher) -> None:
+    """The message is still sent, so that the provider's charge is fetched."""
     job = a_job(host_now())
     end(job, JobState.RECEIVED, JobState.CANCELLED)
     assert post(gateway, "/api/v1/webhooks/llamaparse", parsed(str(job.job_id))).status_code == 200
@@ -189,7 +193,7 @@ def test_a_result_that_comes_after_the_end_is_not_stored(gateway: Gateway, publi
     assert gateway.files() == set()
 
 
-def test_without_a_003_secret_nothing_gets_in(tmp_path: Path, publisher: RecordingPublisher) -> None:
+def test_all_events_are_rejected_without_003_secret(tmp_path: Path, publisher: RecordingPublisher) -> None:
     with state_of("sqlite", tmp_path), running_gateway(tmp_path, publisher=lambda _: publisher) as gateway:
         job_id = str(a_job(host_now()).job_id)
         answers = [post(gateway, f"/webhook/llamaparse/{job_id}", b"{}", secret=secret) for secret in ("", SECRET)]

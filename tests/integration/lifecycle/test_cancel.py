@@ -1,4 +1,4 @@
-"""A job that a person stops: its money is free, or held until the provider has spoken; and a job that is retried."""
+"""Cancelling and retrying jobs. A reservation is released at once, or kept until the provider reports the charge."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def cancelled(world: World, job: Job) -> Job:
     return cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
 
 
-def held(world: World) -> int:
+def reserved_amount(world: World) -> int:
     return int(budgets.get_balance(GLOBAL_DAY, world.now(), zone_of(world)).reserved)
 
 
@@ -65,7 +65,7 @@ def spent(world: World) -> int:
     return int(budgets.get_balance(GLOBAL_DAY, world.now(), zone_of(world)).spent)
 
 
-def goes_on(world: World, seconds: int) -> None:
+def advance(world: World, seconds: int) -> None:
     for _ in range(seconds):
         world.drain()
         world.ahead += timedelta(seconds=1)
@@ -73,11 +73,9 @@ def goes_on(world: World, seconds: int) -> None:
     world.drain()
 
 
-def test_a_job_that_is_cancelled_as_its_paid_call_is_taken_back_stays_so(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The provider answered 429 and the job was reserved again: the moment before it would be due."""
-    job, apply = world.order_sample(), lifecycle.apply
+def test_job_cancelled_after_rate_limited_create_stays_cancelled(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The cancel lands just after a 429 has returned the job to `reserved`."""
+    job, apply = world.submit_sample(), lifecycle.apply
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
 
@@ -96,58 +94,58 @@ def test_a_job_that_is_cancelled_as_its_paid_call_is_taken_back_stays_so(
 
 
 @pytest.mark.parametrize("state", [JobState.RECEIVED, JobState.RESERVED])
-def test_what_was_not_sent_is_closed_and_its_money_free(world: World, state: JobState) -> None:
-    job = world.order_sample()
+def test_cancelling_unsent_job_releases_reservation(world: World, state: JobState) -> None:
+    job = world.submit_sample()
     while records.get_job(job.job_id).state != state:
         world.handle(world.queue.popleft())
     job = cancelled(world, job)
     assert (job.state, job.reason, "me" in job.message.split()) == (JobState.CANCELLED, "cancelled", True)
     assert (job.due_at, job.turn) == (None, None)
     assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
-    goes_on(world, 3)
-    assert (held(world), spent(world), world.stats()["jobs_created"]) == (0, 0, 0)
+    advance(world, 3)
+    assert (reserved_amount(world), spent(world), world.stats()["jobs_created"]) == (0, 0, 0)
     assert {one.state for one in Attempt.select()} <= {AttemptState.NEVER_MADE}
     assert records.get_job(job.job_id).state == JobState.CANCELLED
 
 
-def test_what_is_deferred_is_cancelled(world: World) -> None:
+def test_deferred_job_can_be_cancelled(world: World) -> None:
     budgets.set_budget(GLOBAL_DAY, Millicredits(3000), who="test", now=world.now(), zone=zone_of(world))
-    world.order_sample()
+    world.submit_sample()
     waiting = world.folder / "two.txt"
     waiting.write_text("Two.")
-    job = world.run_until(world.order_file(waiting, tier="fast"), JobState.DEFERRED)
+    job = world.run_until(world.submit_file(waiting, tier="fast"), JobState.DEFERRED)
     assert cancelled(world, job).state == JobState.CANCELLED
-    goes_on(world, 3)
+    advance(world, 3)
     assert records.get_job(job.job_id).state == JobState.CANCELLED
 
 
-def test_what_is_at_the_provider_is_stopped_there_and_settled_at_its_bill(world: World) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
-    assert held(world) == 3000
+def test_cancelling_sent_job_stops_it_at_provider_and_settles_billed_amount(world: World) -> None:
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
+    assert reserved_amount(world) == 3000
     job = cancelled(world, job)
-    assert (job.state, held(world)) == (JobState.CANCELLED, 3000)
-    goes_on(world, 30)
+    assert (job.state, reserved_amount(world)) == (JobState.CANCELLED, 3000)
+    advance(world, 30)
     assert world.stats()["jobs"]["CANCELLED"] == 1
     attempt = Attempt.get(Attempt.job == job.job_id)
-    assert (attempt.state, attempt.billed, held(world), spent(world)) == (AttemptState.CANCELLED, 0, 0, 0)
+    assert (attempt.state, attempt.billed, reserved_amount(world), spent(world)) == (AttemptState.CANCELLED, 0, 0, 0)
     assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
 
 
 @pytest.mark.parametrize(("fault", "made"), [("create_answer_lost", 1), ("create_500_before", 0)])
-def test_what_is_in_doubt_is_looked_for_and_its_money_held_until_then(world: World, fault: str, made: int) -> None:
-    """Found, it is stopped at the provider; proved not to be there, its money is free. It is never paid again."""
+def test_cancelling_in_doubt_job_keeps_reservation_until_resolved(world: World, fault: str, made: int) -> None:
+    """If the provider job is found it is cancelled, and if not the reservation is released. It is never sent again."""
     world.faults(**{fault: 1.0})
-    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.faults(**{fault: 0.0})
     cancelled(world, job)
-    goes_on(world, 2)
+    advance(world, 2)
     attempt = Attempt.get(Attempt.job == job.job_id)
     if not made:
-        assert (attempt.state, held(world)) == (AttemptState.IN_DOUBT, 3000)
-    goes_on(world, 60)
+        assert (attempt.state, reserved_amount(world)) == (AttemptState.IN_DOUBT, 3000)
+    advance(world, 60)
     attempt = Attempt.get(Attempt.job == job.job_id)
     ended = AttemptState.CANCELLED if made else AttemptState.NEVER_MADE
-    assert (attempt.state, attempt.billed, held(world)) == (ended, 0, 0)
+    assert (attempt.state, attempt.billed, reserved_amount(world)) == (ended, 0, 0)
     assert world.stats()["jobs_created"] == made
     assert world.stats()["jobs"]["CANCELLED"] == made
     assert records.get_job(job.job_id).state == JobState.CANCELLED
@@ -161,28 +159,28 @@ def test_what_is_in_doubt_is_looked_for_and_its_money_held_until_then(world: Wor
         ("payment_required", AttemptState.NEVER_MADE, 0),
     ],
 )
-def test_who_cancels_during_the_paid_call_is_answered_at_once(
+def test_cancel_during_create_call_returns_immediately(
     world: World, monkeypatch: pytest.MonkeyPatch, fault: str | None, ended: AttemptState, made: int
 ) -> None:
     make = LlamaParseClient.create_job
 
-    def create_job(client: LlamaParseClient, request: Any, **said: Any) -> Any:
+    def create_job(client: LlamaParseClient, request: Any, **kwargs: Any) -> Any:
         assert cancelled(world, job).state == JobState.CANCELLED
-        return make(client, request, **said)
+        return make(client, request, **kwargs)
 
     monkeypatch.setattr(LlamaParseClient, "create_job", create_job)
     if fault is not None:
         world.faults(**{fault: 1.0})
-    job = world.order_sample()
-    goes_on(world, 60)
+    job = world.submit_sample()
+    advance(world, 60)
     attempt = Attempt.get(Attempt.job == job.job_id)
-    assert (attempt.state, attempt.billed, held(world)) == (ended, 0, 0)
+    assert (attempt.state, attempt.billed, reserved_amount(world)) == (ended, 0, 0)
     assert (world.stats()["jobs_created"], world.stats()["jobs"]["CANCELLED"]) == (made, made)
     assert records.get_job(job.job_id).state == JobState.CANCELLED
 
 
-def test_who_cancels_twice_is_told_the_same_and_what_has_ended_stays(world: World) -> None:
-    job = world.order_sample()
+def test_cancel_is_idempotent_and_rejects_finished_jobs(world: World) -> None:
+    job = world.submit_sample()
     first = cancelled(world, job)
     again = cancel_job(job.job_id, who="another", now=world.now(), instance="test-instance", exchange=True)
     assert (again.state, again.message) == (first.state, first.message)
@@ -192,14 +190,14 @@ def test_who_cancels_twice_is_told_the_same_and_what_has_ended_stays(world: Worl
     world.mode = Mode.MOCK
     path = world.folder / "done.txt"
     path.write_text("Done.")
-    done = world.run_until(world.order_file(path))
+    done = world.run_until(world.submit_file(path))
     with raises_reason(OrderConflict, "job_has_ended", naming=JobState.COMPLETED):
         cancelled(world, done)
 
 
 def test_a_retry_is_a_new_job_and_asking_twice_makes_one(world: World) -> None:
-    said = {"callback_url": "https://example.org/told", "correlation_id": uuid4(), "tenant": "acme"}
-    job = cancelled(world, world.order_sample(mode="mock", tags=["a"], priority=3, **said))
+    fields = {"callback_url": "https://example.org/told", "correlation_id": uuid4(), "tenant": "acme"}
+    job = cancelled(world, world.submit_sample(mode="mock", tags=["a"], priority=3, **fields))
     with transaction():
         Job.update(user_metadata={"a": "b"}).where(Job.job_id == job.job_id).execute()
     job = records.get_job(job.job_id)
@@ -220,7 +218,7 @@ def test_a_retry_is_a_new_job_and_asking_twice_makes_one(world: World) -> None:
 
 
 def test_a_document_has_one_job_at_a_time_whichever_is_retried(world: World) -> None:
-    first = cancelled(world, world.order_sample())
+    first = cancelled(world, world.submit_sample())
     second = create_retry(first, who="me", token=None, now=world.now(), due_at=world.now())
     second = cancelled(world, second)
     third = create_retry(second, who="me", token=None, now=world.now(), due_at=world.now())
@@ -232,19 +230,19 @@ def test_a_document_has_one_job_at_a_time_whichever_is_retried(world: World) -> 
     assert {find_replacement(job) for job in (first, second, third)} == {last}
 
 
-def test_nothing_is_retried_that_may_still_be_billed(world: World) -> None:
-    job = cancelled(world, world.run_until(world.order_sample(), JobState.PARSING))
+def test_retry_is_rejected_while_attempt_may_still_be_billed(world: World) -> None:
+    job = cancelled(world, world.run_until(world.submit_sample(), JobState.PARSING))
     with raises_reason(OrderConflict, "attempt_open"):
         create_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
-    goes_on(world, 30)
+    advance(world, 30)
     assert create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()).state == JobState.RECEIVED
     with raises_reason(OrderConflict, "nothing_to_retry"):
-        create_retry(world.order_sample(), who="me", token=None, now=world.now(), due_at=world.now())
+        create_retry(world.submit_sample(), who="me", token=None, now=world.now(), due_at=world.now())
 
 
 def test_a_clock_that_went_back_makes_no_second_job(world: World) -> None:
     """As after a failover to a database whose time is behind."""
-    job, earlier = cancelled(world, world.order_sample()), world.now() - timedelta(hours=1)
+    job, earlier = cancelled(world, world.submit_sample()), world.now() - timedelta(hours=1)
     again, twice = (create_retry(job, who="me", token=None, now=earlier, due_at=earlier) for _ in range(2))
     assert again.job_id == twice.job_id != job.job_id
     assert records.latest_job(job.document_id) == again

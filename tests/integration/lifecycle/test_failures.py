@@ -1,4 +1,6 @@
-"""Trouble at the provider and around it: every job ends with a reason, and money waits for the provider's word."""
+"""Provider, source and callback failures: every job ends with a reason, and settlement waits for the
+provider's charge.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +68,7 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
 
 
 def pass_time(world: World, minutes: int) -> None:
-    """Let the clock look at whatever is due, minute by minute."""
+    """Run the scheduler once for each simulated minute."""
     for _ in range(minutes):
         world.drain()
         world.ahead += timedelta(minutes=1)
@@ -79,12 +81,12 @@ def pass_time(world: World, minutes: int) -> None:
 
 def test_a_job_that_hangs_at_the_provider_is_cancelled_and_sent_once_more(world: World) -> None:
     world.faults(job_stuck=1)
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.faults(job_stuck=0)
     for _ in range(30):
         pass_time(world, 1)
         if world.stats()["jobs_created"] > 1:
-            world.until_completed_there()
+            world.wait_for_provider_completion()
     job = records.get_job(job.job_id)
     assert [(attempt.state, attempt.billed) for attempt in Attempt.select().order_by(Attempt.number)] == [
         (AttemptState.CANCELLED, 0),
@@ -93,9 +95,9 @@ def test_a_job_that_hangs_at_the_provider_is_cancelled_and_sent_once_more(world:
     assert (job.state, job.cost, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3000, 2)
 
 
-def test_what_hung_is_not_sent_again_while_the_budget_has_no_room(world: World) -> None:
+def test_stuck_job_is_not_resent_while_over_budget(world: World) -> None:
     world.faults(job_stuck=1)
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.faults(job_stuck=0)
     set_limit(world, 2000)
     pass_time(world, 30)
@@ -114,9 +116,9 @@ def set_limit(world: World, amount: int) -> None:
     wake_deferred(world.now())
 
 
-def test_a_job_that_hangs_twice_fails_and_its_money_waits_for_the_providers_word(world: World) -> None:
+def test_job_stuck_twice_fails_and_settles_at_billed_amount(world: World) -> None:
     world.faults(job_stuck=1)
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     pass_time(world, 60)
     job = records.get_job(job.job_id)
     assert (job.state, job.reason) == (JobState.FAILED, "stuck")
@@ -125,9 +127,9 @@ def test_a_job_that_hangs_twice_fails_and_its_money_waits_for_the_providers_word
 
 
 def test_a_job_that_hangs_and_can_not_be_cancelled_is_not_sent_again(world: World) -> None:
-    """Who is not told that it is cancelled could pay twice."""
+    """Without a confirmed cancellation, resending could pay twice."""
     world.faults(job_stuck=1)
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     provider = world.services.provider
     assert provider is not None
 
@@ -142,7 +144,7 @@ def test_a_job_that_hangs_and_can_not_be_cancelled_is_not_sent_again(world: Worl
 
 
 def test_a_job_that_is_gone_at_the_provider_fails_and_its_cost_is_assumed(world: World) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     assert world.services.provider is not None
     (made,) = world.services.provider.client.iterate_jobs()
@@ -171,7 +173,7 @@ TEXT = {"pages": [{"page_number": 1, "text": "a"}]}
         ({"markdown": {"pages": MARKDOWN["pages"] * 2}, "text": TEXT}, "twice"),
     ],
 )
-def test_half_a_result_is_none(parts: dict[str, Any], words: str) -> None:
+def test_incomplete_result_is_rejected(parts: dict[str, Any], words: str) -> None:
     with pytest.raises(OddAnswer, match=words):
         to_parsed_document(ParseResult.model_validate({"job": JOB, **parts}), "agentic")
 
@@ -183,7 +185,7 @@ def test_fast_needs_no_markdown() -> None:
 
 def test_an_event_that_names_an_impossible_job_changes_nothing(world: World) -> None:
     world.faults(create_answer_lost=1)
-    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.handle_event(EventMessage(job_id=job.job_id, provider_job_id=".."))
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
     world.faults(create_answer_lost=0)
@@ -193,69 +195,69 @@ def test_an_event_that_names_an_impossible_job_changes_nothing(world: World) -> 
 # Sending
 
 
-def test_a_list_of_another_project_proves_nothing(world: World) -> None:
+def test_listing_from_another_project_does_not_resolve_doubt(world: World) -> None:
     world.faults(create_answer_lost=1)
-    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
-    right = world.services
+    original = world.services
     with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, "llx-another-project"))) as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(original, provider=other)
         pass_time(world, 20)
         held = records.get_job(job.job_id)
     assert held.state == JobState.IN_DOUBT
     assert "API key" in (held.message or "")
-    world.services = right
+    world.services = original
     assert world.run_until(held).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
 
 
-def test_a_list_at_another_address_proves_nothing(world: World) -> None:
+def test_listing_from_another_base_url_does_not_resolve_doubt(world: World) -> None:
     world.faults(create_answer_lost=1)
-    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
-    right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
+    original, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
     with closing(LlamaParseProvider(LlamaParseClient(elsewhere.base_url, KEY))) as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(original, provider=other)
         pass_time(world, 20)
         assert httpx.get(f"{elsewhere.base_url}/_sim/stats").json()["jobs_created"] == 0
     elsewhere.stop()
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
-    world.services = right
+    world.services = original
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
 
 
-def test_an_address_that_is_put_back_gives_what_was_paid_for(world: World) -> None:
-    """For a moment, and long after it was sent: as by `parsegate up --simulator` on the same data."""
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+def test_paid_result_is_fetched_after_base_url_is_restored(world: World) -> None:
+    """The URL changes temporarily, as when `parsegate up --simulator` runs on the same data."""
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     world.queue.clear()
-    right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
+    original, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
     with closing(LlamaParseProvider(LlamaParseClient(elsewhere.base_url, KEY))) as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(original, provider=other)
         pass_time(world, 20)
     elsewhere.stop()
     assert records.get_job(job.job_id).state == JobState.PARSING
-    world.services = right
+    world.services = original
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
 
 
-def test_who_cancels_what_went_to_another_address_gets_the_hold_back_in_the_end(world: World) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+def test_cancelled_job_sent_to_another_base_url_is_eventually_settled(world: World) -> None:
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.queue.clear()
-    right, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
+    original, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
     with closing(LlamaParseProvider(LlamaParseClient(elsewhere.base_url, KEY))) as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(original, provider=other)
         cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
         pass_time(world, 30)
     elsewhere.stop()
-    world.services = right
+    world.services = original
     assert (Attempt.get().state, Attempt.get().assumed) == (AttemptState.CANCELLED, True)
 
 
 def test_a_file_that_is_gone_at_the_provider_is_uploaded_again(world: World) -> None:
-    job = world.order_sample()
+    job = world.submit_sample()
     while world.queue and world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     assert world.services.provider is not None
@@ -267,8 +269,8 @@ def test_a_file_that_is_gone_at_the_provider_is_uploaded_again(world: World) -> 
 
 
 def test_a_worker_that_was_frozen_does_not_pay_late(world: World) -> None:
-    """Between the commit and the call it stood still for longer than a doubt lasts."""
-    job = world.order_sample()
+    """The worker pauses between the commit and the call for longer than the in-doubt period."""
+    job = world.submit_sample()
     while world.queue and world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     steady = world.services.clock
@@ -287,8 +289,8 @@ def test_a_worker_that_was_frozen_does_not_pay_late(world: World) -> None:
 
 
 def test_a_worker_that_was_frozen_leaves_the_next_attempt_alone(world: World) -> None:
-    """Others have given its attempt up, and are making the paid call of the next one, as it goes on."""
-    job = world.order_sample()
+    """It resumes after other workers have abandoned its attempt and started the next attempt's create call."""
+    job = world.submit_sample()
     while world.queue and world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     steady, first = world.services.clock, Attempt.get()
@@ -326,7 +328,7 @@ def test_a_worker_that_was_frozen_leaves_the_next_attempt_alone(world: World) ->
 # Sources and callbacks
 
 
-def test_an_order_cannot_read_the_database_by_another_name(world: World) -> None:
+def test_source_cannot_be_the_database_under_another_name(world: World) -> None:
     """A hard link to it, or a database that lies elsewhere in a folder of sources."""
     (world.folder / "parsegate.db").write_text("private")
     os.link(world.folder / "parsegate.db", world.folder / "letter.pdf")
@@ -335,7 +337,7 @@ def test_an_order_cannot_read_the_database_by_another_name(world: World) -> None
     settings = world.services.settings.model_copy(update={"database_url": SecretStr(f"sqlite:///{elsewhere}")})
     world.services = replace(world.services, settings=settings)
     for path in (world.folder / "letter.pdf", elsewhere):
-        job = world.order_file(path)
+        job = world.submit_file(path)
         assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
 
 
@@ -346,85 +348,85 @@ def test_an_order_cannot_read_the_database_by_another_name(world: World) -> None
         *("parsegate.db", "store/files/x.pdf", "./store/../lock"),
     ],
 )
-def test_an_order_cannot_read_the_data_folder(world: World, name: str) -> None:
+def test_source_cannot_be_in_the_data_folder(world: World, name: str) -> None:
     path = world.folder / name
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("private")
-    job = world.order_file(Path(f"{world.folder}/{name}"))
+    job = world.submit_file(Path(f"{world.folder}/{name}"))
     assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
 
 
-def ordered_in_store(world: World, store: Path, user_id: UUID, document_id: UUID, *, by: UUID | None = None) -> Job:
-    """An order whose raw file an upload service has put where it belongs in the store that it shares with us."""
+def submit_from_store(world: World, store: Path, user_id: UUID, document_id: UUID, *, by: UUID | None = None) -> Job:
+    """Submit a file that an upload service has already placed in the shared store."""
     path = store / raw_path(user_id, document_id, "a.txt")
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("A note.")
-    said = {"document_id": by or document_id, "user_id": user_id, "source": path.as_uri()}
-    return records.get_job(world.submit(Submission.model_validate(said)).job_id)
+    fields = {"document_id": by or document_id, "user_id": user_id, "source": path.as_uri()}
+    return records.get_job(world.submit(Submission.model_validate(fields)).job_id)
 
 
 @pytest.mark.parametrize("place", ["store", "moved", "../elsewhere"])
-def test_an_order_may_name_its_own_file_in_the_store(world: World, place: str) -> None:
-    """Wherever that is; what others have there is not to be had."""
+def test_source_may_be_the_documents_own_file_in_the_store(world: World, place: str) -> None:
+    """This works wherever the store is. Other documents' files are rejected."""
     folder = (world.folder / place).resolve()
     world.services = replace(world.services, store=Store(str(folder)))
-    assert ordered_in_store(world, folder, uuid4(), uuid4()).state == JobState.RECEIVED
-    refused = ordered_in_store(world, folder, uuid4(), uuid4(), by=uuid4())
+    assert submit_from_store(world, folder, uuid4(), uuid4()).state == JobState.RECEIVED
+    refused = submit_from_store(world, folder, uuid4(), uuid4(), by=uuid4())
     assert (refused.state, refused.reason) == (JobState.FAILED, "source_refused")
 
 
-def test_an_order_may_name_what_lies_in_a_folder_of_the_store_that_is_one_of_sources(world: World) -> None:
+def test_source_may_be_in_a_store_folder_listed_as_source_root(world: World) -> None:
     user_id = uuid4()
     named = world.folder / "store" / "files" / "user" / str(user_id)
     named.mkdir(parents=True)
     settings = world.services.settings.model_copy(update={"source_roots": (named,)})
     world.services = replace(world.services, settings=settings)
-    ordered = ordered_in_store(world, world.folder / "store", user_id, uuid4(), by=uuid4())
-    assert (ordered.state, ordered.document.raw_bytes) == (JobState.RECEIVED, 7)
-    refused = ordered_in_store(world, world.folder / "store", uuid4(), uuid4(), by=uuid4())
+    accepted = submit_from_store(world, world.folder / "store", user_id, uuid4(), by=uuid4())
+    assert (accepted.state, accepted.document.raw_bytes) == (JobState.RECEIVED, 7)
+    refused = submit_from_store(world, world.folder / "store", uuid4(), uuid4(), by=uuid4())
     assert (refused.state, refused.reason) == (JobState.FAILED, "source_refused")
 
 
-def test_what_sqlite_keeps_beside_a_linked_database_is_no_source(world: World) -> None:
+def test_source_cannot_be_the_wal_file_of_a_symlinked_database(world: World) -> None:
     (world.folder / "elsewhere").mkdir()
     (world.folder / "elsewhere" / "real.db-wal").write_text("private")
     (world.folder / "elsewhere" / "real.db").write_text("private")
     (world.folder / "parsegate.db").symlink_to(world.folder / "elsewhere" / "real.db")
-    job = world.order_file(world.folder / "elsewhere" / "real.db-wal")
+    job = world.submit_file(world.folder / "elsewhere" / "real.db-wal")
     assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
 
 
 def test_a_path_that_is_too_long_is_refused(world: World) -> None:
     (world.folder / "parsegate.db").write_text("private")
-    job = world.order_file(world.folder / ("a" * 300))
+    job = world.submit_file(world.folder / ("a" * 300))
     assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
 
 
-def test_a_folder_of_sources_opens_no_secrets(world: World) -> None:
-    """Not even where the store lies in the data folder itself, and that is one of sources."""
+def test_source_root_does_not_expose_secrets(world: World) -> None:
+    """Here the data folder is also both the store and a source root."""
     settings = world.services.settings.model_copy(update={"source_roots": (world.folder,)})
     world.services = replace(world.services, settings=settings, store=Store(str(world.folder)))
     (world.folder / "secret-key").write_text("secret")
-    job = world.order_file(world.folder / "secret-key")
+    job = world.submit_file(world.folder / "secret-key")
     assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
-    others = ordered_in_store(world, world.folder, uuid4(), uuid4(), by=uuid4())
+    others = submit_from_store(world, world.folder, uuid4(), uuid4(), by=uuid4())
     assert (others.state, others.reason) == (JobState.FAILED, "source_refused")
 
 
-def test_a_secret_in_a_file_of_its_own_is_no_source(tmp_path: Path, simulator: RunningSimulator) -> None:
-    """Though it lies in the data folder, where others may lie that are."""
+def test_source_cannot_be_a_secret_file(tmp_path: Path, simulator: RunningSimulator) -> None:
+    """Other files in the same folder are valid sources."""
     (tmp_path / "llama-key").write_text("llx-a-key")
     file = str(tmp_path / "llama-key")
     with (
         state_of("sqlite", tmp_path),
         world_of(simulator, tmp_path, LLAMA_CLOUD_API_KEY="", LLAMA_CLOUD_API_KEY_FILE=file) as world,
     ):
-        job = world.order_file(tmp_path / "llama-key")
+        job = world.submit_file(tmp_path / "llama-key")
         assert (records.get_job(job.job_id).state, records.get_job(job.job_id).reason) == ("failed", "source_refused")
 
 
-def test_who_fetches_second_changes_nothing(world: World) -> None:
-    job = world.order_sample()
+def test_second_fetch_changes_nothing(world: World) -> None:
+    job = world.submit_sample()
     before = records.get_job(job.job_id).document
     (world.folder / "one.pdf").write_bytes(b"something else")
     fetch_source(world.services, get_snapshot(job.job_id))
@@ -433,8 +435,8 @@ def test_who_fetches_second_changes_nothing(world: World) -> None:
     assert not list((world.folder / "store" / "staging").iterdir())
 
 
-def test_nothing_goes_out_unsigned(world: World) -> None:
-    job = world.run_until(world.order_sample(callback_url="https://example.org/hook"))
+def test_callback_is_not_sent_without_signing_key(world: World) -> None:
+    job = world.run_until(world.submit_sample(callback_url="https://example.org/hook"))
     without = read_settings({"PARSEGATE_DATA_DIR": str(world.folder)}, None)
     delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target == "https://example.org/hook")
     notify(replace(world.services, settings=without), delivery.delivery_id)
@@ -445,7 +447,7 @@ def test_nothing_goes_out_unsigned(world: World) -> None:
 
 def test_a_callback_arrives_signed_and_once(tmp_path: Path, simulator: RunningSimulator, receiver: Receiver) -> None:
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as world:
-        job = world.run_until(world.order_sample(callback_url=receiver.url, correlation_id=uuid4()))
+        job = world.run_until(world.submit_sample(callback_url=receiver.url, correlation_id=uuid4()))
         world.drain()
         (got,) = receiver.received
     body = json.loads(got.body)
@@ -458,9 +460,9 @@ def test_the_reference_package_verifies_what_is_sent_over_retries_and_a_rotation
 ) -> None:
     receiver.statuses[:] = [503, 503]
     old, new = bytes.fromhex(SECRET_KEY), bytes.fromhex(NEW_KEY)
-    told_old, told_new = (Webhook(callback_secret(key, "default")) for key in (old, new))
+    old_verifier, new_verifier = (Webhook(callback_secret(key, "default")) for key in (old, new))
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as world:
-        job = world.run_until(world.order_sample(callback_url=receiver.url))
+        job = world.run_until(world.submit_sample(callback_url=receiver.url))
         delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target == receiver.url)
         world.drain()
         for keys in (f"{NEW_KEY},{SECRET_KEY}", NEW_KEY):
@@ -472,10 +474,10 @@ def test_the_reference_package_verifies_what_is_sent_over_retries_and_a_rotation
         assert Delivery.get_by_id(delivery.delivery_id).delivered_at is not None
     assert {one.headers["webhook-id"] for one in receiver.received} == {json.loads(first.body)["id"]}
     assert first.body == second.body == third.body
-    told_old.verify(first.body, dict(first.headers))
-    told_old.verify(second.body, dict(second.headers))
-    told_new.verify(second.body, dict(second.headers))
-    told_new.verify(third.body, dict(third.headers))
-    for told, got in ((told_new, first), (told_old, third)):
+    old_verifier.verify(first.body, dict(first.headers))
+    old_verifier.verify(second.body, dict(second.headers))
+    new_verifier.verify(second.body, dict(second.headers))
+    new_verifier.verify(third.body, dict(third.headers))
+    for verifier, got in ((new_verifier, first), (old_verifier, third)):
         with pytest.raises(WebhookVerificationError):
-            told.verify(got.body, dict(got.headers))
+            verifier.verify(got.body, dict(got.headers))

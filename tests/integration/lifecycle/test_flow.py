@@ -1,4 +1,4 @@
-"""A document's way through the actors, on both databases, against the simulator: nothing lost, nothing paid twice."""
+"""Job lifecycle on both databases against the simulator: no job is lost or paid for twice."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Delivery, Job, Result
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.system.raw_server import RawServer
 from tests.support.world import World, world_of
 
@@ -44,7 +44,7 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         yield built
 
 
-def put(world: World, sample: Sample = ONE_PAGE) -> Path:
+def copy_sample(world: World, sample: Sample = ONE_PAGE) -> Path:
     """A copy of a sample where a `file://` source may lie."""
     path = world.folder / sample.filename
     path.write_bytes(sample_path(sample).read_bytes())
@@ -58,7 +58,7 @@ def markdown_of(world: World, job: Job) -> str:
 
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda sample: sample.filename)
 def test_each_sample_ends_as_it_should(world: World, sample: Sample) -> None:
-    job = world.run_until(world.order_file(put(world, sample), tier=sample.tier))
+    job = world.run_until(world.submit_file(copy_sample(world, sample), tier=sample.tier))
     assert (job.state, job.reason) == (sample.expected_state, sample.expected_reason)
     if job.state == JobState.COMPLETED:
         assert sample.snippet in markdown_of(world, job) or sample.snippet in str(
@@ -73,31 +73,31 @@ def test_each_sample_ends_as_it_should(world: World, sample: Sample) -> None:
 
 
 def test_repeated_and_stale_messages_change_nothing(world: World) -> None:
-    order = an_order(source=put(world).as_uri())
-    job = world.run_until(world.submit(order))
+    submission = make_submission(source=copy_sample(world).as_uri())
+    job = world.run_until(world.submit(submission))
     steps = [(step.before, step.after) for step in records.history(job.job_id)]
     for actor in ("fetch_source", "check_budget", "upload_file", "start_parse", "search_in_doubt", "ingest_result"):
         world.services.enqueue(actor, job_id=job.job_id)
-    world.submit(order)
+    world.submit(submission)
     world.drain()
     assert [(step.before, step.after) for step in records.history(job.job_id)] == steps
     assert world.stats()["jobs_created"] == 1
     with pytest.raises(OrderConflict):
-        world.submit(order.model_copy(update={"tier": "fast"}))
+        world.submit(submission.model_copy(update={"tier": "fast"}))
 
 
-def test_lost_messages_are_made_good_by_the_clock(world: World) -> None:
-    """Every message that an actor sends is lost: each step is the clock's."""
-    job, nudged = world.order_file(put(world)), list[str]()
+def test_scheduler_recovers_lost_messages(world: World) -> None:
+    """Every message an actor sends is lost, so the scheduler drives each step."""
+    job, enqueued = world.submit_file(copy_sample(world)), list[str]()
     for _ in range(4):
         world.queue.clear()
         world.settle_simulator()
         world.ahead += LEASE + timedelta(seconds=1)
         sweep(world.services)
         for message in list(world.queue):
-            nudged.append(message.actor_name)
+            enqueued.append(message.actor_name)
             world.handle(message)
-    assert nudged == ["check_budget", "upload_file", "start_parse", "ingest_result"]
+    assert enqueued == ["check_budget", "upload_file", "start_parse", "ingest_result"]
     assert records.get_job(job.job_id).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
 
@@ -107,7 +107,7 @@ def test_lost_messages_are_made_good_by_the_clock(world: World) -> None:
 )
 def test_a_job_whose_answer_was_lost_is_found_and_paid_once(world: World, fault: str) -> None:
     world.faults(**{fault: 1.0})
-    job = world.order_file(put(world))
+    job = world.submit_file(copy_sample(world))
     doubtful = world.run_until(job, JobState.IN_DOUBT)
     world.faults(**{fault: 0.0})
     assert doubtful.message
@@ -124,15 +124,15 @@ def until_made(world: World) -> None:
         pass
 
 
-def test_who_waits_for_the_store_sees_that_it_is_back(world: World) -> None:
-    """By writing: a database that is full still answers."""
+def test_storage_check_can_be_repeated(world: World) -> None:
+    """The check writes, because a full database still answers reads."""
     check_storage(world.services)
     check_storage(world.services)
 
 
-def test_what_was_never_made_is_paid_after_a_clean_listing_only(world: World) -> None:
+def test_in_doubt_job_is_resent_only_after_successful_listing(world: World) -> None:
     world.faults(create_500_before=1.0)
-    job = world.order_file(put(world))
+    job = world.submit_file(copy_sample(world))
     doubtful = world.run_until(job, JobState.IN_DOUBT)
     world.faults(create_500_before=0.0, html_error=1.0)
     for _ in range(5):
@@ -149,9 +149,9 @@ def test_what_was_never_made_is_paid_after_a_clean_listing_only(world: World) ->
     assert world.stats()["jobs_created"] == 1
 
 
-def test_within_the_doubt_time_a_clean_listing_proves_nothing(world: World) -> None:
+def test_empty_listing_within_doubt_period_does_not_resolve_doubt(world: World) -> None:
     world.faults(create_500_before=1.0)
-    job = world.run_until(world.order_file(put(world)), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_file(copy_sample(world)), JobState.IN_DOUBT)
     world.faults(create_500_before=0.0)
     world.services.enqueue("search_in_doubt", job_id=job.job_id)
     world.drain()
@@ -163,7 +163,7 @@ def test_a_job_that_is_made_five_seconds_after_its_504_is_paid_once(tmp_path: Pa
     try:
         with state_of("sqlite", tmp_path), world_of(slow, tmp_path) as world:
             world.faults(create_504_late_job=1.0)
-            job = world.run_until(world.order_file(put(world)), JobState.IN_DOUBT)
+            job = world.run_until(world.submit_file(copy_sample(world)), JobState.IN_DOUBT)
             world.faults(create_504_late_job=0.0)
             while not world.stats()["jobs_created"]:
                 world.services.enqueue("search_in_doubt", job_id=job.job_id)
@@ -175,23 +175,23 @@ def test_a_job_that_is_made_five_seconds_after_its_504_is_paid_once(tmp_path: Pa
         slow.stop()
 
 
-def test_a_retry_has_the_result_that_came_too_late(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The provider had completed the job when it was cancelled here: it was billed, and nobody has taken it in."""
-    job = world.run_until(world.order_file(put(world)), JobState.PARSING)
-    world.until_completed_there()
+def test_retry_reuses_result_of_cancelled_job(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The provider completed and billed the job before it was cancelled, but the result was never ingested."""
+    job = world.run_until(world.submit_file(copy_sample(world)), JobState.PARSING)
+    world.wait_for_provider_completion()
     cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
     while attempts.active_attempt(job.job_id) is not None:
         world.ahead += timedelta(seconds=1)
         sweep(world.services)
         world.drain()
-    get_job, odd = LlamaParseClient.get_job, iter([OddAnswer("a proxy's page")])
+    get_job, errors = LlamaParseClient.get_job, iter([OddAnswer("a proxy's page")])
 
-    def odd_at_first(client: LlamaParseClient, *said: Any, **more: Any) -> Any:
-        for error in odd:
+    def fail_once(client: LlamaParseClient, *args: Any, **more: Any) -> Any:
+        for error in errors:
             raise error
-        return get_job(client, *said, **more)
+        return get_job(client, *args, **more)
 
-    monkeypatch.setattr(LlamaParseClient, "get_job", odd_at_first)
+    monkeypatch.setattr(LlamaParseClient, "get_job", fail_once)
     now = world.now()
     again = world.run_until(create_retry(records.get_job(job.job_id), who="me", token=None, now=now, due_at=now))
     assert (again.state, again.provenance, again.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
@@ -203,33 +203,33 @@ def test_a_retry_has_the_result_that_came_too_late(world: World, monkeypatch: py
 def test_one_listing_that_misses_a_job_proves_nothing(
     world: World, monkeypatch: pytest.MonkeyPatch, count: int
 ) -> None:
-    """Where pages are counted from the list's beginning, another job that is deleted between two of them hides it."""
-    there, looks = world.simulator.simulator.jobs, list[int]()
-    listed = there.list_for_project
+    """With offset pagination, deleting another job between two pages can hide this one."""
+    provider_jobs, listings = world.simulator.simulator.jobs, list[int]()
+    listed = provider_jobs.list_for_project
 
     def miss_them_once(project_id: str) -> Any:
-        looks.append(1)
-        return listed(project_id) if len(looks) > 1 else []
+        listings.append(1)
+        return listed(project_id) if len(listings) > 1 else []
 
     world.faults(create_answer_lost=1.0)
-    ordered = [world.order_file(put(world, sample)) for sample in SAMPLES[:count]]
-    monkeypatch.setattr(there, "list_for_project", lambda project_id: [])
-    doubtful = [world.run_until(job, JobState.IN_DOUBT) for job in ordered]
+    submitted = [world.submit_file(copy_sample(world, sample)) for sample in SAMPLES[:count]]
+    monkeypatch.setattr(provider_jobs, "list_for_project", lambda project_id: [])
+    doubtful = [world.run_until(job, JobState.IN_DOUBT) for job in submitted]
     world.faults(create_answer_lost=0.0)
-    monkeypatch.setattr(there, "list_for_project", miss_them_once)
+    monkeypatch.setattr(provider_jobs, "list_for_project", miss_them_once)
     world.ahead += timedelta(minutes=10)
     sweep(world.services)
     world.drain()
-    assert len(looks) == 2
+    assert len(listings) == 2
     for job in doubtful:
         world.run_until(job)
     assert world.stats()["jobs_created"] == count
 
 
-def test_the_doubt_begins_when_the_answer_is_lost(world: World) -> None:
+def test_doubt_period_starts_when_response_is_lost(world: World) -> None:
     """The provider was at work until then, and may make the job so much later."""
     world.faults(create_500_before=1.0)
-    job = world.run_until(world.order_file(put(world)), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_file(copy_sample(world)), JobState.IN_DOUBT)
     world.faults(create_500_before=0.0)
     attempt = Attempt.get()
     assert attempt.submitted_at is not None
@@ -243,10 +243,10 @@ def test_the_doubt_begins_when_the_answer_is_lost(world: World) -> None:
 
 
 def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world: World) -> None:
-    other = world.run_until(world.order_file(put(world)))
+    other = world.run_until(world.submit_file(copy_sample(world)))
     foreign = Attempt.get(Attempt.job == other.job_id).provider_job_id
     world.faults(create_answer_lost=1.0)
-    job = world.run_until(world.order_file(put(world), options={"disable_cache": True}), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_file(copy_sample(world), options={"disable_cache": True}), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0.0)
     assert foreign is not None
     due_at = records.get_job(job.job_id).due_at
@@ -269,18 +269,18 @@ def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world:
     ingest(world, UUID(int=7), own)
     assert rejected_webhooks.count_rejections() == {"no_such_parse": 1, "not_this_attempts_job": 1, "unknown_job": 1}
     assert {row.body_sha256 for row in rejected_webhooks.latest_rejections(10)} == {BODY_SHA256}
-    said = rejected_webhooks.latest_rejections(1)[0]
-    assert (said.route, said.job_id, said.said["provider_job_id"]) == (
+    rejection = rejected_webhooks.latest_rejections(1)[0]
+    assert (rejection.route, rejection.job_id, rejection.said["provider_job_id"]) == (
         *("/webhooks/llamaparse/{job_id}", str(UUID(int=7)), own),
     )
 
 
 @pytest.mark.parametrize("provenance", Provenance)
-def test_an_event_about_what_was_never_sent_is_kept_and_changes_nothing(world: World, provenance: Provenance) -> None:
-    world.run_until(world.order_file(put(world)))
+def test_event_for_unsent_attempt_is_logged_and_changes_nothing(world: World, provenance: Provenance) -> None:
+    world.run_until(world.submit_file(copy_sample(world)))
     world.mode = Mode.MOCK if provenance is Provenance.MOCK else Mode.REAL
     options = {} if provenance is Provenance.CACHED else {"disable_cache": True}
-    job = world.order_file(put(world), options=options)
+    job = world.submit_file(copy_sample(world), options=options)
     while (attempt := attempts.active_attempt(job.job_id)) is None:
         world.handle(world.queue.popleft())
     assert (attempt.provenance, attempt.state) == (provenance, AttemptState.OPEN)
@@ -292,13 +292,13 @@ def test_an_event_about_what_was_never_sent_is_kept_and_changes_nothing(world: W
 
 
 def ingest(world: World, job_id: UUID, provider_job_id: str) -> None:
-    said = {"event_type": "parse.success", "provider_job_id": provider_job_id, "body_sha256": BODY_SHA256}
-    world.handle_event(EventMessage.model_validate({"job_id": job_id, **said}))
+    fields = {"event_type": "parse.success", "provider_job_id": provider_job_id, "body_sha256": BODY_SHA256}
+    world.handle_event(EventMessage.model_validate({"job_id": job_id, **fields}))
 
 
 @pytest.mark.parametrize("fault", ["too_many_requests", "upload_500", "html_error", "unauthorized"])
-def test_waiting_is_not_failing(world: World, fault: str) -> None:
-    job = world.order_file(put(world))
+def test_transient_provider_error_delays_job_without_failing_it(world: World, fault: str) -> None:
+    job = world.submit_file(copy_sample(world))
     world.faults(**{fault: 1.0})
     world.drain()
     waiting = records.get_job(job.job_id)
@@ -312,8 +312,8 @@ def test_waiting_is_not_failing(world: World, fault: str) -> None:
 
 
 @pytest.mark.parametrize("fault", ["too_many_requests", "unauthorized"])
-def test_a_paid_call_that_is_turned_away_is_no_doubt(world: World, fault: str) -> None:
-    job = world.order_file(put(world))
+def test_rejected_create_call_is_not_in_doubt(world: World, fault: str) -> None:
+    job = world.submit_file(copy_sample(world))
     world.handle_until("start_parse")
     world.faults(**{fault: 1.0})
     start_parse(world.services, get_snapshot(job.job_id))
@@ -323,13 +323,13 @@ def test_a_paid_call_that_is_turned_away_is_no_doubt(world: World, fault: str) -
     assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 1)
 
 
-def test_a_cost_that_is_told_late_is_settled_late(request: pytest.FixtureRequest, tmp_path: Path) -> None:
+def test_late_reported_cost_is_settled_when_it_arrives(request: pytest.FixtureRequest, tmp_path: Path) -> None:
     settings = SimulatorSettings(latency_s=0.01, usage_delay_s=3600, parse_limit="500/1", upload_limit="500/1")
     later = [0.0]
     simulator = serve(settings, "127.0.0.1", 0, clock=lambda: time.monotonic() + later[0])
     request.addfinalizer(simulator.stop)
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world:
-        job = world.run_until(world.order_file(put(world), tier="agentic"))
+        job = world.run_until(world.submit_file(copy_sample(world), tier="agentic"))
         assert (job.state, job.cost, Attempt.get().settled_at) == (JobState.COMPLETED, 0, None)
         later[0] += 3600
         while Attempt.get().settled_at is None:
@@ -341,14 +341,14 @@ def test_a_cost_that_is_told_late_is_settled_late(request: pytest.FixtureRequest
 
 def test_a_timeout_of_the_provider_is_tried_once_more(world: World) -> None:
     world.faults(job_timeout=1.0)
-    job = world.run_until(world.order_file(put(world)))
+    job = world.run_until(world.submit_file(copy_sample(world)))
     assert (job.state, job.reason) == (JobState.FAILED, "TIMEOUT")
     assert world.stats()["jobs_created"] == 2
 
 
 def test_in_mock_mode_nothing_is_sent(world: World) -> None:
     world.mode = Mode.MOCK
-    job = world.run_until(world.order_file(put(world)))
+    job = world.run_until(world.submit_file(copy_sample(world)))
     assert (job.state, job.provenance, job.cost) == (JobState.COMPLETED, Provenance.MOCK, 0)
     assert ONE_PAGE.snippet in markdown_of(world, job)
     assert world.stats()["requests"] == 0
@@ -357,7 +357,7 @@ def test_in_mock_mode_nothing_is_sent(world: World) -> None:
 def test_an_attempt_in_doubt_never_falls_back(world: World) -> None:
     world.mode = Mode.HYBRID
     world.faults(create_answer_lost=1.0)
-    job = world.run_until(world.order_file(put(world)), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_file(copy_sample(world)), JobState.IN_DOUBT)
     world.mode = Mode.MOCK
     world.faults(create_answer_lost=0.0)
     ended = world.run_until(job)
@@ -367,7 +367,7 @@ def test_an_attempt_in_doubt_never_falls_back(world: World) -> None:
 def test_only_the_pages_asked_for_are_parsed_and_paid(world: World) -> None:
     long = max(SAMPLES, key=lambda sample: sample.pages)
     job = world.run_until(
-        world.order_file(put(world, long), tier="fast", options={"page_ranges": {"target_pages": "2,5-7"}})
+        world.submit_file(copy_sample(world, long), tier="fast", options={"page_ranges": {"target_pages": "2,5-7"}})
     )
     assert (job.state, job.pages, job.cost) == (JobState.COMPLETED, 4, 4000)
     assert Result.get_by_id(job.job_id).pages == 4
@@ -384,7 +384,7 @@ def test_only_the_pages_asked_for_are_parsed_and_paid(world: World) -> None:
         ("large.pdf", "file_too_large", "PARSEGATE_MAX_FILE_MB"),
     ],
 )
-def test_a_source_that_can_never_be_read_fails_in_one_sentence(
+def test_unreadable_source_fails_with_reason(
     tmp_path: Path, simulator: RunningSimulator, name: str, reason: str, words: str
 ) -> None:
     inside = tmp_path / "inside"
@@ -395,7 +395,7 @@ def test_a_source_that_can_never_be_read_fails_in_one_sentence(
     with (inside / "large.pdf").open("wb") as large:
         large.truncate(1_000_001)
     with state_of("sqlite", tmp_path), world_of(simulator, inside, PARSEGATE_MAX_FILE_MB="1") as world:
-        job = world.run_until(world.submit(an_order(source=f"{inside.as_uri()}/{name}")))
+        job = world.run_until(world.submit(make_submission(source=f"{inside.as_uri()}/{name}")))
         assert (job.state, job.reason) == (JobState.FAILED, reason)
         assert words in (job.message or "")
         assert not list(inside.glob("store/**/*.part"))
@@ -416,7 +416,7 @@ def test_sources_that_are_not_allowed_are_refused(
     tmp_path: Path, simulator: RunningSimulator, decoy: RawServer, source: str, reason: str
 ) -> None:
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world:
-        job = world.run_until(world.submit(an_order(source=source.format(port=decoy.port))))
+        job = world.run_until(world.submit(make_submission(source=source.format(port=decoy.port))))
         assert (job.state, job.reason) == (JobState.FAILED, reason)
 
 
@@ -429,7 +429,7 @@ def test_a_source_that_does_not_answer_is_asked_again_and_then_fails(
         world_of(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as world,
     ):
         not_listening.bind(("127.0.0.1", 0))
-        job = world.submit(an_order(source=f"http://127.0.0.1:{not_listening.getsockname()[1]}/a.pdf"))
+        job = world.submit(make_submission(source=f"http://127.0.0.1:{not_listening.getsockname()[1]}/a.pdf"))
         waiting = records.get_job(job.job_id)
         assert waiting.state == JobState.RECEIVED
         assert (waiting.tries, "127.0.0.1" in waiting.message) == (1, True)
@@ -437,9 +437,9 @@ def test_a_source_that_does_not_answer_is_asked_again_and_then_fails(
         assert (ended.state, ended.reason) == (JobState.FAILED, "source_unavailable")
 
 
-def test_an_order_that_cannot_be_priced_fails_visibly(tmp_path: Path, simulator: RunningSimulator) -> None:
+def test_unpriceable_submission_fails_with_reason(tmp_path: Path, simulator: RunningSimulator) -> None:
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world:
-        job = world.run_until(world.order_file(put(world), tier="premium"))
+        job = world.run_until(world.submit_file(copy_sample(world), tier="premium"))
         assert (job.state, job.reason) == (JobState.FAILED, "order_refused")
         assert "tier" in (job.message or "")
         assert world.stats()["requests"] == 0

@@ -1,4 +1,4 @@
-"""Two at the same job: while one waits for the provider's answer, another does its work, or a person ends it."""
+"""While one worker waits for the provider, another worker processes the same job or a user cancels it."""
 
 from __future__ import annotations
 
@@ -19,20 +19,20 @@ from models.admin.runtime_settings import Cached, read_flags
 from models.jobs import attempts, records
 from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Delivery, Drift, History, Job
-from tests.support.database import an_order
-from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, nothing, once
+from tests.support.database import make_submission
+from tests.support.provider.proxy import FILES, PARSE, Exchange, ProxyHooks, nothing, once
 from tests.support.world import World
 
 
 def reserved(world: World) -> Job:
     """A document that waits for nothing but its paid call."""
-    job = world.order_sample()
+    job = world.submit_sample()
     world.handle_until("start_parse")
     return records.get_job(job.job_id)
 
 
-def go_on(world: World, minutes: int = 10) -> None:
-    """All that is asked for is done, and what was made is billed."""
+def advance(world: World, minutes: int = 10) -> None:
+    """Run workers and the scheduler for `minutes` of simulated time."""
     for _ in range(minutes):
         world.drain()
         world.ahead += timedelta(minutes=1)
@@ -61,34 +61,34 @@ def given_up(world: World, job: Job) -> Callable[[], None]:
 
 
 @pytest.mark.parametrize("has_ended", [False, True])
-def test_what_a_frozen_call_makes_after_all_is_stopped_and_its_cost_is_on_record(
-    world: World, hands: Hands, has_ended: bool
+def test_provider_job_from_abandoned_call_is_cancelled_and_its_cost_recorded(
+    world: World, hands: ProxyHooks, has_ended: bool
 ) -> None:
     world.faults(job_stuck=0 if has_ended else 1)
     job = reserved(world)
     hands.ask, stops = once("POST", PARSE, given_up(world, job)), list[str]()
 
-    def tell_the_end(each: Exchange) -> None:
+    def record_cancels(each: Exchange) -> None:
         if has_ended and (each.method, each.path) == ("POST", PARSE):
             each.said["status"] = "COMPLETED"
         if each.path.endswith("/cancel"):
             stops.append(each.path)
 
-    hands.tell = tell_the_end
+    hands.tell = record_cancels
     start_parse(world.services, get_snapshot(job.job_id))
     world.faults(job_stuck=0)
     hands.tell = nothing
     assert [drift.kind for drift in Drift.select()] == ["surplus"]
     assert len(stops) == world.stats()["jobs"]["CANCELLED"] == (0 if has_ended else 1)
     world.settle_simulator()
-    go_on(world)
+    advance(world)
     world.run_until(job)
     assert states(job) == [AttemptState.NEVER_MADE, AttemptState.COMPLETED, AttemptState.CANCELLED]
     assert records.get_job(job.job_id).state == JobState.COMPLETED
     assert records.get_job(job.job_id).cost == round(1000 * world.stats()["credits_billed"])
 
 
-def test_a_job_that_was_found_before_its_call_had_no_answer_is_not_in_doubt(world: World, hands: Hands) -> None:
+def test_job_found_before_create_call_fails_is_not_in_doubt(world: World, hands: ProxyHooks) -> None:
     job = reserved(world)
 
     def found(each: Exchange) -> None:
@@ -105,8 +105,8 @@ def test_a_job_that_was_found_before_its_call_had_no_answer_is_not_in_doubt(worl
     assert world.stats()["jobs_created"] == 1
 
 
-def test_a_refusal_that_comes_after_the_doubt_has_begun_leaves_the_word_to_the_list(world: World, hands: Hands) -> None:
-    """Who searches may be about to find something: two would decide on one attempt."""
+def test_rejection_of_in_doubt_attempt_defers_to_listing(world: World, hands: ProxyHooks) -> None:
+    """A search may be about to find the job, and only one worker may decide the attempt's outcome."""
     job = reserved(world)
 
     def refuse(each: Exchange) -> None:
@@ -123,7 +123,7 @@ def test_a_refusal_that_comes_after_the_doubt_has_begun_leaves_the_word_to_the_l
     assert world.stats()["jobs_created"] == 1
 
 
-def test_who_looks_for_a_call_that_is_under_way_leaves_it_alone(world: World, hands: Hands) -> None:
+def test_search_ignores_create_call_in_progress(world: World, hands: ProxyHooks) -> None:
     job = reserved(world)
     hands.ask = once("POST", PARSE, lambda: search_in_doubt(world.services, job.job_id))
     start_parse(world.services, get_snapshot(job.job_id))
@@ -132,17 +132,17 @@ def test_who_looks_for_a_call_that_is_under_way_leaves_it_alone(world: World, ha
     assert world.run_until(job).state == JobState.COMPLETED
 
 
-def test_the_only_process_looks_at_once_for_what_the_last_one_was_paying_for(world: World, hands: Hands) -> None:
-    """That one ended during the call, and the provider had made the job."""
+def test_restart_immediately_searches_for_interrupted_create_calls(world: World, hands: ProxyHooks) -> None:
+    """The previous process died during the call, after the provider created the job."""
     job = reserved(world)
 
-    def start_anew() -> None:
+    def restart() -> None:
         recover_after_restart(world.services)
         sweep(world.services)
         world.drain()
         assert records.get_job(job.job_id).state == JobState.PARSING
 
-    hands.tell = once("POST", PARSE, start_anew)
+    hands.tell = once("POST", PARSE, restart)
     start_parse(world.services, get_snapshot(job.job_id))
     assert History.select().where(History.after == JobState.IN_DOUBT).count() == 2, "the job and its attempt, once each"
     assert world.run_until(job).state == JobState.COMPLETED
@@ -155,16 +155,16 @@ def test_a_document_that_is_cancelled_while_its_source_refuses_it_stays_cancelle
         return httpx.Response(404)
 
     world.services = replace(world.services, http=httpx.Client(transport=httpx.MockTransport(refuse)))
-    job = records.get_job(world.submit(an_order(source="https://example.org/a.pdf")).job_id)
+    job = records.get_job(world.submit(make_submission(source="https://example.org/a.pdf")).job_id)
     assert (job.state, job.reason) == (JobState.CANCELLED, "cancelled")
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1
 
 
 @pytest.mark.parametrize("status", [422, 402], ids=["for good", "for want of credits"])
 def test_a_document_that_is_cancelled_while_its_upload_is_refused_stays_cancelled(
-    world: World, hands: Hands, status: int
+    world: World, hands: ProxyHooks, status: int
 ) -> None:
-    job = world.order_sample()
+    job = world.submit_sample()
 
     def refuse(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES):
@@ -178,10 +178,10 @@ def test_a_document_that_is_cancelled_while_its_upload_is_refused_stays_cancelle
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1, "one event tells of its end"
 
 
-def test_two_who_hear_at_once_that_the_account_is_empty_tell_it_once(world: World, hands: Hands) -> None:
-    """Each process remembers for a moment what it was told of the account."""
+def test_exhausted_account_seen_by_two_workers_is_reported_once(world: World, hands: ProxyHooks) -> None:
+    """Each process briefly caches the account's status."""
     (world.folder / "letter.txt").write_text("another document")
-    first, second = world.order_sample(), world.order_file(world.folder / "letter.txt")
+    first, second = world.submit_sample(), world.submit_file(world.folder / "letter.txt")
     while [message.actor_name for message in world.queue] != ["upload_file"] * 2:
         world.handle(world.queue.popleft())
     world.queue.clear()
@@ -189,64 +189,64 @@ def test_two_who_hear_at_once_that_the_account_is_empty_tell_it_once(world: Worl
 
     def refuse(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES):
-            tell_other(each)
+            run_other_worker(each)
             each.status, each.said = 402, {"detail": "no credits"}
 
-    tell_other, hands.ask = once("POST", FILES, lambda: upload_file(other, get_snapshot(second.job_id))), refuse
+    run_other_worker, hands.ask = once("POST", FILES, lambda: upload_file(other, get_snapshot(second.job_id))), refuse
     upload_file(world.services, get_snapshot(first.job_id))
     assert {records.get_job(job.job_id).waits_for for job in (first, second)} == {"account"}
     assert Delivery.select().where(Delivery.event_type == EventType.EXHAUSTED).count() == 1
 
 
-# During the question how it stands
+# During the status request
 
 
-def at_once(world: World, hands: Hands, job: Job, event: EventMessage) -> None:
-    """An event comes, and while the provider is asked another one, which is handled to the end."""
+def handle_event_twice(world: World, hands: ProxyHooks, job: Job, event: EventMessage) -> None:
+    """Handle an event, and handle it again in full while the first handler is calling the provider."""
     hands.ask = once("GET", PARSE, lambda: world.handle_event(event))
     world.handle_event(event)
     hands.ask = nothing
 
 
 @pytest.mark.parametrize("is_in_doubt", [False, True])
-def test_a_result_that_two_ask_for_at_once_is_taken_in_once(world: World, hands: Hands, is_in_doubt: bool) -> None:
+def test_result_fetched_by_two_workers_is_ingested_once(world: World, hands: ProxyHooks, is_in_doubt: bool) -> None:
     world.faults(create_answer_lost=1 if is_in_doubt else 0)
-    job = world.run_until(world.order_sample(), JobState.IN_DOUBT if is_in_doubt else JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.IN_DOUBT if is_in_doubt else JobState.PARSING)
     world.settle_simulator()
     assert world.services.provider is not None
     (made,) = world.services.provider.client.iterate_jobs()
-    at_once(world, hands, job, EventMessage(job_id=job.job_id, provider_job_id=made.id))
+    handle_event_twice(world, hands, job, EventMessage(job_id=job.job_id, provider_job_id=made.id))
     assert records.get_job(job.job_id).state == JobState.COMPLETED
     assert History.select().where(History.after == JobState.COMPLETED, History.attempt_id.is_null()).count() == 1
     assert (states(job), Drift.select().count()) == ([AttemptState.COMPLETED], 0)
 
 
-def test_a_failure_that_two_hear_of_at_once_is_told_once(world: World, hands: Hands) -> None:
+def test_failure_seen_by_two_workers_is_reported_once(world: World, hands: ProxyHooks) -> None:
     world.faults(job_fails=1)
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
-    at_once(world, hands, job, EventMessage(job_id=job.job_id))
+    handle_event_twice(world, hands, job, EventMessage(job_id=job.job_id))
     assert (records.get_job(job.job_id).state, states(job)) == (JobState.FAILED, [AttemptState.FAILED])
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1
 
 
-def test_what_is_to_be_sent_once_more_is_sent_once_more_by_one_of_two(world: World, hands: Hands) -> None:
+def test_retryable_failure_seen_by_two_workers_is_resent_once(world: World, hands: ProxyHooks) -> None:
     world.faults(job_timeout=1)
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     world.faults(job_timeout=0)
-    at_once(world, hands, job, EventMessage(job_id=job.job_id))
+    handle_event_twice(world, hands, job, EventMessage(job_id=job.job_id))
     assert states(job) == [AttemptState.FAILED, AttemptState.OPEN]
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 2
 
 
-def test_a_job_that_two_find_gone_fails_once(world: World, hands: Hands) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+def test_missing_job_seen_by_two_workers_fails_once(world: World, hands: ProxyHooks) -> None:
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     assert world.services.provider is not None
     world.services.provider.client.delete_job(str(Attempt.get().provider_job_id))
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
-    at_once(world, hands, job, EventMessage(job_id=job.job_id))
+    handle_event_twice(world, hands, job, EventMessage(job_id=job.job_id))
     assert (records.get_job(job.job_id).reason, states(job)) == ("gone_at_provider", [AttemptState.CANCELLED])
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1

@@ -1,4 +1,4 @@
-"""Who is overtaken by somebody else finds out and changes nothing. On PostgreSQL it begins before the other commits."""
+"""The loser of a race detects it and changes nothing. On PostgreSQL the loser starts before the winner commits."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from models.money import budgets, thresholds
 from models.storage import erasures
 from models.tables import Attempt, Budget, Job, LedgerEntry
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import end
 from tests.support.money import a_job, attempt_of, hold, limit
 from tests.support.races import overtaken
@@ -48,18 +48,18 @@ def retry(job: Job) -> Job:
 
 
 def test_a_job_that_ends_as_its_batch_is_cancelled_stays_as_it_ended() -> None:
-    order = batches.BatchSubmission(uuid4(), "t", [an_order(tenant="t") for _ in range(3)], "same", uuid4())
-    batches.create_batch(order, who="me", now=NOW)
-    first, *others = batches.list_batch_jobs(order.batch_id)
+    submission = batches.BatchSubmission(uuid4(), "t", [make_submission(tenant="t") for _ in range(3)], "same", uuid4())
+    batches.create_batch(submission, who="me", now=NOW)
+    first, *others = batches.list_batch_jobs(submission.batch_id)
     overtaken(
-        lambda: batches.cancel_batch(order.batch_id, who="me", now=NOW, instance="t", exchange=False),
+        lambda: batches.cancel_batch(submission.batch_id, who="me", now=NOW, instance="t", exchange=False),
         lambda: end(first, JobState.RECEIVED, JobState.REJECTED),
     )
     assert records.get_job(first.job_id).state == JobState.REJECTED
     assert {records.get_job(job.job_id).state for job in others} == {JobState.CANCELLED}
 
 
-def test_a_limit_that_a_person_sets_outlives_a_new_price() -> None:
+def test_manually_set_limit_survives_repricing() -> None:
     def set_limit(credits_amount: int, usd: str) -> None:
         amount = Millicredits(credits_amount * 1000)
         budgets.set_budget(GLOBAL_DAY, amount, who="me", now=NOW, zone=ZONE, usd=Decimal(usd))
@@ -72,21 +72,21 @@ def test_a_limit_that_a_person_sets_outlives_a_new_price() -> None:
     assert (Budget.get().amount, Budget.get().usd) == (2_000_000, "5")
 
 
-def test_a_threshold_is_told_by_one_of_two() -> None:
+def test_threshold_is_reported_once() -> None:
     limit(GLOBAL_DAY, 10)
     hold(6)
-    told: list[int] = []
+    reported: list[int] = []
 
     def take() -> None:
         with transaction():
             found = thresholds.claim_crossed((50, 80), [f"{datetime.now(UTC):%Y-%m-%d}"], datetime.now(UTC))
-            told.extend(percent for one in found for percent in one.percents)
+            reported.extend(percent for one in found for percent in one.percents)
 
     overtaken(take, take)
-    assert told == [50]
+    assert reported == [50]
 
 
-def test_a_hold_is_given_back_once() -> None:
+def test_reservation_is_released_once() -> None:
     limit(GLOBAL_DAY, 10)
     attempt = hold(6)
     Attempt.update(state=AttemptState.OPEN).execute()
@@ -101,7 +101,7 @@ def test_a_hold_is_given_back_once() -> None:
     assert [step.after for step in records.history(attempt.job_id)] == ["received", "never_made"]
 
 
-def test_a_deleted_document_is_not_ordered_again() -> None:
+def test_deleted_document_cannot_be_retried() -> None:
     job = a_job(NOW)
     end(job, JobState.RECEIVED, JobState.CANCELLED)
     with raises_reason(OrderConflict, "document_deleted"):
@@ -109,7 +109,7 @@ def test_a_deleted_document_is_not_ordered_again() -> None:
     assert Job.select().count() == 1
 
 
-def test_a_document_that_is_ordered_again_is_not_too_old() -> None:
+def test_retried_document_is_not_expired() -> None:
     job = a_job(NOW)
     end(job, JobState.RECEIVED, JobState.CANCELLED)
     until = datetime.now(UTC) + timedelta(days=1)
@@ -120,36 +120,38 @@ def test_a_document_that_is_ordered_again_is_not_too_old() -> None:
     assert records.get_job(job.job_id).document.deleted_at is None
 
 
-def come_after_all(job: Job) -> None:
+def record_late_attempt(job: Job) -> None:
     attempt_of(job, 3000, NOW)
     erasures.reopen_erasure(job.document_id, NOW)
 
 
-def test_an_erasure_goes_on_while_money_is_open() -> None:
-    """Such as that of an upload whose answer came after all: its cost is the provider's to tell."""
+def test_erasure_stays_open_while_an_attempt_is_unsettled() -> None:
+    """For example, an upload's response arrives late and the provider has yet to report its cost."""
     job = a_job(NOW)
     erase(job)
 
-    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lambda: come_after_all(job))
+    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lambda: record_late_attempt(job))
     found = erasures.get_erasure(job.document_id)
     assert found is not None
     assert (found.finished_at, found.due_at) == (None, NOW)
 
 
-def test_who_ends_an_erasure_and_who_reopens_it_do_not_wait_for_each_other() -> None:
-    """Who finds a late upload or a surplus job has locked its job first."""
+def test_finishing_and_reopening_an_erasure_do_not_wait_on_each_other() -> None:
+    """A worker that finds a late upload or a surplus job locks the job first."""
     job = a_job(NOW)
     erase(job)
 
     def lock_job() -> None:
         Job.update(due_at=None).where(Job.job_id == job.job_id).execute()
 
-    assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lock_job, lambda: come_after_all(job))
+    assert not overtaken(
+        lambda: erasures.finish_erasure(job.document_id, NOW), lock_job, lambda: record_late_attempt(job)
+    )
 
 
 def test_a_job_takes_two_steps_while_its_deletion_waits_for_it() -> None:
     """At a row's second change PostgreSQL checks its foreign keys, and wants a lock on the document for that."""
-    job = records.accept_submission(an_order(), who="me", now=NOW, due_at=NOW).job
+    job = records.accept_submission(make_submission(), who="me", now=NOW, due_at=NOW).job
 
     def step(before: JobState, after: JobState) -> None:
         assert arrange.step(job.job_id, before, after, who="me", why="on", now=NOW, due_at=NOW)

@@ -82,10 +82,10 @@ def meanwhile():
         assert not pending, "the worker was never paused"
 
 
-def order(world: World) -> Job:
+def submit_sample(world: World) -> Job:
     path = world.folder / "letter.pdf"
     path.write_bytes(sample_path(SAMPLES[0]).read_bytes())
-    return world.order_file(path)
+    return world.submit_file(path)
 
 
 def reserved(world: World, job: Job) -> tuple[Job, Attempt]:
@@ -97,7 +97,7 @@ def reserved(world: World, job: Job) -> tuple[Job, Attempt]:
     return records.get_job(job.job_id), attempt
 
 
-def admitted_anew(world: World, attempt: Attempt) -> Attempt:
+def readmit(world: World, attempt: Attempt) -> Attempt:
     """The job gives up its attempt, goes back to the queue, and is admitted with another one."""
     assert apply(world.services, attempt.job_id, events.ReservationMissing(attempt.attempt_id))
     check_budget(world.services, get_snapshot(attempt.job_id))
@@ -115,25 +115,25 @@ def completed_once(world: World, job: Job, paid: int = 1) -> None:
 
 
 def test_a_late_local_parse_leaves_the_next_attempt_alone(world: World, meanwhile) -> None:
-    job, attempt = reserved(world, order(world))
-    meanwhile(lambda: admitted_anew(world, attempt))
+    job, attempt = reserved(world, submit_sample(world))
+    meanwhile(lambda: readmit(world, attempt))
     parse_locally(world.services, get_snapshot(job.job_id), attempt, why="the provider is down")
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job)
 
 
 def test_a_late_copy_leaves_the_next_attempt_alone(world: World, meanwhile) -> None:
-    completed_once(world, order(world))
-    job, attempt = reserved(world, order(world))
+    completed_once(world, submit_sample(world))
+    job, attempt = reserved(world, submit_sample(world))
     assert attempt.provenance == Provenance.CACHED
-    meanwhile(lambda: admitted_anew(world, attempt))
+    meanwhile(lambda: readmit(world, attempt))
     reuse_result(world.services, get_snapshot(job.job_id), attempt)
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job)
 
 
 def test_an_oversized_job_that_was_admitted_meanwhile_is_not_failed(world: World, meanwhile) -> None:
-    job, zone = order(world), world.services.settings.budget_timezone
+    job, zone = submit_sample(world), world.services.settings.budget_timezone
 
     def limit(amount: int) -> None:
         budgets.set_budget(GLOBAL_DAY, Millicredits(amount), who="somebody", now=world.now(), zone=zone)
@@ -150,8 +150,8 @@ def test_an_oversized_job_that_was_admitted_meanwhile_is_not_failed(world: World
 
 
 def test_a_refused_job_that_was_admitted_meanwhile_is_not_deferred(world: World, meanwhile) -> None:
-    zone, price = world.services.settings.budget_timezone, world.run_until(order(world)).estimate
-    world.run_until(world.order_sample(tier="fast"))
+    zone, price = world.services.settings.budget_timezone, world.run_until(submit_sample(world)).estimate
+    world.run_until(world.submit_sample(tier="fast"))
     assert price is not None
 
     def limit(amount: int) -> None:
@@ -164,7 +164,7 @@ def test_a_refused_job_that_was_admitted_meanwhile_is_not_deferred(world: World,
     limit(price + 1)
     path = world.folder / "letter.pdf"
     path.write_bytes(sample_path(SAMPLES[0]).read_bytes() + b"%")
-    job = world.order_file(path)
+    job = world.submit_file(path)
     while world.queue[0].actor_name != "check_budget":
         world.handle(world.queue.popleft())
     meanwhile(raise_it, only_lock=True)
@@ -177,7 +177,7 @@ def test_a_refused_job_that_was_admitted_meanwhile_is_not_deferred(world: World,
 def test_a_failure_of_an_earlier_attempt_does_not_fail_the_next_one(world: World, meanwhile) -> None:
     """A signed 003 event says that the parse failed, and the provider that it may be sent again."""
     world.faults(job_stuck=1.0)
-    job = world.run_until(order(world), JobState.PARSING)
+    job = world.run_until(submit_sample(world), JobState.PARSING)
     attempt = attempts.active_attempt(job.job_id)
     assert attempt is not None
     world.faults(job_stuck=0.0)
@@ -191,18 +191,18 @@ def test_a_failure_of_an_earlier_attempt_does_not_fail_the_next_one(world: World
             why="it failed by itself",
         )
     )
-    said = {"job_id": job.job_id, "parse_job_id": attempt.provider_job_id, "status": "failed", "error": "TIMEOUT"}
-    ingest_003(world.services, Event003Message.model_validate(said))
+    payload = {"job_id": job.job_id, "parse_job_id": attempt.provider_job_id, "status": "failed", "error": "TIMEOUT"}
+    ingest_003(world.services, Event003Message.model_validate(payload))
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job, paid=2)
 
 
 def test_a_late_create_call_leaves_the_next_attempt_alone(world: World, meanwhile) -> None:
-    job, attempt = reserved(world, order(world))
+    job, attempt = reserved(world, submit_sample(world))
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     following: list[Attempt] = []
-    meanwhile(lambda: following.append(admitted_anew(world, attempt)))
+    meanwhile(lambda: following.append(readmit(world, attempt)))
     start_parse(world.services, get_snapshot(job.job_id))
     assert records.get_job(job.job_id).state == JobState.RESERVED
     assert attempts.get_attempt(following[0].attempt_id).state == AttemptState.OPEN
@@ -212,7 +212,7 @@ def test_a_late_create_call_leaves_the_next_attempt_alone(world: World, meanwhil
 def sent(world: World) -> tuple[Job, Attempt]:
     """A job that is parsed at the provider, which takes its time."""
     world.faults(job_stuck=1.0)
-    job = world.run_until(order(world), JobState.PARSING)
+    job = world.run_until(submit_sample(world), JobState.PARSING)
     world.faults(job_stuck=0.0)
     attempt = attempts.active_attempt(job.job_id)
     assert attempt is not None
@@ -243,12 +243,12 @@ def test_giving_up_affects_only_the_attempt_that_was_read(
     others = sent_again(world, job, attempt)
     later = timedelta(seconds=world.services.settings.stuck_after_seconds + 1)
 
-    def odd(client: LlamaParseClient, provider_job_id: str, expand: Sequence[str] = ()) -> NoReturn:
+    def invalid_response(client: LlamaParseClient, provider_job_id: str, expand: Sequence[str] = ()) -> NoReturn:
         monkeypatch.undo()
         meanwhile(others)
         raise OddAnswer("no JSON")
 
-    monkeypatch.setattr(LlamaParseClient, "get_job", odd)
+    monkeypatch.setattr(LlamaParseClient, "get_job", invalid_response)
     steady = world.services.clock
     late = replace(world.services, clock=lambda: steady() + later)
     ingest_result(late, EventMessage(job_id=job.job_id))
@@ -261,16 +261,16 @@ def test_a_result_of_an_earlier_attempt_is_not_the_next_ones(world: World, meanw
     path = STAGED_003.format(job_id=job.job_id, event_id=uuid4())
     parsed = ParsedDocument((ParsedPage(1, markdown="# Another"),))
     world.services.store.write_bytes(path, encode_pages(parsed, Provenance.REAL, truncated=False))
-    said = {"job_id": job.job_id, "parse_job_id": attempt.provider_job_id, "status": "parsed", "result_path": path}
+    payload = {"job_id": job.job_id, "parse_job_id": attempt.provider_job_id, "status": "parsed", "result_path": path}
     meanwhile(sent_again(world, job, attempt))
-    ingest_003(world.services, Event003Message.model_validate(said))
+    ingest_003(world.services, Event003Message.model_validate(payload))
     assert records.get_job(job.job_id).state == JobState.PARSING
 
 
 def test_finishing_a_copy_late_leaves_the_next_attempt_alone(world: World) -> None:
     """Another worker found the source missing, so the document is being parsed after all."""
-    completed_once(world, order(world))
-    job, attempt = reserved(world, order(world))
+    completed_once(world, submit_sample(world))
+    job, attempt = reserved(world, submit_sample(world))
     started = events.IngestStarted(attempt.attempt_id, Provenance.CACHED, "another", "a copy", world.now())
     old = apply(world.services, job.job_id, started).snapshot
     Job.update(work_key=None).execute()
@@ -284,7 +284,7 @@ def test_finishing_a_copy_late_leaves_the_next_attempt_alone(world: World) -> No
 def test_a_late_upload_does_not_change_a_sent_attempt(world: World) -> None:
     """The worker is paused during its upload."""
     world.faults(job_stuck=1.0)
-    job, attempt = reserved(world, order(world))
+    job, attempt = reserved(world, submit_sample(world))
     world.run_until(job, JobState.PARSING)
     before = attempts.get_attempt(attempt.attempt_id)
     late = events.Uploaded(attempt.attempt_id, before.base_url, "dfl-late", None, world.now())
@@ -296,17 +296,17 @@ def test_a_source_that_another_message_has_fetched_does_not_fail_the_job(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The last try finds no answer."""
-    job = records.get_job(order(world).job_id)
+    job = records.get_job(submit_sample(world).job_id)
     world.queue.clear()
     content = StoredFile(job.document.raw_sha256 or "", job.document.raw_bytes or 0)
     Document.update(raw_sha256=None, raw_bytes=None).execute()
     Job.update(tries=MAX_FETCH_TRIES - 1).execute()
 
-    def away(*source: object, **said: object) -> NoReturn:
+    def unavailable(*source: object, **kwargs: object) -> NoReturn:
         assert apply(world.services, job.job_id, events.FileStored(content.sha256, content.size))
         raise SourceUnavailable("it does not answer")
 
-    monkeypatch.setattr("actors.steps.submit.read_source", away)
+    monkeypatch.setattr("actors.steps.submit.read_source", unavailable)
     fetch_source(world.services, get_snapshot(job.job_id))
     assert records.get_job(job.job_id).state == JobState.RECEIVED
     completed_once(world, job)
@@ -314,7 +314,7 @@ def test_a_source_that_another_message_has_fetched_does_not_fail_the_job(
 
 def test_a_result_that_arrives_while_the_create_response_is_recorded_completes_the_job(world: World, meanwhile) -> None:
     """The webhook's worker reads the job as `submitting`, and the sender records the provider job just after that."""
-    job = world.run_until(order(world), JobState.PARSING)
+    job = world.run_until(submit_sample(world), JobState.PARSING)
     known = attempts.active_attempt(job.job_id)
     world.settle_simulator()
     Job.update(state=JobState.SUBMITTING).where(Job.job_id == job.job_id).execute()

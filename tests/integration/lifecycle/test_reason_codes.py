@@ -31,7 +31,7 @@ from tests.support.provider.scenarios import world_behind
 def test_reuploads_are_limited_whatever_the_history_text(hands, simulator, tmp_path, stored):
     with world_behind(hands, simulator, tmp_path, "sqlite") as world:
         hands.ask = answering("POST", PARSE, 404)
-        job = world.order_sample()
+        job = world.submit_sample()
         world.drain()
         for _ in range(MAX_MISSING_FILE_REUPLOADS):
             History.update(**stored).where(History.after == AttemptState.OPEN, History.before.is_null(False)).execute()
@@ -47,16 +47,16 @@ def rate_limited(request, tmp_path):
     """A job that waits for a permit, and a function that grants the permit and returns the job's message."""
     with state_of(request.param, tmp_path):
         now, holder = host_now(), uuid4()
-        pacer = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), lambda: now)
+        limiter = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), lambda: now)
         job_id = a_job(now).job_id
         Job.update(state=JobState.RESERVED).execute()
-        pacer.finish(pacer.acquire(Route.CREATE, uuid4()).permit_id)
-        assert isinstance(pacer.acquire(Route.CREATE, holder, job_id), Scheduled)
+        limiter.finish(limiter.acquire(Route.CREATE, uuid4()).permit_id)
+        assert isinstance(limiter.acquire(Route.CREATE, holder, job_id), Scheduled)
 
         def grant():
             nonlocal now
             now += timedelta(seconds=70)
-            assert isinstance(pacer.acquire(Route.CREATE, holder, job_id), Granted)
+            assert isinstance(limiter.acquire(Route.CREATE, holder, job_id), Granted)
             return records.get_job(job_id).message
 
         yield records.get_job(job_id), grant

@@ -1,4 +1,4 @@
-"""A document on its way to the provider and back, while settings change under it and answers are less than whole."""
+"""Jobs in flight while settings change or the provider returns incomplete responses."""
 
 from __future__ import annotations
 
@@ -21,53 +21,53 @@ from models.jobs import records
 from models.jobs.snapshot import get_snapshot
 from models.money.drifts import RECHECK_DELAYS
 from models.tables import Attempt, Drift, Job
-from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, nothing
+from tests.support.provider.proxy import FILES, PARSE, Exchange, ProxyHooks, nothing
 from tests.support.world import KEY, World
 
 
 def until(world: World, actor: str, job: Job) -> Job:
-    """As far as the message to `actor`, which gets lost."""
+    """Run up to the message for `actor`, then drop that message."""
     world.handle_until(actor)
     return records.get_job(job.job_id)
 
 
-# There
+# Sending
 
 
 @pytest.mark.parametrize(("actor", "step"), [("upload_file", upload_file), ("start_parse", start_parse)])
 def test_without_a_key_nothing_is_sent_and_the_job_says_what_is_missing(world: World, actor: str, step: Any) -> None:
-    job, right = until(world, actor, world.order_sample()), world.services
+    job, original = until(world, actor, world.submit_sample()), world.services
     before = world.stats()["requests"]
-    world.services = replace(right, provider=None)
+    world.services = replace(original, provider=None)
     step(world.services, job.job_id)
     waiting = records.get_job(job.job_id)
     assert (waiting.state, waiting.tries) == (JobState.RESERVED, 0)
     assert "LLAMA_CLOUD_API_KEY" in str(waiting.message)
     assert world.stats()["requests"] == before
-    world.services = right
+    world.services = original
     assert world.run_until(job).state == JobState.COMPLETED
 
 
-def test_what_was_uploaded_at_another_address_is_uploaded_again_and_paid_where_it_is_now(world: World) -> None:
-    job, right = until(world, "start_parse", world.order_sample()), world.services
+def test_file_is_uploaded_again_after_base_url_changes(world: World) -> None:
+    job, original = until(world, "start_parse", world.submit_sample()), world.services
     with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, KEY))) as other:
-        world.services = replace(right, provider=other)
+        world.services = replace(original, provider=other)
         start_parse(world.services, get_snapshot(job.job_id))
         assert [message.actor_name for message in world.queue] == ["upload_file"]
         assert world.run_until(job).state == JobState.COMPLETED
-    world.services = right
+    world.services = original
     assert (Attempt.get().base_url, world.stats()["uploads"], world.stats()["jobs_created"]) == (
         *(world.simulator.base_url, 2, 1),
     )
 
 
-def test_a_provider_that_says_how_long_to_wait_is_not_asked_before(world: World, hands: Hands) -> None:
+def test_provider_retry_after_is_respected(world: World, hands: ProxyHooks) -> None:
     def later(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES):
             each.status, each.said, each.told = 429, {"detail": "Too many requests"}, {"Retry-After": "77"}
 
     hands.ask = later
-    job = world.order_sample()
+    job = world.submit_sample()
     world.drain()
     due_at = records.get_job(job.job_id).due_at
     assert due_at is not None
@@ -76,18 +76,18 @@ def test_a_provider_that_says_how_long_to_wait_is_not_asked_before(world: World,
     assert world.run_until(job).state == JobState.COMPLETED
 
 
-def test_what_is_never_taken_gets_a_copy_if_another_order_of_the_same_was_taken(world: World, hands: Hands) -> None:
-    """The second one went while the first had not come on for hours."""
-    first, second = world.order_sample(), world.order_sample()
+def test_job_out_of_upload_retries_reuses_result_of_duplicate(world: World, hands: ProxyHooks) -> None:
+    """The duplicate was sent after the first job had been stuck for hours."""
+    first, second = world.submit_sample(), world.submit_sample()
     while not Attempt.select().exists():
         world.handle(world.queue.popleft())
-    disliked = str(Attempt.get().attempt_id).encode()
+    rejected_id = str(Attempt.get().attempt_id).encode()
 
-    def dislike(each: Exchange) -> None:
-        if (each.method, each.path) == ("POST", FILES) and disliked in each.sent:
+    def reject_upload(each: Exchange) -> None:
+        if (each.method, each.path) == ("POST", FILES) and rejected_id in each.sent:
             each.status, each.said = 403, None
 
-    hands.ask = dislike
+    hands.ask = reject_upload
     world.drain()
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
     assert world.run_until(second).provenance == Provenance.REAL
@@ -98,11 +98,11 @@ def test_what_is_never_taken_gets_a_copy_if_another_order_of_the_same_was_taken(
     assert world.stats()["jobs_created"] == 1
 
 
-# And back
+# Receiving results
 
 
-def test_an_event_that_names_another_job_than_ours_is_kept_and_the_result_is_our_own(world: World) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+def test_event_for_another_provider_job_is_logged_and_own_result_is_used(world: World) -> None:
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     world.handle_event(EventMessage(job_id=job.job_id, provider_job_id="pjb-other"))
     assert rejected_webhooks.count_rejections() == {"other_provider_job": 1}
@@ -116,8 +116,8 @@ def lose_text(each: Exchange) -> None:
         each.said.pop("text", None)
 
 
-def test_a_result_of_which_a_part_is_missing_is_asked_for_until_it_is_whole(world: World, hands: Hands) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+def test_incomplete_result_is_refetched_until_complete(world: World, hands: ProxyHooks) -> None:
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     hands.tell = lose_text
     for _ in range(3):
         world.settle_simulator()
@@ -130,10 +130,8 @@ def test_a_result_of_which_a_part_is_missing_is_asked_for_until_it_is_whole(worl
     assert world.run_until(job).state == JobState.COMPLETED
 
 
-def test_a_result_that_never_is_whole_ends_the_job_and_is_settled_at_what_was_billed(
-    world: World, hands: Hands
-) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+def test_permanently_incomplete_result_fails_job_and_settles_billed_amount(world: World, hands: ProxyHooks) -> None:
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     hands.tell = lose_text
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
@@ -142,17 +140,17 @@ def test_a_result_that_never_is_whole_ends_the_job_and_is_settled_at_what_was_bi
     assert (Attempt.get().state, Attempt.get().billed, Attempt.get().assumed) == (AttemptState.COMPLETED, 3000, False)
 
 
-def test_a_bill_that_turns_out_to_be_above_its_hold_is_corrected_and_on_record(world: World, hands: Hands) -> None:
-    """The provider said nothing at first, and the estimate was taken for it."""
+def test_late_bill_above_reservation_corrects_cost_and_records_drift(world: World, hands: ProxyHooks) -> None:
+    """The provider first reported no usage, so the estimate was assumed."""
     world.faults(usage_zero=1)
-    job = world.run_until(world.order_sample())
+    job = world.run_until(world.submit_sample())
     assert (job.cost, [drift.kind for drift in Drift.select()]) == (3000, ["unexplained_zero"])
 
-    def tell(each: Exchange) -> None:
+    def report_usage(each: Exchange) -> None:
         if each.method == "GET" and each.path.startswith(f"{PARSE}/"):
             each.said["job"]["usage"] = {"credits": 5}
 
-    hands.tell = tell
+    hands.tell = report_usage
     world.ahead += RECHECK_DELAYS[0]
     sweep(world.services)
     world.drain()

@@ -1,4 +1,4 @@
-"""The state, on both databases: what is committed is true, and only legal steps are taken, once."""
+"""Stored job state on both databases: only legal transitions commit, and each commits once."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from models.jobs.schedule import claim_due, wake
 from models.outbox import deliveries
 from models.tables import TABLES, Attempt, Document, History, Job
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, database_of, state_of
+from tests.support.database import KINDS, database_of, make_submission, state_of
 
 NOW = datetime(2026, 11, 24, 12, 0, 0, 123456, tzinfo=UTC)
 
@@ -39,8 +39,8 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
         yield url
 
 
-def received(**said: object) -> Job:
-    return records.accept_submission(an_order(**said), who="test", now=NOW, due_at=NOW).job
+def received(**fields: object) -> Job:
+    return records.accept_submission(make_submission(**fields), who="test", now=NOW, due_at=NOW).job
 
 
 def in_threads(count: int, work: Callable[[int], Any]) -> list[Any]:
@@ -106,51 +106,51 @@ def test_an_empty_or_newer_schema_stops_the_start_and_names_the_command(kind: st
         close_connection()
 
 
-def test_a_database_that_is_away_is_said_in_one_sentence() -> None:
+def test_unreachable_database_error_omits_password() -> None:
     open_database("postgresql://nobody:hush@127.0.0.1:9/none")
     with pytest.raises(StoreUnavailable) as caught:
         server_now()
     assert "hush" not in str(caught.value)
 
 
-# Orders
+# Submissions
 
 
-def test_an_order_makes_one_job_however_often_it_comes(state: str) -> None:
-    order = an_order()
-    accepted = in_threads(8, lambda _: records.accept_submission(order, who="test", now=NOW, due_at=NOW))
+def test_repeated_submission_creates_one_job(state: str) -> None:
+    submission = make_submission()
+    accepted = in_threads(8, lambda _: records.accept_submission(submission, who="test", now=NOW, due_at=NOW))
     assert len({each.job.job_id for each in accepted}) == 1
     assert sum(each.created for each in accepted) == 1
     job = records.get_job(accepted[0].job.job_id)
     assert (job.state, job.due_at, job.created_at) == (JobState.RECEIVED, NOW, NOW)
 
 
-def test_the_same_id_with_another_order_is_refused(state: str) -> None:
-    order = an_order()
-    records.accept_submission(order, who="test", now=NOW, due_at=NOW)
-    with pytest.raises(OrderConflict, match=str(order.document_id)):
-        records.accept_submission(order.model_copy(update={"tier": "agentic"}), who="test", now=NOW, due_at=NOW)
+def test_different_submission_with_same_id_is_rejected(state: str) -> None:
+    submission = make_submission()
+    records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
+    with pytest.raises(OrderConflict, match=str(submission.document_id)):
+        records.accept_submission(submission.model_copy(update={"tier": "agentic"}), who="test", now=NOW, due_at=NOW)
 
 
-def test_another_correlation_id_is_the_same_order(state: str) -> None:
-    order = an_order()
-    first = records.accept_submission(order, who="test", now=NOW, due_at=NOW)
-    again = order.model_copy(update={"correlation_id": uuid4()})
+def test_correlation_id_does_not_affect_submission_identity(state: str) -> None:
+    submission = make_submission()
+    first = records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
+    again = submission.model_copy(update={"correlation_id": uuid4()})
     assert records.accept_submission(again, who="test", now=NOW, due_at=NOW).job.job_id == first.job.job_id
 
 
-def test_a_deleted_document_cannot_be_ordered_again(state: str) -> None:
-    order = an_order()
-    records.accept_submission(order, who="test", now=NOW, due_at=NOW)
-    Document.update(deleted_at=NOW).where(Document.document_id == order.document_id).execute()
+def test_deleted_document_cannot_be_resubmitted(state: str) -> None:
+    submission = make_submission()
+    records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
+    Document.update(deleted_at=NOW).where(Document.document_id == submission.document_id).execute()
     with pytest.raises(OrderConflict, match="deleted"):
-        records.accept_submission(order, who="test", now=NOW, due_at=NOW)
+        records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
 
 
 # Transitions
 
 
-def test_of_many_who_take_the_same_step_one_does(state: str) -> None:
+def test_only_one_worker_wins_a_transition(state: str) -> None:
     job = received()
 
     def reserve(number: int) -> bool:
@@ -176,7 +176,7 @@ def test_of_many_who_take_the_same_step_one_does(state: str) -> None:
         {"provenance": "invented"},
     ],
 )
-def test_the_database_states_the_same_rules(state: str, changes: dict[str, Any]) -> None:
+def test_database_constraints_reject_invalid_job_rows(state: str, changes: dict[str, Any]) -> None:
     job = received()
     with pytest.raises(IntegrityError), database.atomic():
         Job.update(**changes).where(Job.job_id == job.job_id).execute()
@@ -191,7 +191,7 @@ def test_a_failed_step_leaves_nothing_behind(state: str) -> None:
     assert len(records.history(job.job_id)) == 1
 
 
-def test_a_job_is_looked_at_again_until_it_has_ended(state: str) -> None:
+def test_due_at_is_set_exactly_while_job_is_unfinished(state: str) -> None:
     job = received()
     for after, due_at in ((JobState.RESERVED, None), (JobState.CANCELLED, NOW)):
         with pytest.raises(ValueError, match="due_at"):
@@ -251,31 +251,31 @@ def test_one_job_of_the_provider_belongs_to_one_attempt(state: str) -> None:
     assert count_sent() == 2
 
 
-def test_an_account_without_credits_is_known_until_a_person_says_otherwise(state: str) -> None:
+def test_account_exhaustion_is_reported_once_and_can_be_cleared(state: str) -> None:
     until = NOW + timedelta(hours=1)
-    told = [runtime_settings.mark_exhausted(until, "402", now=now) for now in (NOW, NOW, until)]
-    assert told == [True, False, True], "each time once"
+    reported = [runtime_settings.mark_exhausted(until, "402", now=now) for now in (NOW, NOW, until)]
+    assert reported == [True, False, True], "each time once"
     assert runtime_settings.clear_exhausted()
     assert (runtime_settings.read_exhausted(), runtime_settings.clear_exhausted()) == (None, False)
 
 
-# The clock
+# Scheduler
 
 
-def test_what_is_due_is_claimed_once_by_many_clocks(state: str) -> None:
+def test_due_job_is_claimed_by_only_one_scheduler(state: str) -> None:
     ids = {received().job_id for _ in range(40)}
     later = NOW + timedelta(seconds=60)
     found = in_threads(4, lambda _: claim_due(NOW, later, 10))
     claimed = [job_id for due in found for job_id, _, _ in due.jobs]
     assert len(claimed) == len(set(claimed))
-    # With SKIP LOCKED a clock may pass by what another one holds; nothing stays away for longer than that.
+    # With SKIP LOCKED a scheduler may skip rows that another has locked. The next pass claims them.
     claimed += [job_id for job_id, _, _ in claim_due(NOW, later, 40).jobs]
     assert sorted(claimed) == sorted(ids)
     assert len(claim_due(NOW, later, 10)) == 0
     assert len(claim_due(later, later + timedelta(seconds=60), 10).jobs) == 10
 
 
-def test_only_what_is_not_finished_is_due(state: str) -> None:
+def test_only_unfinished_jobs_are_due(state: str) -> None:
     ended, waiting = received(), received()
     arrange.fail(ended, DocumentRefused("x"), who="t", now=NOW)
     assert [job_id for job_id, _, _ in claim_due(NOW, NOW, 10).jobs] == [waiting.job_id]
@@ -297,7 +297,7 @@ def test_the_sweep_uses_the_partial_index(state: str) -> None:
 # Switches, tokens, deliveries
 
 
-def test_a_switched_mode_holds_until_the_setting_is_changed(state: str) -> None:
+def test_mode_override_lasts_until_setting_changes(state: str) -> None:
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL
     runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="ann", now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
@@ -305,8 +305,8 @@ def test_a_switched_mode_holds_until_the_setting_is_changed(state: str) -> None:
     assert runtime_settings.effective_mode(Mode.HYBRID).mode is Mode.HYBRID
 
 
-def test_the_workers_settings_say_which_mode_a_switch_is_over(state: str) -> None:
-    """A gateway without an API key says mock by itself; its switch to mock must stop workers that pay."""
+def test_mode_override_is_relative_to_worker_settings(state: str) -> None:
+    """A gateway without an API key defaults to mock, but its switch to mock must still stop workers in real mode."""
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.REAL
     runtime_settings.set_mode(Mode.MOCK, Mode.MOCK, who="ann", now=NOW)
@@ -320,14 +320,14 @@ def test_the_workers_settings_say_which_mode_a_switch_is_over(state: str) -> Non
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL, "a switch that was undone stays so"
 
 
-def test_a_switch_before_the_first_worker_starts_holds(state: str) -> None:
+def test_mode_override_set_before_first_worker_starts_is_kept(state: str) -> None:
     runtime_settings.set_mode(Mode.MOCK, Mode.HYBRID, who="ann", now=NOW)
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     now = runtime_settings.effective_mode(Mode.REAL)
     assert (now.mode, "ann" in now.source) == (Mode.MOCK, True)
 
 
-def test_a_switch_is_in_force_everywhere_within_the_cache_time(state: str) -> None:
+def test_mode_override_takes_effect_within_cache_time(state: str) -> None:
     passed = [0.0]
     mode = runtime_settings.Cached(lambda: runtime_settings.effective_mode(Mode.REAL).mode, lambda: passed[0])
     assert mode() is Mode.REAL
@@ -336,11 +336,11 @@ def test_a_switch_is_in_force_everywhere_within_the_cache_time(state: str) -> No
     assert mode() is Mode.MOCK
 
 
-def test_an_installation_has_one_name_for_good(state: str) -> None:
+def test_instance_id_is_created_once(state: str) -> None:
     assert len(set(in_threads(6, lambda _: runtime_settings.instance_id(NOW)))) == 1
 
 
-def test_a_tokens_name_is_not_taken_for_another_ones_budget(state: str) -> None:
+def test_token_name_cannot_look_like_a_budget_key(state: str) -> None:
     with pytest.raises(OrderRefused, match="team/day"):
         tokens.create_token("team/day", tokens.Scope.SUBMIT, now=NOW)
     assert tokens.list_tokens() == []
@@ -358,7 +358,7 @@ def test_only_the_hash_of_a_token_is_kept(state: str) -> None:
     assert tokens.find_bearer(token, NOW) is None
 
 
-def test_a_token_ends_and_tells_when_it_was_used(state: str) -> None:
+def test_token_expires_and_records_last_use(state: str) -> None:
     hour = timedelta(hours=1)
     token = tokens.create_token("brief", tokens.Scope.READ, now=NOW, expires_at=NOW + hour)
     (row,) = tokens.list_tokens()

@@ -1,4 +1,4 @@
-"""What one ordinary document costs PostgreSQL. Run with `-s` to see the statements."""
+"""Counts the PostgreSQL statements for one ordinary document. Run with `-s` to print them."""
 
 import re
 import time

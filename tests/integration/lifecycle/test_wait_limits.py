@@ -1,4 +1,4 @@
-"""No wait for the provider keeps a job open, or money reserved, for ever."""
+"""Every wait for the provider is bounded, so no job or reservation stays open forever."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_requests_to_cancel_a_stuck_job_back_off(world, hands):
     assert records.get_job(job.job_id).due_at - world.now() > timedelta(seconds=30)
 
 
-def test_a_doubt_that_cannot_be_resolved_ends_without_a_second_payment(world, hands):
+def test_unresolvable_in_doubt_job_fails_without_a_second_payment(world, hands):
     world.faults(create_answer_lost=1)
     job = world.run_until(submit(world), JobState.IN_DOUBT)
     hands.ask = answering("GET", PARSE, 500)
@@ -74,7 +74,7 @@ def test_a_doubt_that_cannot_be_resolved_ends_without_a_second_payment(world, ha
     assert world.stats()["jobs_created"] == 1
 
 
-def test_asking_for_the_cost_of_a_job_that_is_gone_ends(world, hands):
+def test_cost_polling_stops_when_the_provider_job_is_gone(world, hands):
     world.faults(usage_zero=1)
     world.run_until(submit(world))
     hands.ask = answering("GET", f"{PARSE}/", 404)

@@ -56,7 +56,7 @@ def states(snapshot):
     return [entry.after for entry in records.history(snapshot.job.job_id)]
 
 
-def test_the_returned_snapshot_is_what_the_database_has():
+def test_returned_snapshot_matches_the_database():
     snapshot = apply(new_job(), admission()).snapshot
     attempt_id = snapshot.attempt.attempt_id
     for event in (
@@ -75,7 +75,7 @@ def test_the_returned_snapshot_is_what_the_database_has():
     ]
 
 
-def test_an_old_snapshot_does_not_overwrite_what_happened_since():
+def test_stale_snapshot_does_not_overwrite_later_changes():
     """The job is in the same state again, with another attempt."""
     old = apply(new_job(), admission()).snapshot
     requeued = apply(old, events.ReservationMissing(old.attempt.attempt_id))
@@ -86,13 +86,13 @@ def test_an_old_snapshot_does_not_overwrite_what_happened_since():
     assert [attempt.state for attempt in outcome.snapshot.attempts] == ["never_made", "open"]
 
 
-def test_an_event_that_is_stale_only_by_an_old_snapshot_is_applied():
+def test_event_valid_for_the_current_state_is_applied_despite_a_stale_snapshot():
     old = new_job()
     admitted = apply(old, admission()).snapshot
     assert apply(old, submitting(admitted)).snapshot.job.state == JobState.SUBMITTING
 
 
-def test_a_refused_reservation_changes_nothing_and_the_transaction_goes_on():
+def test_refused_reservation_changes_nothing_and_keeps_the_transaction_usable():
     large, small = new_job(), new_job()
     with transaction():
         assert apply(large, admission(11_000)).refusal.free == 10_000
@@ -120,7 +120,7 @@ def test_a_cancellation_that_races_with_the_billable_call_keeps_the_reservation(
     assert BudgetWindow.get().reserved == 3000
 
 
-def test_waiting_for_the_lock_yields_the_attempt_as_its_holder_left_it():
+def test_lock_waiter_sees_the_changes_of_the_previous_holder():
     snapshot = apply(new_job(), admission()).snapshot
 
     def read():
@@ -131,7 +131,7 @@ def test_waiting_for_the_lock_yields_the_attempt_as_its_holder_left_it():
     assert overtaken(read, lambda: apply(snapshot, uploaded)) == "file"
 
 
-def test_of_two_jobs_that_adopt_the_same_attempt_one_does():
+def test_only_one_of_two_jobs_adopts_the_same_attempt():
     first, second = new_job(), new_job()
     created = events.Created(first.job.job_id, "pjb-1", None, True, NOW)
     adopted = events.Adopted(created, "url", "key", None, events.Reservation(3, 3000))

@@ -64,7 +64,7 @@ def test_tags_keep_the_keys_that_released_versions_sent():
         (lambda ours: ours | {"parsegate_attempt": "not an id"}, False, True),
     ],
 )
-def test_only_present_tags_prove_who_created_a_job(metadata, matches, contradicts):
+def test_missing_tags_neither_match_nor_contradict(metadata, matches, contradicts):
     tags = decode_tags(metadata(encode_tags(OURS)))
     assert (tags.match("here", ATTEMPT), tags.contradict("here", ATTEMPT)) == (matches, contradicts)
 

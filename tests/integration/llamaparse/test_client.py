@@ -1,4 +1,4 @@
-"""Each call of the client as it should go, against a provider faked at its HTTP edge: real sockets, raw bytes."""
+"""Requests and responses of each client call, against a fake HTTP server on a real socket."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_list_jobs() -> None:
     assert ([job.id for job in page.items], page.next_page_token, page.server_date) == (["pjb-1"], "t/2", MOMENT)
 
 
-def test_list_jobs_wants_aware_times() -> None:
+def test_list_jobs_rejects_naive_datetimes() -> None:
     with RawServer(answering(reply())) as server, connect(server) as client, pytest.raises(ValueError, match="offset"):
         client.list_jobs(created_on_or_after=datetime(2026, 1, 1))  # noqa: DTZ001
 
@@ -122,13 +122,13 @@ def test_iterate_jobs_reads_every_page() -> None:
 
 
 @pytest.mark.parametrize("tokens", [["2", "2"], ["2", "3", "2"]])
-def test_iterate_jobs_does_not_go_in_circles(tokens: list[str]) -> None:
+def test_iterate_jobs_rejects_repeated_page_tokens(tokens: list[str]) -> None:
     pages = [reply(200, {"items": [JOB], "next_page_token": token}) for token in tokens]
     with RawServer(answering(*pages)) as server, connect(server) as client, pytest.raises(OddAnswer, match="token"):
         list(client.iterate_jobs())
 
 
-def test_iterate_jobs_does_not_end_well_on_half_a_list() -> None:
+def test_iterate_jobs_raises_when_a_later_page_fails() -> None:
     pages = [reply(200, {"items": [JOB], "next_page_token": "2"}), reply(500, {"detail": "oh"})]
     with RawServer(answering(*pages)) as server, connect(server) as client:
         jobs = client.iterate_jobs()
@@ -186,7 +186,7 @@ def test_an_id_cannot_change_the_path(job_id: str, segment: str) -> None:
 
 
 @pytest.mark.parametrize("job_id", ["", ".", "..", "\ud800", "x" * 1000])
-def test_an_impossible_id_is_not_asked_for(job_id: str) -> None:
+def test_invalid_id_raises_not_found_without_a_request(job_id: str) -> None:
     with RawServer(answering(reply(200, {"job": JOB}))) as server, connect(server) as client:
         for ask in (client.get_job, client.cancel_job, client.delete_job, client.get_file, client.delete_file):
             with pytest.raises(NotFound):

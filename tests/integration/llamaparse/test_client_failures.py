@@ -1,4 +1,4 @@
-"""Each call when the provider, or what stands before it, fails: the right error, and nothing sent twice."""
+"""When the provider or a proxy fails, each call raises the right error and sends nothing twice."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from tests.support.provider.client_calls import (
 from tests.support.system.raw_server import Conversation, RawServer, Script, answering, reply
 
 HTML = b"<html><h1>Bad gateway</h1></html>"
-LATEST_S = 2.0
+MAX_ELAPSED_S = 2.0
 
 
 def reset_after_the_request(conversation: Conversation) -> None:
@@ -50,10 +50,10 @@ def close_after_the_request(conversation: Conversation) -> None:
 
 
 def close_at_once(conversation: Conversation) -> None:
-    """Without having read anything: the client can't know that."""
+    """Close without reading the request. The client cannot know that it was not read."""
 
 
-def promise_more_than_comes(conversation: Conversation) -> None:
+def send_truncated_body(conversation: Conversation) -> None:
     conversation.read()
     conversation.send(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 999\r\n\r\n" + b"{}")
 
@@ -63,7 +63,7 @@ def end_a_chunk_early(conversation: Conversation) -> None:
     conversation.send(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nff\r\n{}")
 
 
-def speak_no_http(conversation: Conversation) -> None:
+def send_non_http_response(conversation: Conversation) -> None:
     conversation.read()
     conversation.send(b"SSH-2.0-OpenSSH_9.2\r\n\r\n")
 
@@ -74,39 +74,39 @@ def speak_no_http(conversation: Conversation) -> None:
         reset_after_the_request,
         close_after_the_request,
         close_at_once,
-        promise_more_than_comes,
+        send_truncated_body,
         end_a_chunk_early,
-        speak_no_http,
+        send_non_http_response,
     ],
 )
 @every_call
-def test_a_lost_answer(ask: Ask, paid: bool, script: Script) -> None:
+def test_lost_response_is_in_doubt_only_for_billable_calls(ask: Ask, paid: bool, script: Script) -> None:
     assert type(error_of(ask, script)) is (AnswerLost if paid else ProviderUnavailable)
 
 
-def drip_the_head(conversation: Conversation) -> None:
+def drip_headers(conversation: Conversation) -> None:
     conversation.read()
     conversation.drip(reply(200, JOB, headers={"X-Slow": "y" * 500}))
 
 
-def drip_the_body(conversation: Conversation) -> None:
+def drip_body(conversation: Conversation) -> None:
     conversation.read()
     conversation.send(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n\r\n")
     conversation.drip(b" " * 500)
 
 
-@pytest.mark.parametrize("script", [drip_the_head, drip_the_body, Conversation.hang])
+@pytest.mark.parametrize("script", [drip_headers, drip_body, Conversation.hang])
 @every_call
 def test_the_deadline_ends_every_call(ask: Ask, paid: bool, script: Script) -> None:
     start = time.monotonic()
     error = error_of(ask, script, deadline_s=0.3)
-    assert 0.25 < time.monotonic() - start < LATEST_S
+    assert 0.25 < time.monotonic() - start < MAX_ELAPSED_S
     assert type(error) is (AnswerLost if paid else ProviderUnavailable)
 
 
 @every_call
-def test_nobody_there(ask: Ask, paid: bool) -> None:
-    """Nothing was sent, so nothing can have been made, whatever the call."""
+def test_refused_connection_raises_provider_unavailable(ask: Ask, paid: bool) -> None:
+    """Nothing was sent, so no job can have been created."""
     with LlamaParseClient("http://127.0.0.1:1", KEY) as client, pytest.raises(ProviderUnavailable) as caught:
         ask(client)
     assert type(caught.value) is ProviderUnavailable
@@ -115,7 +115,7 @@ def test_nobody_there(ask: Ask, paid: bool) -> None:
 
 @pytest.mark.parametrize("error", [httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout])
 @pytest.mark.parametrize("ask", PAID.values(), ids=PAID)
-def test_what_was_never_sent_cannot_be_lost(ask: Ask, error: type[httpx.TransportError]) -> None:
+def test_errors_before_sending_are_not_in_doubt(ask: Ask, error: type[httpx.TransportError]) -> None:
     def fail(request: httpx.Request) -> httpx.Response:
         raise error("no")
 
@@ -139,7 +139,7 @@ def test_what_was_never_sent_cannot_be_lost(ask: Ask, error: type[httpx.Transpor
     ],
 )
 @pytest.mark.parametrize("ask", PAID.values(), ids=PAID)
-def test_what_may_have_been_sent_is_lost(ask: Ask, error: type[httpx.TransportError]) -> None:
+def test_errors_after_sending_began_are_in_doubt(ask: Ask, error: type[httpx.TransportError]) -> None:
     def fail(request: httpx.Request) -> httpx.Response:
         raise error(f"with {KEY}", request=request)
 
@@ -149,7 +149,7 @@ def test_what_may_have_been_sent_is_lost(ask: Ask, error: type[httpx.TransportEr
     assert_secret_free(caught.value)
 
 
-def test_a_stale_connection_loses_a_create() -> None:
+def test_create_on_a_stale_connection_is_in_doubt() -> None:
     """Kept alive by a shared transport, and closed by the server just as the create is written."""
 
     def script(conversation: Conversation) -> None:
@@ -166,7 +166,7 @@ def test_a_stale_connection_loses_a_create() -> None:
 
 
 def test_a_create_has_its_own_connection() -> None:
-    """So that the stale connection of another call can't lose it."""
+    """A stale pooled connection would otherwise leave the create in doubt."""
     with RawServer(answering(reply(200, {"latest": {}} | JOB))) as server, connect(server) as client:
         client.versions()
         client.versions()
@@ -177,7 +177,7 @@ def test_a_create_has_its_own_connection() -> None:
 
 
 UNKNOWN = JOB | {"status": "DONE"}
-ODD = {
+INVALID_RESPONSES = {
     "HTML": reply(200, HTML, "text/html"),
     "HTML that says it is JSON": reply(200, HTML),
     "JSON that says it is HTML": reply(200, JOB, "text/html"),
@@ -201,18 +201,18 @@ ODD = {
 }
 
 
-@pytest.mark.parametrize("answer", ODD.values(), ids=ODD)
+@pytest.mark.parametrize("answer", INVALID_RESPONSES.values(), ids=INVALID_RESPONSES)
 @every_typed_call
-def test_an_odd_answer(ask: Ask, paid: bool, answer: bytes) -> None:
+def test_invalid_response_is_in_doubt_only_for_billable_calls(ask: Ask, paid: bool, answer: bytes) -> None:
     error = error_of(ask, answering(answer))
     assert type(error) is (AnswerLost if paid else OddAnswer)
     if HTML in answer:
         assert HTML.decode() in str(error)
 
 
-def test_a_deleted_file_needs_no_body_but_a_success() -> None:
-    assert type(error_of(FREE["delete_file"], answering(ODD["a proxy's 404"]))) is OddAnswer
-    assert type(error_of(FREE["delete_file"], answering(ODD["a redirect"]))) is OddAnswer
+def test_delete_file_requires_a_success_status() -> None:
+    assert type(error_of(FREE["delete_file"], answering(INVALID_RESPONSES["a proxy's 404"]))) is OddAnswer
+    assert type(error_of(FREE["delete_file"], answering(INVALID_RESPONSES["a redirect"]))) is OddAnswer
 
 
 @pytest.mark.parametrize(
@@ -224,11 +224,11 @@ def test_a_deleted_file_needs_no_body_but_a_success() -> None:
         (FREE["get_file"], {"id": "dfl-2"}),
     ],
 )
-def test_the_answer_to_another_question(ask: Ask, answer: dict[str, object]) -> None:
+def test_response_with_another_id_is_rejected(ask: Ask, answer: dict[str, object]) -> None:
     assert type(error_of(ask, answering(reply(200, answer)))) is OddAnswer
 
 
-def test_an_unknown_status_is_named() -> None:
+def test_error_names_an_unknown_job_status() -> None:
     error = error_of(PAID["create_job"], answering(reply(200, JOB | {"status": "DONE"})))
     assert "status" in str(error)
     assert "PENDING" in str(error)
@@ -237,7 +237,7 @@ def test_an_unknown_status_is_named() -> None:
 
 @pytest.mark.parametrize("status", [502, 503, 504])
 @every_call
-def test_a_proxys_page(ask: Ask, paid: bool, status: int) -> None:
+def test_proxy_error_page_is_quoted_and_truncated(ask: Ask, paid: bool, status: int) -> None:
     error = error_of(ask, answering(reply(status, HTML + b"x" * 500, "text/html")))
     assert type(error) is (AnswerLost if paid else ProviderUnavailable)
     assert HTML.decode() in str(error)
@@ -248,11 +248,11 @@ def test_a_proxys_page(ask: Ask, paid: bool, status: int) -> None:
     ("status", "error"), [(400, CallRefused), (401, CredentialRefused), (422, CallRefused), (429, ProviderBusy)]
 )
 @every_call
-def test_the_providers_refusal(ask: Ask, paid: bool, status: int, error: type[ParsegateError]) -> None:
+def test_4xx_statuses_map_to_typed_errors(ask: Ask, paid: bool, status: int, error: type[ParsegateError]) -> None:
     assert type(error_of(ask, answering(reply(status, {"detail": f"because {KEY}"})))) is error
 
 
-def test_a_refusal_whose_body_never_ends_is_still_one() -> None:
+def test_401_with_an_endless_body_is_still_a_credential_error() -> None:
     def script(conversation: Conversation) -> None:
         conversation.read()
         conversation.send(b"HTTP/1.1 401 Unauthorized\r\n\r\n")
@@ -261,7 +261,7 @@ def test_a_refusal_whose_body_never_ends_is_still_one() -> None:
     assert type(error_of(PAID["create_job"], script, deadline_s=2.0)) is CredentialRefused
 
 
-def test_informational_answers_are_skipped() -> None:
+def test_informational_responses_are_skipped() -> None:
     answers = answering(b"HTTP/1.1 100 Continue\r\n\r\n" * 3 + reply(200, JOB))
     with RawServer(answers) as server, connect(server) as client:
         assert client.create_job(REQUEST).job.id == "pjb-1"
@@ -270,7 +270,7 @@ def test_informational_answers_are_skipped() -> None:
 # Limits
 
 
-def test_an_answer_over_its_limit() -> None:
+def test_oversized_response_is_rejected() -> None:
     big = reply(200, JOB | {"name": "x" * 2000})
     with RawServer(answering(big)) as server, connect(server, max_answer_bytes=1000) as client:
         with pytest.raises(AnswerLost, match="1,000"):
@@ -288,7 +288,7 @@ def test_a_result_has_its_own_limit() -> None:
             client.get_job("pjb-1")
 
 
-def test_an_endless_answer_ends_at_the_limit() -> None:
+def test_endless_response_stops_at_the_size_limit() -> None:
     def script(conversation: Conversation) -> None:
         conversation.read()
         conversation.send(b"HTTP/1.1 200 OK\r\n\r\n")
@@ -299,7 +299,7 @@ def test_an_endless_answer_ends_at_the_limit() -> None:
         client.versions()
 
 
-def test_a_gzipped_answer() -> None:
+def test_gzipped_response_is_decoded() -> None:
     packed = reply(200, gzip.compress(json.dumps({"job": JOB}).encode()), headers={"Content-Encoding": "gzip"})
     with RawServer(answering(packed)) as server, connect(server) as client:
         assert client.get_job("pjb-1").job.id == "pjb-1"
@@ -307,7 +307,7 @@ def test_a_gzipped_answer() -> None:
 
 
 def test_a_gzip_bomb_ends_at_the_limit() -> None:
-    """100 MB in 100 KB: the limit counts what comes out, and no more than that is ever unpacked."""
+    """100 MB compressed to 100 KB. The limit applies to decompressed bytes, and decompression stops there."""
     bomb = reply(200, gzip.compress(bytes(100 * 1024 * 1024)), headers={"Content-Encoding": "gzip"})
     refused = pytest.raises(OddAnswer, match="8,388,608")
     with RawServer(answering(bomb)) as server, connect(server) as client:

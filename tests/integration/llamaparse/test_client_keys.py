@@ -1,4 +1,4 @@
-"""The API key and the webhook secrets never show: not in errors, logs or `repr`, nor where a server echoes them."""
+"""The API key and webhook secrets never appear in errors, logs or `repr`, even if a server echoes them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.system.raw_server import RawServer, answering, reply
 
 
 @pytest.mark.parametrize("key", ["", " ", f"{KEY}\n", f"{KEY}\r\nX: y", f"Bearer {KEY}", f"{KEY}\0", f"{KEY}ü", "\t"])
-def test_a_key_that_no_header_can_hold(key: str) -> None:
+def test_key_that_is_invalid_in_a_header_is_rejected(key: str) -> None:
     with pytest.raises(BadSetting, match="LLAMA_CLOUD_API_KEY") as caught:
         LlamaParseClient("http://x", key)
     assert_secret_free(caught.value)
@@ -38,7 +38,7 @@ def test_a_key_that_no_header_can_hold(key: str) -> None:
         "http://user:hunter2@x:y",
     ],
 )
-def test_a_base_url_that_cannot_be_used(url: str) -> None:
+def test_invalid_base_url_is_rejected(url: str) -> None:
     with pytest.raises(BadSetting, match="LLAMA_CLOUD_BASE_URL") as caught:
         LlamaParseClient(url, KEY)
     assert "hunter2" not in str(caught.value)
@@ -51,7 +51,7 @@ def test_the_repr_shows_no_key() -> None:
 
 @pytest.mark.parametrize("answer", [reply(500, {"detail": "oh"}), reply(200, b"{"), b"nonsense\r\n\r\n"])
 @every_call
-def test_no_local_of_a_traceback_shows_the_key(ask: Ask, paid: bool, answer: bytes) -> None:
+def test_traceback_locals_do_not_contain_the_key(ask: Ask, paid: bool, answer: bytes) -> None:
     """Some log handlers print the locals of every frame."""
     with RawServer(answering(answer)) as server, connect(server) as client:
         try:
@@ -93,7 +93,7 @@ def test_an_echoed_webhook_secret_is_hidden(answer: bytes) -> None:
     assert "[secret]" in str(error_of(lambda client: client.create_job(request), answering(answer)))
 
 
-def test_an_echoed_key_does_not_come_back_in_a_jobs_words() -> None:
+def test_echoed_key_is_redacted_from_the_job_error_message() -> None:
     failed = {"job": JOB | {"status": "FAILED", "error_message": f"bad key {KEY}"}}
     with RawServer(answering(reply(200, failed))) as server, connect(server) as client:
         assert client.get_job("pjb-1").job.error_message == "bad key [secret]"

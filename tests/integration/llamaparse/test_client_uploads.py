@@ -1,4 +1,4 @@
-"""Documents on their way out: every byte, constant memory, and no silence when the bytes fail us."""
+"""Uploads send every byte in constant memory and report read errors."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.system.raw_server import Conversation, RawServer, answering, 
 KEY = "llx-0123456789abcdef"
 FILE = reply(200, {"id": "dfl-1"})
 MIB = 1024 * 1024
-LATEST_S = 2.0
+MAX_ELAPSED_S = 2.0
 
 UPLOADER = """
 import resource, sys, tracemalloc
@@ -33,20 +33,20 @@ with LlamaParseClient(sys.argv[1], "llx-key") as client, open(sys.argv[2], "rb")
 """
 
 
-def test_a_large_upload_takes_no_memory(tmp_path: Path) -> None:
-    """300 MB through less than 8 MB, both by Python's count and by the kernel's."""
+def test_large_upload_uses_constant_memory(tmp_path: Path) -> None:
+    """A 300 MB upload uses less than 8 MB, by both tracemalloc and resident size."""
     size = 300 * MIB
     path = tmp_path / "sparse.pdf"
     with path.open("wb") as file:
         file.truncate(size)
-    came: list[int] = []
+    sizes: list[int] = []
 
     def script(conversation: Conversation) -> None:
         conversation.read()
         conversation.send(reply(200, {"latest": {}}))
         _, headers = conversation.read_head()
-        came.append(int(headers["content-length"]))
-        came.append(conversation.discard_body(came[0]))
+        sizes.append(int(headers["content-length"]))
+        sizes.append(conversation.discard_body(sizes[0]))
         conversation.send(FILE)
 
     with RawServer(script) as server:
@@ -56,7 +56,7 @@ def test_a_large_upload_takes_no_memory(tmp_path: Path) -> None:
     traced_kib, resident_kib = map(int, done.stdout.split())
     assert traced_kib < 8 * 1024
     assert resident_kib < 8 * 1024
-    assert came[0] == came[1] > size
+    assert sizes[0] == sizes[1] > size
 
 
 def sent_with(content: BinaryIO, filename: str = "a.pdf", content_type: str | None = None) -> tuple[bytes, str | None]:
@@ -67,7 +67,7 @@ def sent_with(content: BinaryIO, filename: str = "a.pdf", content_type: str | No
     return sent.body, sent.headers.get("content-length")
 
 
-def test_the_whole_document_goes_out_wherever_it_stands() -> None:
+def test_whole_document_is_sent_regardless_of_stream_position() -> None:
     content = io.BytesIO(b"%PDF-whole")
     content.seek(7)
     body, length = sent_with(content)
@@ -75,11 +75,11 @@ def test_the_whole_document_goes_out_wherever_it_stands() -> None:
     assert length == str(len(body))
 
 
-def test_an_empty_document_goes_out() -> None:
+def test_empty_document_is_sent() -> None:
     assert b'filename="a.pdf"\r\nContent-Type: application/pdf\r\n\r\n\r\n--' in sent_with(io.BytesIO())[0]
 
 
-def test_a_document_that_cannot_seek_goes_out_in_chunks() -> None:
+def test_unseekable_document_is_sent_chunked() -> None:
     class Pipe(io.BytesIO):
         def seekable(self) -> bool:
             return False
@@ -131,7 +131,7 @@ class Growing(io.BytesIO):
 
 
 @pytest.mark.parametrize("kind", [Failing, Shrinking, Growing])
-def test_bytes_that_fail_us_are_our_own_fault(kind: type[io.BytesIO]) -> None:
+def test_read_errors_and_size_changes_abort_the_upload(kind: type[io.BytesIO]) -> None:
     with RawServer(answering(FILE)) as server, LlamaParseClient(server.url, KEY) as client:
         with pytest.raises(StoreUnavailable):
             client.upload_file(kind(bytes(MIB)), "a.pdf")
@@ -140,7 +140,7 @@ def test_bytes_that_fail_us_are_our_own_fault(kind: type[io.BytesIO]) -> None:
     assert server.requests == []
 
 
-def test_a_store_that_cannot_be_measured() -> None:
+def test_seek_error_raises_store_unavailable_without_a_request() -> None:
     class Broken(io.BytesIO):
         def seek(self, offset: int, whence: int = 0, /) -> int:
             raise OSError("no")
@@ -151,7 +151,7 @@ def test_a_store_that_cannot_be_measured() -> None:
         assert server.connections == 0
 
 
-def test_a_server_that_reads_slowly_meets_the_deadline() -> None:
+def test_upload_to_a_slow_reader_times_out() -> None:
     def script(conversation: Conversation) -> None:
         while not conversation.closing.wait(0.02):
             conversation.sock.recv(1024)
@@ -163,12 +163,12 @@ def test_a_server_that_reads_slowly_meets_the_deadline() -> None:
             client.upload_file(io.BytesIO(bytes(64 * MIB)), "a.pdf")
         with pytest.raises(AnswerLost):
             client.upload_and_create(io.BytesIO(bytes(64 * MIB)), "a.pdf", ParseRequest(tier="fast"))
-        assert 0.5 < time.monotonic() - start < 2 * LATEST_S
+        assert 0.5 < time.monotonic() - start < 2 * MAX_ELAPSED_S
     assert type(free.value) is ProviderUnavailable
 
 
-def test_an_early_refusal_is_heard() -> None:
-    """The server says 413 and stops reading: the write fails, but the answer is there."""
+def test_rejection_during_the_upload_is_reported() -> None:
+    """The server sends 413 and stops reading. The write fails, but the response can still be read."""
 
     def script(conversation: Conversation) -> None:
         conversation.read_head()

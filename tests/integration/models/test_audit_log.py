@@ -1,4 +1,4 @@
-"""The audit log: each change of the service with who, what, from what and to what; and never a secret."""
+"""The audit log records the actor, the subject and the old and new values of each change, but no secrets."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from models.jobs import records
 from models.outbox.job_webhooks import Webhook, add_webhooks, reseal
 from models.service_tables import Change
 from models.tables import JobWebhook
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import SECRET_KEY, Gateway, running_gateway, settings_of
 from tests.support.money import limit
 
@@ -36,7 +36,7 @@ def changes(what: ChangeKind) -> list[tuple[str, Any, Any]]:
     return [(one.subject, one.before, one.after) for one in list_changes(100, what=what)]
 
 
-def test_who_changes_money_mode_and_pace_is_on_record(gateway: Gateway) -> None:
+def test_budget_mode_and_rate_limit_changes_are_audited(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 10)
     client = gateway.client(Scope.ADMIN)
     client.put("/v1/budget", json={"daily_limit_usd": 5}).raise_for_status()
@@ -48,15 +48,15 @@ def test_who_changes_money_mode_and_pace_is_on_record(gateway: Gateway) -> None:
     assert before[1:] == (None, {"credits": 10.0, "usd": None})
     assert changes(ChangeKind.MODE) == [("mode", "real", "mock")]
     assert changes(ChangeKind.RATE_LIMIT) == [("parse", "7/1", "9/1"), ("parse", None, "7/1")]
-    said = client.get("/v1/audit", params={"what": "limit", "limit": 1}).raise_for_status().json()
-    (one,) = said["items"]
+    body = client.get("/v1/audit", params={"what": "limit", "limit": 1}).raise_for_status().json()
+    (one,) = body["items"]
     assert one["who"].startswith("admin-")
-    following = client.get("/v1/audit", params={"what": "limit", "before": said["next_before"]}).json()
+    following = client.get("/v1/audit", params={"what": "limit", "before": body["next_before"]}).json()
     assert [(one["before"], one["after"]) for one in following["items"]] == [(None, "7/1")]
     assert following["next_before"] is None
 
 
-def test_what_is_refused_is_no_change(gateway: Gateway) -> None:
+def test_rejected_changes_are_not_audited(gateway: Gateway) -> None:
     client = gateway.client(Scope.ADMIN)
     assert client.put("/v1/mode", json={"mode": "fast"}).status_code == 422
     assert client.put("/v1/limits", json={"parse": "x"}).status_code == 422
@@ -65,7 +65,7 @@ def test_what_is_refused_is_no_change(gateway: Gateway) -> None:
     assert Change.select().where(Change.what != ChangeKind.TOKEN_CREATED).count() == 0
 
 
-def test_tokens_come_and_go_on_record_without_their_secret(gateway: Gateway) -> None:
+def test_token_creation_and_revocation_are_audited_without_the_secret(gateway: Gateway) -> None:
     now = host_now()
     secret = create_token("uploads", Scope.SUBMIT, now=now, tenant="t", expires_at=now + timedelta(days=1))
     with pytest.raises(OrderRefused):
@@ -77,15 +77,15 @@ def test_tokens_come_and_go_on_record_without_their_secret(gateway: Gateway) -> 
     assert secret not in str([change.__data__ for change in Change.select()])
 
 
-def test_only_an_admin_reads_it(gateway: Gateway) -> None:
+def test_only_admins_can_read_the_audit_log(gateway: Gateway) -> None:
     assert gateway.client(Scope.SUBMIT).get("/v1/audit").status_code == 403
     assert gateway.client(Scope.ADMIN).get("/v1/audit?what=nothing").status_code == 400
 
 
-def test_what_callers_gave_outlives_the_key_that_sealed_it(gateway: Gateway) -> None:
+def test_webhook_secrets_survive_key_rotation(gateway: Gateway) -> None:
     old, new = bytes.fromhex(SECRET_KEY), bytes.fromhex("ab" * 32)
     now = host_now()
-    job = records.accept_submission(an_order(document_id=str(uuid4())), who="t", now=now, due_at=now).job
+    job = records.accept_submission(make_submission(document_id=str(uuid4())), who="t", now=now, due_at=now).job
     add_webhooks(job, [Webhook("https://example.org", [], "json", seal([old], {"secret": "s"}))], now)
     assert reseal([new, old]) == 1
     assert unseal([new], JobWebhook.get().sealed) == {"secret": "s"}

@@ -1,4 +1,4 @@
-"""Prepared queries answer what Peewee's own do, on both databases."""
+"""Prepared queries return the same rows as Peewee's own, on both databases."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from models.db.compiled_queries import Prepared
 from models.db.database import reading
 from models.jobs import records
 from models.tables import Document, History, Job
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 
 NOW = datetime(2026, 11, 24, 12, 0, 0, 123456, tzinfo=UTC)
 QUERIES: dict[str, Callable[[Any], Any]] = {
@@ -32,7 +32,7 @@ QUERIES: dict[str, Callable[[Any], Any]] = {
     "joined, and not asked for": lambda job_id: Job.select(Job.tier).join(Document).where(Job.job_id == job_id),
     "the other way": lambda job_id: Document.select(Document, Job).join(Job).where(Job.job_id == job_id),
     "calculated": lambda job_id: Job.select(Job, (Job.tries + 1).alias("more")).where(Job.job_id == job_id),
-    "an alias": lambda job_id: (lambda twin: twin.select(twin.tier).where(twin.job_id == job_id))(Job.alias()),
+    "an alias": lambda job_id: (lambda alias: alias.select(alias.tier).where(alias.job_id == job_id))(Job.alias()),
     "tuples": lambda job_id: Job.select(Job.job_id, Job.due_at, Job.tags).where(Job.job_id == job_id).tuples(),
 }
 
@@ -40,25 +40,25 @@ QUERIES: dict[str, Callable[[Any], Any]] = {
 @pytest.fixture(params=KINDS)
 def job_id(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[UUID]:
     with state_of(request.param, tmp_path):
-        yield records.accept_submission(an_order(tags=("a", "b")), who="test", now=NOW, due_at=NOW).job.job_id
+        yield records.accept_submission(make_submission(tags=("a", "b")), who="test", now=NOW, due_at=NOW).job.job_id
 
 
-def told(row: Any) -> Any:
-    """All that a row holds."""
+def row_contents(row: Any) -> Any:
+    """Return a row's type, fields and related rows in comparable form."""
     if row is None or isinstance(row, tuple):
         return row
-    return type(row), vars(row) | {"__rel__": {name: told(other) for name, other in row.__rel__.items()}}
+    return type(row), vars(row) | {"__rel__": {name: row_contents(other) for name, other in row.__rel__.items()}}
 
 
 @pytest.mark.parametrize("name", QUERIES)
-def test_its_rows_are_those_that_peewee_makes(job_id: UUID, name: str) -> None:
+def test_prepared_query_returns_the_same_rows_as_peewee(job_id: UUID, name: str) -> None:
     make = QUERIES[name]
     prepared: Prepared[Any] = Prepared(make, Job.job_id)
     with reading():
-        assert [told(row) for row in prepared.rows(job_id)] == [told(row) for row in make(job_id)]
+        assert [row_contents(row) for row in prepared.rows(job_id)] == [row_contents(row) for row in make(job_id)]
 
 
-def test_it_may_be_asked_while_another_query_is_read(job_id: UUID) -> None:
+def test_prepared_query_can_run_while_another_is_iterated(job_id: UUID) -> None:
     with reading():
         for _ in range(3):
             History.create(job_id=job_id, after="received", who="test", why="", at=NOW)

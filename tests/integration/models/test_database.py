@@ -1,4 +1,4 @@
-"""What counts as a database that is away, on both kinds: everybody waits for that, and nothing is lost or buried."""
+"""Outage detection, lock timeouts and file permissions on SQLite and PostgreSQL."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def write() -> None:
 
 
 def make_read_only(url: str, read_only: bool) -> None:
-    """As a demotion or a failover does it: the old connections are cut, the new ones may only read."""
+    """Simulate a failover: terminate existing connections and set whether new ones are read-only."""
     name = urlsplit(url).path[1:]
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute("SET default_transaction_read_only = off")
@@ -55,7 +55,7 @@ def make_read_only(url: str, read_only: bool) -> None:
                            " AND datname = current_database()")  # fmt: skip
 
 
-def test_a_postgresql_that_may_only_be_read_is_away_until_it_is_not(postgres: str) -> None:
+def test_read_only_postgresql_is_unavailable_until_writable_again(postgres: str) -> None:
     write()
     make_read_only(postgres, True)
     for _ in range(2):
@@ -68,12 +68,10 @@ def test_a_postgresql_that_may_only_be_read_is_away_until_it_is_not(postgres: st
 
 
 @pytest.mark.parametrize("goes_on", [write, lambda: None], ids=["with a statement", "with the commit"])
-def test_who_stands_still_in_a_transaction_holds_up_others_for_seconds_only(
-    postgres: str, goes_on: Callable[[], None]
-) -> None:
-    """A frozen process, or a host that is gone without a word, keeps no lock; when it goes on, nothing was done."""
-    (told,) = database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone()
-    assert told == "11s"
+def test_idle_transaction_is_terminated_and_rolled_back(postgres: str, goes_on: Callable[[], None]) -> None:
+    """A frozen process or a vanished host loses its locks, and its changes are not committed if it resumes."""
+    (timeout,) = database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone()
+    assert timeout == "11s"
     with pytest.raises(StoreUnavailable), transaction():
         runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
         (session,) = database.execute_sql("SELECT pg_backend_pid()").fetchone()
@@ -88,7 +86,7 @@ def test_who_stands_still_in_a_transaction_holds_up_others_for_seconds_only(
 
 @pytest.mark.usefixtures("postgres")
 def test_a_store_elsewhere_may_take_long_to_put_a_file_in_its_place(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It copies it, in the transaction that says so."""
+    """A remote move is a copy, and it runs inside the transaction that records it."""
     move, store = MemoryFileSystem.mv, Store("memory://elsewhere")
 
     def copy_slowly(files: MemoryFileSystem, *paths: str) -> None:
@@ -104,10 +102,10 @@ def test_a_store_elsewhere_may_take_long_to_put_a_file_in_its_place(monkeypatch:
     assert (store.read("files/one"), runtime_settings.effective_mode(Mode.REAL).mode) == (b"a document", Mode.MOCK)
 
 
-def test_who_waits_long_for_a_lock_gives_up_before_its_holder_is_ended(postgres: str) -> None:
-    """Else the threads of a frozen process would be handed the lock one after the other, each for as long again."""
-    told = dict(database.execute_sql("SELECT name, setting::int FROM pg_settings WHERE name LIKE '%%_timeout'"))
-    assert 0 < 2 * told["lock_timeout"] < told["idle_in_transaction_session_timeout"]
+def test_lock_wait_times_out_before_the_holder_is_terminated(postgres: str) -> None:
+    """Otherwise the lock would pass to each thread of a frozen process in turn, for a full timeout each."""
+    timeouts = dict(database.execute_sql("SELECT name, setting::int FROM pg_settings WHERE name LIKE '%%_timeout'"))
+    assert 0 < 2 * timeouts["lock_timeout"] < timeouts["idle_in_transaction_session_timeout"]
     with psycopg.connect(postgres) as holder:
         holder.execute("LOCK TABLE setting")
         with pytest.raises(StoreUnavailable, match="lock timeout"), transaction():
@@ -116,10 +114,10 @@ def test_who_waits_long_for_a_lock_gives_up_before_its_holder_is_ended(postgres:
     write()
 
 
-def test_the_threads_of_a_frozen_process_hold_up_others_for_one_standstill_only(postgres: str) -> None:
-    """One has a budget's row, and two wait for it. The last one admits: in a savepoint it gives up, but keeps its lock.
+def test_threads_of_a_frozen_process_block_others_for_one_timeout_only(postgres: str) -> None:
+    """One session locks a budget row and two wait for it. A waiter that times out in a savepoint keeps its other lock.
 
-    Only then does it begin to stand still for PostgreSQL, so the limits add up. Of 30 seconds five must be left.
+    Its idle timeout starts only then, so the two timeouts add up. The sum must leave 5 of 30 seconds.
     """
     options = " ".join(f"-c {name}={value}" for name, value in _SESSION.items())
     row, waiters = b"SELECT FROM shared FOR UPDATE", "SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = %s"
@@ -139,7 +137,9 @@ def test_the_threads_of_a_frozen_process_hold_up_others_for_one_standstill_only(
             assert b"lock timeout" in answer.error_message, "the row went to one that stands still"
 
 
-def test_who_migrates_waits_for_as_long_as_another_does(postgres: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_migration_waits_for_another_migration_without_a_timeout(
+    postgres: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setitem(_SESSION, "lock_timeout", "50ms")
     close_connection()
     open_database(postgres)
@@ -161,7 +161,7 @@ def test_who_migrates_waits_for_as_long_as_another_does(postgres: str, monkeypat
             assert second.result() == []
 
 
-def test_what_is_wrong_with_a_statement_is_not_taken_for_an_absence(postgres: str) -> None:
+def test_statement_errors_are_not_treated_as_an_outage(postgres: str) -> None:
     wrong = {
         "SELECT * FROM nowhere": ProgrammingError,
         "SELECT 1/0": DataError,
@@ -173,7 +173,9 @@ def test_what_is_wrong_with_a_statement_is_not_taken_for_an_absence(postgres: st
 
 
 @pytest.mark.parametrize(("user", "password", "name"), [("", "wrong", ""), ("nobody", "", ""), ("", "", "nowhere")])
-def test_a_postgresql_that_refuses_us_says_so(postgres: str, user: str, password: str, name: str) -> None:
+def test_rejected_postgresql_login_names_the_setting_but_not_the_password(
+    postgres: str, user: str, password: str, name: str
+) -> None:
     parts = urlsplit(postgres)
     netloc = f"{user or parts.username}:{password or parts.password}@{parts.hostname}:{parts.port}"
     close_connection()
@@ -184,13 +186,13 @@ def test_a_postgresql_that_refuses_us_says_so(postgres: str, user: str, password
     open_database(postgres)
 
 
-def test_an_sqlite_that_may_only_be_read_is_away(sqlite: Path) -> None:
+def test_read_only_sqlite_is_unavailable(sqlite: Path) -> None:
     database.execute_sql("PRAGMA query_only = 1")
     with pytest.raises(StoreUnavailable, match="readonly"):
         write()
 
 
-def test_a_full_disk_under_sqlite_is_away(sqlite: Path) -> None:
+def test_sqlite_on_a_full_disk_is_unavailable(sqlite: Path) -> None:
     pages = database.execute_sql("PRAGMA page_count").fetchone()[0]
     database.execute_sql(f"PRAGMA max_page_count = {pages}")
     with pytest.raises(StoreUnavailable, match="full"), transaction():
@@ -198,7 +200,7 @@ def test_a_full_disk_under_sqlite_is_away(sqlite: Path) -> None:
         database.execute_sql("INSERT INTO more VALUES (?)", ("x" * 1_000_000,))
 
 
-def test_a_file_that_is_no_database_is_said_in_one_sentence(tmp_path: Path) -> None:
+def test_non_database_file_is_reported_by_name(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
     path.write_text("Dear Sir or Madam," * 1000)
     open_database(f"sqlite:///{path}")
@@ -212,8 +214,8 @@ def reading_once() -> None:
         database.execute_sql("SELECT 1 FROM setting")
 
 
-def test_who_reads_the_mode_holds_up_nobody_else() -> None:
-    """A read may wait for a slow database; whoever comes meanwhile may go on to its own."""
+def test_slow_mode_read_does_not_block_other_readers() -> None:
+    """The cache holds no lock while it waits for the database."""
     both = threading.Barrier(2, timeout=10)
 
     def read() -> Mode:
@@ -231,7 +233,7 @@ def test_who_reads_the_mode_holds_up_nobody_else() -> None:
     assert mode() is Mode.MOCK
 
 
-def test_who_took_long_to_read_the_mode_does_not_undo_what_is_newer() -> None:
+def test_slow_mode_read_does_not_overwrite_a_newer_value() -> None:
     seconds = [0.0]
 
     def read() -> Mode:
@@ -284,7 +286,7 @@ def test_the_rights_of_a_folder_that_was_there_are_its_owner_s_choice(tmp_path: 
         assert mode_of(tmp_path / "shared") == 0o755
 
 
-def test_another_process_that_comes_and_goes_takes_nothing_away(tmp_path: Path) -> None:
+def test_another_process_closing_sqlite_does_not_remove_the_wal(tmp_path: Path) -> None:
     """POSIX drops a process's locks on a file when it closes any descriptor of it (sqlite.org/howtocorrupt, 2.2).
 
     Without them the other process thinks that it is the last one, and removes the log that we write to.
@@ -307,7 +309,7 @@ def _connect_and_leave() -> None:
 
 
 def _read_elsewhere(file: Path) -> str:
-    """Who switched the mode, as another process reads it."""
+    """Read the mode's `changed_by` from another process."""
     program = f"import sqlite3; c = sqlite3.connect({str(file)!r}); "
     program += "print(c.execute(\"SELECT changed_by FROM setting WHERE name = 'mode'\").fetchone()[0]); c.close()"
     answer = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)

@@ -1,4 +1,4 @@
-"""Receivers of events that fail for days: they are disabled, told of, and posted to again at a person's word."""
+"""Webhook endpoints that fail for days are disabled and reported, and can be enabled again."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from tests.support.provider.simulator_control import Receiver
 from tests.support.world import World, world_of
 
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
-MANY = [503] * 200
+ALWAYS_503 = [503] * 200
 
 
 @pytest.fixture(scope="module")
@@ -52,11 +52,11 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         yield built
 
 
-def told(world: World, receiver: Receiver, tenant: str = "t") -> Delivery:
-    """An event for the receiver: a job of its own, cancelled."""
+def create_delivery(world: World, receiver: Receiver, tenant: str = "t") -> Delivery:
+    """Create a delivery to the receiver by submitting and cancelling a job."""
     path = world.folder / f"{uuid4()}.pdf"
     path.write_bytes(sample_path(SAMPLES[0]).read_bytes())
-    job = world.order_file(path, callback_url=receiver.url, tenant=tenant)
+    job = world.submit_file(path, callback_url=receiver.url, tenant=tenant)
     cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
     found: Delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target == receiver.url)
     return found
@@ -73,47 +73,47 @@ def row_of(receiver: Receiver) -> Endpoint | None:
     return Endpoint.get_or_none(Endpoint.url == receiver.url)
 
 
-def seen_again(delivery: Delivery) -> Delivery:
+def reload(delivery: Delivery) -> Delivery:
     found: Delivery = Delivery.get_by_id(delivery.delivery_id)
     return found
 
 
-def test_who_fails_for_three_days_is_disabled_and_that_is_told_once(world: World, receiver: Receiver) -> None:
-    receiver.statuses[:] = MANY
-    first = told(world, receiver)
+def test_endpoint_failing_for_three_days_is_disabled_and_reported_once(world: World, receiver: Receiver) -> None:
+    receiver.statuses[:] = ALWAYS_503
+    first = create_delivery(world, receiver)
     pass_hours(world, 71)
     row = row_of(receiver)
     assert row is not None
     assert (row.tenant, row.disabled_at, "503" in row.last_error) == ("t", None, True)
-    assert seen_again(first).due_at is not None, "not three days yet"
+    assert reload(first).due_at is not None, "not three days yet"
     pass_hours(world, 12)
     row = row_of(receiver)
     assert row is not None
     assert row.disabled_at is not None
     assert row.failures >= endpoints.DISABLE_FAILURES
-    assert seen_again(first).given_up_at is not None
+    assert reload(first).given_up_at is not None
     posted = len(receiver.received)
-    later = told(world, receiver)
+    later = create_delivery(world, receiver)
     pass_hours(world, 2)
     assert len(receiver.received) == posted, "nothing is posted to it"
-    assert f"{Endpoint.get().failing_since:%Y-%m-%d %H:%M}" in str(seen_again(later).last_error)
+    assert f"{Endpoint.get().failing_since:%Y-%m-%d %H:%M}" in str(reload(later).last_error)
     (event,) = [json.loads(body) for key, body in world.events if key == EventType.ENDPOINT_DISABLED]
     assert (event["data"]["url"], event["data"]["tenant"]) == (receiver.url, "t")
 
 
-def test_one_success_forgets_what_was_held_against_it(world: World, receiver: Receiver) -> None:
+def test_one_success_clears_the_failure_record(world: World, receiver: Receiver) -> None:
     receiver.statuses[:] = [500, 500, 500]
-    delivery = told(world, receiver)
+    delivery = create_delivery(world, receiver)
     pass_hours(world, 1)
     assert row_of(receiver) is not None
     pass_hours(world, 12)
-    assert seen_again(delivery).delivered_at is not None
+    assert reload(delivery).delivered_at is not None
     assert row_of(receiver) is None
 
 
-def test_a_receiver_is_forgotten_by_its_age_but_no_sooner_than_a_month(world: World, receiver: Receiver) -> None:
-    receiver.statuses[:] = MANY
-    told(world, receiver)
+def test_disabled_endpoint_is_retained_for_at_least_a_month(world: World, receiver: Receiver) -> None:
+    receiver.statuses[:] = ALWAYS_503
+    create_delivery(world, receiver)
     pass_hours(world, 84)
     settings = world.services.settings.model_copy(update={"retention_days": 1})
     world.services = replace(world.services, settings=settings)
@@ -125,55 +125,57 @@ def test_a_receiver_is_forgotten_by_its_age_but_no_sooner_than_a_month(world: Wo
     assert row_of(receiver) is None
 
 
-def test_another_tenants_receiver_at_the_same_url_is_not_disabled_with_it(world: World, receiver: Receiver) -> None:
-    receiver.statuses[:] = MANY
-    told(world, receiver)
+def test_disabling_an_endpoint_does_not_affect_another_tenant_with_the_same_url(
+    world: World, receiver: Receiver
+) -> None:
+    receiver.statuses[:] = ALWAYS_503
+    create_delivery(world, receiver)
     pass_hours(world, 84)
     receiver.statuses.clear()
-    other = told(world, receiver, tenant="u")
+    other = create_delivery(world, receiver, tenant="u")
     pass_hours(world, 1)
-    assert seen_again(other).delivered_at is not None
+    assert reload(other).delivered_at is not None
     assert Endpoint.select().where(Endpoint.tenant == "t", Endpoint.disabled_at.is_null(False)).count() == 1
 
 
-def test_our_own_trouble_is_not_held_against_it(world: World, receiver: Receiver) -> None:
-    delivery = told(world, receiver)
+def test_blocked_address_does_not_count_as_an_endpoint_failure(world: World, receiver: Receiver) -> None:
+    delivery = create_delivery(world, receiver)
     with decoy_server(SECOND_LOOPBACK) as decoy:
         Delivery.update(target=decoy.url).where(Delivery.delivery_id == delivery.delivery_id).execute()
         notify(world.services, delivery.delivery_id)
-    assert seen_again(delivery).given_up_at is not None, "an address that is refused"
+    assert reload(delivery).given_up_at is not None, "an address that is refused"
     assert Endpoint.select().count() == 0
 
 
-def test_a_person_has_an_event_sent_again_and_a_success_enables_the_receiver(world: World, receiver: Receiver) -> None:
-    receiver.statuses[:] = MANY
-    delivery = told(world, receiver)
+def test_successful_redelivery_enables_the_endpoint(world: World, receiver: Receiver) -> None:
+    receiver.statuses[:] = ALWAYS_503
+    delivery = create_delivery(world, receiver)
     pass_hours(world, 84)
-    assert seen_again(delivery).given_up_at is not None
+    assert reload(delivery).given_up_at is not None
     first = receiver.received[0]
     receiver.statuses.clear()
     assert deliveries.resend(delivery.delivery_id, who="me", now=world.now(), due_at=world.now())
     pass_hours(world, 1)
     last = receiver.received[-1]
     assert (last.headers["webhook-id"], last.body) == (first.headers["webhook-id"], first.body)
-    assert seen_again(delivery).delivered_at is not None
+    assert reload(delivery).delivered_at is not None
     assert row_of(receiver) is None
 
 
-def test_an_event_that_is_sent_again_to_a_disabled_receiver_gets_one_try(world: World, receiver: Receiver) -> None:
-    receiver.statuses[:] = MANY
-    delivery = told(world, receiver)
+def test_redelivery_to_a_disabled_endpoint_is_tried_once(world: World, receiver: Receiver) -> None:
+    receiver.statuses[:] = ALWAYS_503
+    delivery = create_delivery(world, receiver)
     pass_hours(world, 84)
     posted = len(receiver.received)
     deliveries.resend(delivery.delivery_id, who="me", now=world.now(), due_at=world.now())
     pass_hours(world, 30)
     assert len(receiver.received) == posted + 1
-    assert seen_again(delivery).given_up_at is not None
+    assert reload(delivery).given_up_at is not None
 
 
-def test_who_is_enabled_is_posted_to_again(world: World, receiver: Receiver) -> None:
-    receiver.statuses[:] = MANY
-    told(world, receiver)
+def test_enabled_endpoint_receives_events_again(world: World, receiver: Receiver) -> None:
+    receiver.statuses[:] = ALWAYS_503
+    create_delivery(world, receiver)
     pass_hours(world, 84)
     row = row_of(receiver)
     assert row is not None
@@ -181,19 +183,21 @@ def test_who_is_enabled_is_posted_to_again(world: World, receiver: Receiver) -> 
         endpoints.enable(row.endpoint_id, "u", who="me", now=world.now())
     assert endpoints.enable(row.endpoint_id, "t", who="me", now=world.now()).url == receiver.url
     receiver.statuses.clear()
-    later = told(world, receiver)
+    later = create_delivery(world, receiver)
     pass_hours(world, 1)
-    assert seen_again(later).delivered_at is not None
+    assert reload(later).delivered_at is not None
 
 
-def test_over_http_each_tenant_sees_its_own(world: World, receiver: Receiver, tmp_path: Path) -> None:
-    receiver.statuses[:] = MANY
-    delivery = told(world, receiver)
+def test_delivery_and_endpoint_routes_are_scoped_to_the_tenant(
+    world: World, receiver: Receiver, tmp_path: Path
+) -> None:
+    receiver.statuses[:] = ALWAYS_503
+    delivery = create_delivery(world, receiver)
     pass_hours(world, 84)
     publisher = RecordingPublisher()
     with running_gateway(tmp_path / "gateway", publisher=lambda pool: publisher) as gateway:
-        said: dict[str, Any] = gateway.client(Scope.READ, "t").get("/v1/deliveries?state=given_up").json()
-        (one,) = said["items"]
+        body: dict[str, Any] = gateway.client(Scope.READ, "t").get("/v1/deliveries?state=given_up").json()
+        (one,) = body["items"]
         assert (one["delivery_id"], one["state"], one["url"]) == (
             str(delivery.delivery_id),
             "given_up",
@@ -226,10 +230,10 @@ def test_over_http_each_tenant_sees_its_own(world: World, receiver: Receiver, tm
         assert (gone.status_code, gone.json()["type"]) == (409, "/problems/body_gone")
 
 
-def test_an_admin_sees_every_tenants(world: World, receiver: Receiver, tmp_path: Path) -> None:
-    receiver.statuses[:] = MANY
+def test_admin_sees_deliveries_and_endpoints_of_all_tenants(world: World, receiver: Receiver, tmp_path: Path) -> None:
+    receiver.statuses[:] = ALWAYS_503
     for tenant in ("t", "u"):
-        told(world, receiver, tenant)
+        create_delivery(world, receiver, tenant)
     pass_hours(world, 1)
     with running_gateway(tmp_path / "gateway") as gateway:
         http = gateway.client(Scope.ADMIN)

@@ -1,4 +1,4 @@
-"""What a key is held to: by whoever was first, and for a day."""
+"""An idempotency key is bound to its first request for one day."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
         yield
 
 
-def test_of_many_at_the_same_moment_one_says_what_the_key_stands_for() -> None:
+def test_only_one_concurrent_request_binds_a_key() -> None:
     key_id, barrier = uuid4(), threading.Barrier(6)
 
-    def hold(number: int) -> bool:
+    def try_bind(number: int) -> bool:
         barrier.wait()
         try:
             with transaction():
@@ -41,7 +41,7 @@ def test_of_many_at_the_same_moment_one_says_what_the_key_stands_for() -> None:
         return True
 
     with ThreadPoolExecutor(6) as pool:
-        assert sum(pool.map(hold, range(6))) == 1
+        assert sum(pool.map(try_bind, range(6))) == 1
 
 
 def test_one_process_at_a_time_works_on_a_key() -> None:
@@ -58,7 +58,7 @@ def test_one_process_at_a_time_works_on_a_key() -> None:
         bind_key(key_id, "document 2", NOW)
 
 
-def test_a_key_is_forgotten_after_a_day() -> None:
+def test_key_expires_after_a_day() -> None:
     key_id = uuid4()
     bind_key(key_id, "document 1", NOW)
     assert delete_expired_keys(NOW + RETENTION) == 0

@@ -1,4 +1,4 @@
-"""The webhooks that LlamaCloud's callers ask for: what they are told of a job that some pages of could not be read."""
+"""LlamaCloud-compatible webhooks distinguish full from partial success."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ from tests.support.world import world_of
 @pytest.mark.parametrize(
     ("pages", "event"), [(["read me", None], "parse.partial_success"), (["read me"], "parse.success")]
 )
-def test_the_end_says_whether_all_pages_were_read(
+def test_final_event_reports_full_or_partial_success(
     simulator: RunningSimulator, tmp_path: Path, pages: list[str | None], event: str
 ) -> None:
     options = {"processing_control": {"job_failure_conditions": {"allowed_page_failure_ratio": 1}}}
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path) as world:
-        job = world.order_file(make_pdf(tmp_path / "some.pdf", pages), options=options)
+        job = world.submit_file(make_pdf(tmp_path / "some.pdf", pages), options=options)
         add_webhooks(job, [Webhook("https://example.org", [event], "json", "sealed")], world.now())
         assert world.run_until(job).state == JobState.COMPLETED
-        (told,) = Delivery.select().where(Delivery.target.startswith("webhook:"))
-        assert json.loads(told.body)["event_type"] == event
+        (delivery,) = Delivery.select().where(Delivery.target.startswith("webhook:"))
+        assert json.loads(delivery.body)["event_type"] == event

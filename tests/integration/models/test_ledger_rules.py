@@ -1,4 +1,4 @@
-"""The ledger's rules as the database itself states them, and what the doctor finds where they were broken."""
+"""Ledger constraints enforced by the database, and the inconsistencies that `doctor` detects."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from models.money.budgets import get_balance, set_budget
 from models.money.ledger import ClosedAttempt
 from models.tables import Attempt, Budget, BudgetWindow, Job, LedgerEntry
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.races import overtaken
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
 ZONE = ZoneInfo("UTC")
-THREE = [parse_budget_key(name) for name in ("global/day", "global/month", "tenant:default/day")]
+BUDGET_KEYS = [parse_budget_key(name) for name in ("global/day", "global/month", "tenant:default/day")]
 
 
 @pytest.fixture(params=KINDS)
@@ -45,13 +45,13 @@ def is_one_fault(faults, *values):
 
 
 def an_attempt(estimate: int = 3000) -> Attempt:
-    job = records.accept_submission(an_order(), who="test", now=NOW, due_at=NOW).job
+    job = records.accept_submission(make_submission(), who="test", now=NOW, due_at=NOW).job
     attempt = arrange.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(estimate), now=NOW)
     assert attempt is not None
     return attempt
 
 
-def held(attempt: Attempt, amount: int = 3000) -> LedgerEntry:
+def reserve(attempt: Attempt, amount: int = 3000) -> LedgerEntry:
     with transaction():
         refused = ledger.reserve(attempt.attempt_id, Millicredits(amount), [GLOBAL_DAY], now=NOW, zone=ZONE, why="test")
     assert refused is None
@@ -59,8 +59,8 @@ def held(attempt: Attempt, amount: int = 3000) -> LedgerEntry:
     return entry
 
 
-def entry_of(attempt: Attempt, **said: Any) -> None:
-    """Write an entry past the code."""
+def insert_entry(attempt: Attempt, **fields: Any) -> None:
+    """Insert an entry directly, bypassing the ledger functions."""
     values: dict[str, Any] = {
         "attempt": attempt.attempt_id,
         "budget": "global/day",
@@ -76,7 +76,7 @@ def entry_of(attempt: Attempt, **said: Any) -> None:
         "why": "forged",
     }
     with transaction():
-        LedgerEntry.create(**values | said)
+        LedgerEntry.create(**values | fields)
 
 
 @pytest.mark.parametrize(
@@ -97,69 +97,77 @@ def entry_of(attempt: Attempt, **said: Any) -> None:
     ],
     ids=str,
 )
-def test_an_entry_that_can_t_be_is_refused(state: str, forged: dict[str, Any]) -> None:
-    held(an_attempt())
+def test_database_rejects_invalid_entries(state: str, forged: dict[str, Any]) -> None:
+    reserve(an_attempt())
     with pytest.raises(IntegrityError):
-        entry_of(an_attempt(), **forged)
+        insert_entry(an_attempt(), **forged)
 
 
 def test_a_reservation_is_opened_once_and_closed_once(state: str) -> None:
     attempt = an_attempt()
-    hold = held(attempt)
+    reservation = reserve(attempt)
     with pytest.raises(IntegrityError):
-        entry_of(attempt)
+        insert_entry(attempt)
     assert ledger.settle(attempt.attempt_id, Millicredits(3000), now=NOW, why="test")
     assert not ledger.settle(attempt.attempt_id, Millicredits(3000), now=NOW, why="test")
     assert not ledger.release(attempt.attempt_id, now=NOW, why="test")
     with pytest.raises(IntegrityError):
-        entry_of(attempt, kind="settle", amount=3000, reserved_change=-3000, spent_change=3000, closes=hold.entry_id)
+        insert_entry(
+            attempt, kind="settle", amount=3000, reserved_change=-3000, spent_change=3000, closes=reservation.entry_id
+        )
 
 
-def test_more_than_was_held_is_settled_only_as_a_drift(state: str) -> None:
+def test_settling_above_the_reservation_requires_the_drift_flag(state: str) -> None:
     attempt = an_attempt()
-    hold = held(attempt)
-    said = {"kind": "settle", "amount": 4000, "reserved_change": -3000, "spent_change": 4000, "closes": hold.entry_id}
+    reservation = reserve(attempt)
+    fields = {
+        "kind": "settle",
+        "amount": 4000,
+        "reserved_change": -3000,
+        "spent_change": 4000,
+        "closes": reservation.entry_id,
+    }
     with pytest.raises(IntegrityError):
-        entry_of(attempt, **said)
-    entry_of(attempt, **said, drift=True)
+        insert_entry(attempt, **fields)
+    insert_entry(attempt, **fields, drift=True)
 
 
 @pytest.mark.parametrize("change", ["UPDATE ledger_entry SET amount = amount", "DELETE FROM ledger_entry"])
 def test_the_ledger_is_append_only(state: str, change: str) -> None:
-    held(an_attempt())
+    reserve(an_attempt())
     with pytest.raises(DatabaseError, match="append-only"), transaction():
         database.execute_sql(change)
 
 
 def test_the_doctor_finds_each_fault(state: str) -> None:
     attempt, other = an_attempt(), an_attempt()
-    held(attempt)
-    hold = held(other)
+    reserve(attempt)
+    reservation = reserve(other)
     assert ledger_check.find_ledger_inconsistencies() == []
     BudgetWindow.update(reserved=BudgetWindow.reserved + 1).execute()
-    assert is_one_fault(found(), "global/day", "2026-11-24")
+    assert is_one_fault(inconsistencies(), "global/day", "2026-11-24")
     BudgetWindow.update(reserved=BudgetWindow.reserved - 1).execute()
     Attempt.update(settled_at=NOW, billed=0).where(Attempt.attempt_id == attempt.attempt_id).execute()
-    assert is_one_fault(found(), attempt.attempt_id, "global/day")
+    assert is_one_fault(inconsistencies(), attempt.attempt_id, "global/day")
     Attempt.update(settled_at=None, billed=None).where(Attempt.attempt_id == attempt.attempt_id).execute()
     Job.update(cost=7).where(Job.job_id == attempt.job_id).execute()
-    assert is_one_fault(found(), attempt.job_id, "7 millicredits")
+    assert is_one_fault(inconsistencies(), attempt.job_id, "7 millicredits")
     Job.update(cost=0).execute()
     ledger.release(attempt.attempt_id, now=NOW, why="test")
     Attempt.update(submitted_at=NOW, state=AttemptState.SUBMITTING).where(
         Attempt.attempt_id == attempt.attempt_id
     ).execute()
-    assert is_one_fault(found(), attempt.attempt_id, "submitting")
+    assert is_one_fault(inconsistencies(), attempt.attempt_id, "submitting")
     Attempt.update(submitted_at=None, state=AttemptState.OPEN).execute()
     third = an_attempt()
-    entry_of(third, kind="release", amount=3000, reserved_change=-3000, closes=hold.entry_id)
+    insert_entry(third, kind="release", amount=3000, reserved_change=-3000, closes=reservation.entry_id)
     BudgetWindow.update(reserved=BudgetWindow.reserved - 3000).execute()
     closing = LedgerEntry.get(LedgerEntry.attempt == third.attempt_id)
-    assert is_one_fault(found(), f"entry {closing.entry_id} ")
+    assert is_one_fault(inconsistencies(), f"entry {closing.entry_id} ")
 
 
-def found() -> list[str]:
-    """What the doctor says; SQLite has ids without hyphens."""
+def inconsistencies() -> list[str]:
+    """Return the ledger inconsistencies with UUIDs normalized, because SQLite stores them without hyphens."""
     return [" ".join(_id(word) for word in fault.split()) for fault in ledger_check.find_ledger_inconsistencies()]
 
 
@@ -171,9 +179,9 @@ def _id(word: str) -> str:
 
 
 @pytest.mark.timeout(300)
-def test_sixteen_threads_race_for_a_tenth(state: str) -> None:
-    """1,000 attempts, three budgets of which one has room for 100, and settlements in between: never one too many."""
-    for key in THREE[1:]:
+def test_concurrent_reservations_never_exceed_the_budget(state: str) -> None:
+    """16 threads reserve and settle 1,000 attempts against three budgets, one of which has room for 100."""
+    for key in BUDGET_KEYS[1:]:
         set_budget(key, Millicredits(2_000), who="test", now=NOW, zone=ZONE)
     set_budget(GLOBAL_DAY, Millicredits(100), who="test", now=NOW, zone=ZONE)
     ids = [an_attempt(1).attempt_id for _ in range(1000)]
@@ -181,12 +189,12 @@ def test_sixteen_threads_race_for_a_tenth(state: str) -> None:
     def take(attempt_id: UUID) -> bool:
         try:
             with transaction():
-                if ledger.reserve(attempt_id, Millicredits(1), THREE[::-1], now=NOW, zone=ZONE, why="race"):
-                    raise _NoRoom
+                if ledger.reserve(attempt_id, Millicredits(1), BUDGET_KEYS[::-1], now=NOW, zone=ZONE, why="race"):
+                    raise _BudgetExceeded
             if attempt_id.int % 2:
                 with transaction():
                     ledger.settle(attempt_id, Millicredits(1), now=NOW, why="race")
-        except _NoRoom:
+        except _BudgetExceeded:
             return False
         return True
 
@@ -199,79 +207,79 @@ def test_sixteen_threads_race_for_a_tenth(state: str) -> None:
     with ThreadPoolExecutor(16) as pool:
         accepted = sum(pool.map(work, [ids[number::16] for number in range(16)]))
     assert accepted == 100
-    for key in THREE:
+    for key in BUDGET_KEYS:
         found = get_balance(key, NOW, ZONE)
         assert found.reserved + found.spent == 100
     assert not [fault for fault in ledger_check.find_ledger_inconsistencies() if "balances" in fault]
 
 
-class _NoRoom(Exception):
-    """A budget refused."""
+class _BudgetExceeded(Exception):
+    """A budget rejected the reservation."""
 
 
-def test_a_budget_that_is_set_meanwhile_counts_what_is_being_held_and_closed(state: str) -> None:
-    """On PostgreSQL nobody waits for a row: who sets it waits for those who post, and they for it."""
+def test_new_budget_counts_reservations_and_settlements_in_progress(state: str) -> None:
+    """There is no row to lock yet on PostgreSQL, so creating a budget and posting entries must exclude each other."""
     settling, held_before = an_attempt(), an_attempt(2000)
     for attempt in (settling, held_before):
-        held(attempt, attempt.estimate)
+        reserve(attempt, attempt.estimate)
     holding = an_attempt(5000)
 
-    def close_and_hold() -> None:
+    def settle_and_reserve() -> None:
         arrange.settle(attempts.get_attempt(settling.attempt_id), Millicredits(1000), now=NOW, why="billed")
-        ledger.reserve(holding.attempt_id, Millicredits(5000), THREE, now=NOW, zone=ZONE, why="test")
+        ledger.reserve(holding.attempt_id, Millicredits(5000), BUDGET_KEYS, now=NOW, zone=ZONE, why="test")
 
-    overtaken(set_tenants_budget, close_and_hold)
+    overtaken(set_tenants_budget, settle_and_reserve)
     assert_tenants_balance(reserved=7000, spent=1000)
 
 
-def test_who_posts_while_a_budget_is_set_knows_of_it(state: str) -> None:
-    """Also where the attempt's row is locked already, as when a job that was deferred after all is sent again."""
+def test_entries_posted_while_a_budget_is_created_count_against_it(state: str) -> None:
+    """Also when the attempt row is already locked, as when a deferred job is resubmitted."""
     closing, holding = an_attempt(), an_attempt(5000)
-    held(closing)
+    reserve(closing)
 
-    def close_and_hold() -> None:
+    def settle_and_reserve() -> None:
         with transaction():
             arrange.settle(attempts.get_attempt(closing.attempt_id), Millicredits(1000), now=NOW, why="billed")
             attempts.set_attempt(holding, due_at=NOW)
-            ledger.reserve(holding.attempt_id, Millicredits(5000), THREE, now=NOW, zone=ZONE, why="test")
+            ledger.reserve(holding.attempt_id, Millicredits(5000), BUDGET_KEYS, now=NOW, zone=ZONE, why="test")
 
-    overtaken(close_and_hold, set_tenants_budget)
+    overtaken(settle_and_reserve, set_tenants_budget)
     assert_tenants_balance(reserved=5000, spent=1000)
 
 
 def test_a_new_budget_does_not_take_over_what_was_released(state: str) -> None:
-    """A document that the local parser stands in for: its hold was given back, and its attempt is not settled yet."""
+    """After a fallback to the local parser, the reservation is released but the attempt is not yet settled."""
     attempt = an_attempt()
-    held(attempt)
+    reserve(attempt)
     with transaction():
         ledger.release(attempt.attempt_id, now=NOW, why="parsed here")
     set_tenants_budget()
     assert_tenants_balance(reserved=0, spent=0)
 
 
-def test_a_closed_attempt_holds_nothing_again(state: str) -> None:
-    """A retry needs an attempt of its own: else its bill would meet no hold."""
+def test_closed_attempt_cannot_reserve_again(state: str) -> None:
+    """A retry needs a new attempt, or its charge would have no reservation."""
     attempt = an_attempt()
-    held(attempt)
+    reserve(attempt)
     with transaction():
         ledger.release(attempt.attempt_id, now=NOW, why="not sent")
     with pytest.raises(ClosedAttempt):
-        held(attempt)
+        reserve(attempt)
     assert get_balance(GLOBAL_DAY, NOW, ZONE).reserved == 0
 
 
-def test_where_no_budget_was_ever_set_nothing_is_spent(state: str) -> None:
+def test_reserving_without_a_configured_budget_fails(state: str) -> None:
     BudgetWindow.delete().execute()
     Budget.delete().execute()
     with pytest.raises(Misconfigured, match="PARSEGATE_DAILY_BUDGET_USD"):
-        held(an_attempt())
+        reserve(an_attempt())
 
 
 def set_tenants_budget() -> None:
-    set_budget(THREE[2], Millicredits(50_000), who="test", now=NOW, zone=ZONE)
+    set_budget(BUDGET_KEYS[2], Millicredits(50_000), who="test", now=NOW, zone=ZONE)
 
 
 def assert_tenants_balance(*, reserved: int, spent: int) -> None:
-    now = get_balance(THREE[2], NOW, ZONE)
+    now = get_balance(BUDGET_KEYS[2], NOW, ZONE)
     assert (now.reserved, now.spent) == (reserved, spent)
     assert ledger_check.find_ledger_inconsistencies() == []

@@ -1,4 +1,4 @@
-"""Receivers' URLs are part of keys, and a row of an index has room for 2,704 bytes on PostgreSQL."""
+"""Callback URLs are part of index keys, and PostgreSQL limits an index row to 2,704 bytes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from models.jobs import records
 from models.outbox import deliveries, endpoints
 from models.outbox.deliveries import EventSubject
 from models.tables import Job
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 
 
 @pytest.fixture(params=KINDS)
@@ -28,13 +28,13 @@ def kind(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 
 def url_of(size: int) -> str:
-    """A URL that nothing makes shorter."""
+    """Return an incompressible URL of this length."""
     letters = random.Random(7).choices(string.ascii_letters + string.digits, k=size)
     return f"https://example.org/{''.join(letters)}"[:size]
 
 
-def received(**said: str) -> Job:
-    return records.accept_submission(an_order(**said), who="test", now=host_now(), due_at=host_now()).job
+def received(**fields: str) -> Job:
+    return records.accept_submission(make_submission(**fields), who="test", now=host_now(), due_at=host_now()).job
 
 
 @pytest.mark.usefixtures("kind")
@@ -51,12 +51,12 @@ def test_the_longest_callback_url_fits_every_index() -> None:
 
 
 @pytest.mark.parametrize("url", [url_of(MAX_CALLBACK_BYTES + 1), "https://example.org/" + "\u00e4" * 1000])
-def test_a_longer_one_is_refused_with_its_order(url: str) -> None:
+def test_longer_callback_url_is_rejected_at_submission(url: str) -> None:
     with pytest.raises(ValidationError, match=r"2,?000"):
-        an_order(callback_url=url)
+        make_submission(callback_url=url)
 
 
-def test_what_is_too_large_for_postgresql_does_not_read_as_away(kind: str) -> None:
+def test_oversized_index_row_is_not_treated_as_an_outage(kind: str) -> None:
     about, bodies = EventSubject("t", received().job_id), {url_of(4000): "{}"}
     if kind == "sqlite":
         assert deliveries.add_deliveries(about, "document.parsed", bodies, host_now()), "SQLite has no such limit"

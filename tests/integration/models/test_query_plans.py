@@ -1,4 +1,4 @@
-"""Nothing that is done for each document, or all the time, reads a table from end to end that grows with them."""
+"""No per-document or periodic query scans a table that grows with the number of documents."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.support.database import state_of
 from tests.support.time_zone import noon_zone
 from tests.support.world import world_of
 
-GROWS: Final = {
+GROWING_TABLES: Final = {
     "document",
     "job",
     "attempt",
@@ -38,16 +38,16 @@ GROWS: Final = {
     "past_message",
 }
 FINISHED, WAITING = 20_000, 20_000
-MOST_ROWS = 5_000
-STORIES: Final = """
+MAX_ROWS = 5_000
+INSERT_TIMELINES: Final = """
 INSERT INTO past_call SELECT job_id, 1, 'create', created_at, created_at, 'ok' FROM job;
 INSERT INTO past_message SELECT job_id, 'start_parse', 'done', 1, created_at, created_at FROM job;
 ANALYZE past_call, past_message"""
-"""What a worker's middleware leaves of each job."""
+"""The timeline rows that worker middleware writes for each job."""
 
 
 class Once(Event):
-    """Stops a clock when it has done everything once."""
+    """Stops the scheduler after one pass."""
 
     def wait(self, timeout: float | None = None) -> bool:
         self.set()
@@ -57,15 +57,15 @@ class Once(Event):
 def scanned(plan: Any) -> Iterator[str]:
     """The tables that a plan reads from end to end, or far along an index."""
     rows = (plan.get("Actual Rows", 0) + plan.get("Rows Removed by Filter", 0)) * plan.get("Actual Loops", 0)
-    if plan["Node Type"] == "Seq Scan" or ("Relation Name" in plan and rows > MOST_ROWS):
+    if plan["Node Type"] == "Seq Scan" or ("Relation Name" in plan and rows > MAX_ROWS):
         yield plan["Relation Name"]
     for part in plan.get("Plans", ()):
         yield from scanned(part)
 
 
 @pytest.mark.timeout(180)
-def test_no_plan_reads_a_growing_table_from_end_to_end(simulator: RunningSimulator, tmp_path: Path) -> None:
-    asked: dict[str, Any] = {}
+def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: Path) -> None:
+    queries: dict[str, Any] = {}
     zone = noon_zone()
     with (
         state_of("postgresql", tmp_path) as url,
@@ -75,8 +75,8 @@ def test_no_plan_reads_a_growing_table_from_end_to_end(simulator: RunningSimulat
         set_budget(EXHAUSTED, ZERO, who="test", now=now, zone=zone_info)
         parse_one(world)
         grow(url, FINISHED, WAITING)
-        database.execute_sql(STORIES)
-        database.obj.query_hooks.append(lambda event: asked.setdefault(event.sql, event.params))
+        database.execute_sql(INSERT_TIMELINES)
+        database.obj.query_hooks.append(lambda event: queries.setdefault(event.sql, event.params))
         parse_one(world)
         Attempt.update(due_at=now, settled_at=None, billed=None).where(Attempt.provider_job_id == "pjb-1").execute()
         assert sweep(world.services) == 1, "a settlement is due"
@@ -89,32 +89,32 @@ def test_no_plan_reads_a_growing_table_from_end_to_end(simulator: RunningSimulat
         database.obj.query_hooks.clear()
         found = {}
         with psycopg.connect(url) as connection, psycopg.ClientCursor(connection) as cursor:
-            for sql, params in asked.items():
+            for sql, params in queries.items():
                 if sql.lstrip().startswith(("SELECT", "UPDATE", "DELETE", "WITH")):
                     cursor.execute(f"EXPLAIN (ANALYZE {sql.startswith('SELECT')}, FORMAT JSON) {sql}", params)
                     [(plans,)] = cursor.fetchall()
-                    if tables := GROWS & set(scanned(plans[0]["Plan"])):
+                    if tables := GROWING_TABLES & set(scanned(plans[0]["Plan"])):
                         found[sql] = tables
-    assert len(asked) > 50
+    assert len(queries) > 50
     assert found == {}, json.dumps({sql: sorted(tables) for sql, tables in found.items()}, indent=1)
 
 
-def test_a_search_that_is_repeated_reads_no_more_than_at_first(simulator: RunningSimulator, tmp_path: Path) -> None:
-    """After ten times PostgreSQL would keep a plan for any name, which among some thousands reads every job."""
+def test_repeated_search_does_not_switch_to_a_full_scan(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """After ten runs PostgreSQL would cache a generic plan, which reads every job in a table of a few thousand."""
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
         parse_one(world)
-        grow(url, MOST_ROWS, 0)
+        grow(url, MAX_ROWS, 0)
         wanted = JobFilter(tenant="default", text=parse_one(world))
         counted = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'job'"
         with transaction():
             [(before,)] = database.execute_sql(counted)
             assert {len(list_jobs(wanted, 50)) for _ in range(20)} == {1}
             [(after,)] = database.execute_sql(counted)
-    assert after - before < MOST_ROWS
+    assert after - before < MAX_ROWS
 
 
-def test_new_names_do_not_pile_up_beside_their_index(simulator: RunningSimulator, tmp_path: Path) -> None:
-    """Each search reads all of those."""
+def test_filename_index_pending_list_stays_small(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """Every search reads the whole GIN pending list."""
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
         parse_one(world)
         with psycopg.connect(url) as connection:
@@ -124,7 +124,7 @@ def test_new_names_do_not_pile_up_beside_their_index(simulator: RunningSimulator
     assert pages <= 10
 
 
-def test_a_settlement_has_no_commit_of_its_own(simulator: RunningSimulator, tmp_path: Path) -> None:
+def test_settlement_commits_together_with_the_result(simulator: RunningSimulator, tmp_path: Path) -> None:
     with state_of("postgresql", tmp_path), world_of(simulator, tmp_path) as world:
         parse_one(world)
         writers = [

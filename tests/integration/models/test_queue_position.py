@@ -1,4 +1,4 @@
-"""How many are before a job, and when it is expected to start."""
+"""A job's queue position and expected start time."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from models.jobs import records
 from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.tables import Job
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
 
 SETTINGS = settings_of(PARSEGATE_PARSE_LIMIT="50/10,60/60")
-"""A document a second: the window that allows least counts."""
+"""One document per second, because the strictest window applies."""
 
 
 @pytest.fixture(params=KINDS)
@@ -33,9 +33,9 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
         yield running
 
 
-def ordered(*, waits: bool = True, **said: Any) -> UUID:
+def submit(*, waits: bool = True, **fields: Any) -> UUID:
     now = server_now()
-    job = records.accept_submission(an_order(**said), who="test", now=now, due_at=now).job
+    job = records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now).job
     if waits:
         arrange.enqueue(
             job, pages=1, pages_guessed=False, estimate=Millicredits(3000), work_key=None, due_at=server_now()
@@ -43,41 +43,41 @@ def ordered(*, waits: bool = True, **said: Any) -> UUID:
     return job.job_id
 
 
-def told(gateway: Gateway, job_id: UUID) -> tuple[int | None, float | None]:
-    """The place, and the seconds from now to the expected start."""
-    said = gateway.client(Scope.ADMIN).get(f"/v1/documents/{job_id}").raise_for_status().json()
-    at = said["expected_start_at"]
-    return said["queue_position"], None if at is None else (parse_utc(at) - server_now()).total_seconds()
+def position_and_wait(gateway: Gateway, job_id: UUID) -> tuple[int | None, float | None]:
+    """Return the queue position and the seconds until the expected start."""
+    body = gateway.client(Scope.ADMIN).get(f"/v1/documents/{job_id}").raise_for_status().json()
+    at = body["expected_start_at"]
+    return body["queue_position"], None if at is None else (parse_utc(at) - server_now()).total_seconds()
 
 
-def test_who_waits_is_told_its_place_and_its_time(gateway: Gateway) -> None:
-    waiting = [ordered() for _ in range(4)]
-    urgent, uncounted = ordered(priority=9), ordered(waits=False)
-    assert told(gateway, uncounted) == (None, None)
-    assert told(gateway, urgent)[0] == 0
-    place, seconds = told(gateway, waiting[3])
+def test_waiting_job_reports_its_position_and_expected_start(gateway: Gateway) -> None:
+    waiting = [submit() for _ in range(4)]
+    urgent, uncounted = submit(priority=9), submit(waits=False)
+    assert position_and_wait(gateway, uncounted) == (None, None)
+    assert position_and_wait(gateway, urgent)[0] == 0
+    place, seconds = position_and_wait(gateway, waiting[3])
     assert place == 4
     assert seconds == pytest.approx(4.0, abs=0.9)
     gateway.client(Scope.ADMIN).put("/v1/limits", json={"parse": "1/10"}).raise_for_status()
-    assert told(gateway, waiting[3])[1] == pytest.approx(40.0, abs=0.9)
+    assert position_and_wait(gateway, waiting[3])[1] == pytest.approx(40.0, abs=0.9)
 
 
-def test_who_is_deferred_starts_with_its_budget(gateway: Gateway) -> None:
-    job_id, until = ordered(), server_now() + timedelta(hours=5)
+def test_deferred_job_is_expected_to_start_when_its_budget_resets(gateway: Gateway) -> None:
+    job_id, until = submit(), server_now() + timedelta(hours=5)
     Job.update(state=JobState.DEFERRED, due_at=until).where(Job.job_id == job_id).execute()
-    assert told(gateway, job_id)[1] == pytest.approx(5 * 3600, abs=5)
+    assert position_and_wait(gateway, job_id)[1] == pytest.approx(5 * 3600, abs=5)
 
 
-def test_who_has_a_slot_starts_with_it_and_who_has_started_waits_for_nothing(gateway: Gateway) -> None:
+def test_expected_start_is_the_permit_time_and_is_cleared_once_started(gateway: Gateway) -> None:
     gateway.client(Scope.ADMIN).put("/v1/limits", json={"parse": "1/60"}).raise_for_status()
-    pacer = RateLimiter(configured_limits(SETTINGS), server_now)
-    assert isinstance(pacer.acquire(Route.CREATE, uuid4()), Granted)
-    job_id = ordered()
+    limiter = RateLimiter(configured_limits(SETTINGS), server_now)
+    assert isinstance(limiter.acquire(Route.CREATE, uuid4()), Granted)
+    job_id = submit()
     Job.update(state=JobState.RESERVED, turn=None).where(Job.job_id == job_id).execute()
-    promised = pacer.acquire(Route.CREATE, uuid4(), job_id)
+    promised = limiter.acquire(Route.CREATE, uuid4(), job_id)
     assert isinstance(promised, Scheduled)
-    place, seconds = told(gateway, job_id)
+    place, seconds = position_and_wait(gateway, job_id)
     assert place == 0
     assert seconds == pytest.approx((promised.at - server_now()).total_seconds(), abs=0.9)
     Job.update(state=JobState.PARSING).where(Job.job_id == job_id).execute()
-    assert told(gateway, job_id) == (None, None)
+    assert position_and_wait(gateway, job_id) == (None, None)

@@ -1,4 +1,4 @@
-"""A call that is repeated makes one job: while the first is under way, too, and whoever of them is faster."""
+"""A retried request creates one job, even if the retry overlaps or overtakes the original."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from models.db.database import close_connection
 from models.jobs import records
 from models.jobs.idempotency import RETENTION, create_once, delete_expired_keys
 from models.tables import Job, MadeCall
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 
 NOW = datetime(2026, 11, 28, 12, tzinfo=UTC)
 CALL = "a" * 64
@@ -28,7 +28,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
 
 
 def make() -> UUID:
-    return records.accept_submission(an_order(), who="test", now=NOW, due_at=NOW).job.job_id
+    return records.accept_submission(make_submission(), who="test", now=NOW, due_at=NOW).job.job_id
 
 
 def called(repeats: int, *, arrived: float = 0.0, now: float = 0.0, call: str = CALL) -> tuple[UUID, bool]:
@@ -36,7 +36,7 @@ def called(repeats: int, *, arrived: float = 0.0, now: float = 0.0, call: str = 
     return create_once(call, make, is_repeat=repeats > 0, arrived_at=at[0], now=at[1])
 
 
-def test_a_repeat_gets_the_job_and_a_new_call_makes_one() -> None:
+def test_retry_returns_the_same_job_and_a_new_request_creates_one() -> None:
     first, made = called(0)
     assert made
     assert called(1) == called(2) == (first, False)
@@ -47,8 +47,8 @@ def test_a_repeat_gets_the_job_and_a_new_call_makes_one() -> None:
     assert Job.select().count() == 3
 
 
-def test_a_stale_job_is_made_anew_by_the_first_who_comes() -> None:
-    """And the other one of the same two gets that."""
+def test_stale_job_is_replaced_by_the_first_request() -> None:
+    """The other request of the pair gets the replacement."""
     stale, _ = called(0)
     at = NOW + timedelta(hours=2)
     second, made = create_once(CALL, make, is_repeat=True, arrived_at=at, now=at, stale=stale)
@@ -61,14 +61,14 @@ def test_a_stale_job_is_made_anew_by_the_first_who_comes() -> None:
         )
 
 
-def test_a_first_call_that_its_own_repeat_overtook_makes_nothing() -> None:
-    """It came first, and was slow: it stands still while its repeat is answered."""
+def test_request_overtaken_by_its_retry_creates_no_job() -> None:
+    """The original arrives first but stalls while its retry is answered."""
     made = called(1, arrived=60, now=61)
     assert called(0, arrived=0, now=70) == (made[0], False)
     assert called(0, arrived=80, now=81)[1], "a later one is meant"
 
 
-def test_what_failed_is_made_by_the_repeat() -> None:
+def test_retry_creates_the_job_if_the_original_failed() -> None:
     def fail() -> UUID:
         raise LookupError
 
@@ -78,7 +78,7 @@ def test_what_failed_is_made_by_the_repeat() -> None:
     assert called(1)[1]
 
 
-def test_many_repeats_at_the_same_moment_make_one_job() -> None:
+def test_concurrent_retries_create_one_job() -> None:
     barrier = threading.Barrier(6)
 
     def call(number: int) -> UUID:
@@ -93,7 +93,7 @@ def test_many_repeats_at_the_same_moment_make_one_job() -> None:
     assert Job.select().count() == 1
 
 
-def test_calls_are_forgotten_when_nobody_repeats_them_any_more() -> None:
+def test_recorded_requests_expire_after_the_retention_period() -> None:
     called(0)
     assert delete_expired_keys(NOW + RETENTION) == 0
     assert delete_expired_keys(NOW + RETENTION + timedelta(seconds=1)) == 1

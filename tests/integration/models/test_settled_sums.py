@@ -26,7 +26,7 @@ from tests.support.money import a_job, attempt_of
 
 NOW = datetime(2026, 11, 24, 11, 0, tzinfo=UTC)
 DAYS = recent_days(NOW, 2, ZoneInfo("Asia/Kathmandu"))
-"""They begin at a quarter past six, UTC."""
+"""These days start at 18:15 UTC."""
 MIDNIGHT = DAYS[1].starts_at
 USER = UUID(int=10)
 
@@ -37,8 +37,8 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
         yield url
 
 
-def settle(amount: int, at: datetime, token: str | None = None, **said: object) -> Attempt:
-    attempt = attempt_of(a_job(at, token=token, **said), amount, at)
+def settle(amount: int, at: datetime, token: str | None = None, **fields: object) -> Attempt:
+    attempt = attempt_of(a_job(at, token=token, **fields), amount, at)
     assert arrange.settle(attempt, Millicredits(amount), now=at, why="test", assumed=True)
     return attempts.get_attempt(attempt.attempt_id)
 
@@ -72,7 +72,7 @@ def test_an_upgrade_sums_up_what_was_settled_before(kind: str, tmp_path: Path) -
     with database_of(kind, tmp_path) as url:
         open_database(url)
         try:
-            # That step last: what settles needs the columns of later ones.
+            # Run this migration last, because settling needs columns from later ones.
             in_order = sorted(steps(), key=lambda step: step[1] == "settled_sums")
             known = [(number, name, sql) for number, (_, name, sql) in enumerate(in_order, start=1)]
             migrate(known[:-1])

@@ -1,4 +1,4 @@
-"""Transactions are all or nothing, whoever hides an error; and the database's time goes on while that is away."""
+"""Transactions stay atomic when an error is suppressed, and the database clock keeps running during an outage."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from models.db.database import (
 )
 from tests.support.database import KINDS, state_of
 
-AWAY = "postgresql://nobody:nothing@127.0.0.1:1/none"
+UNREACHABLE_URL = "postgresql://nobody:nothing@127.0.0.1:1/none"
 
 
 @pytest.fixture(params=KINDS)
@@ -35,7 +35,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 @pytest.mark.usefixtures("state")
 def test_a_part_that_failed_takes_the_whole_with_it() -> None:
-    """Also where its error was caught: half of a change to money would be worse than none."""
+    """Even if the error is caught, because a partial ledger change is worse than none."""
     with pytest.raises(RuntimeError, match="transaction"), transaction():
         put_setting("first", 1, "test", server_now())
         with suppress(LookupError), transaction():
@@ -44,23 +44,22 @@ def test_a_part_that_failed_takes_the_whole_with_it() -> None:
     assert (find_setting("first"), find_setting("second")) == (None, None)
 
 
-def go_to(url: str) -> None:
-    """Another database from now on."""
+def switch_database(url: str) -> None:
     close_connection()
     open_database(url)
 
 
-def test_the_databases_time_goes_on_while_it_is_away(state: str) -> None:
+def test_database_clock_keeps_running_during_an_outage(state: str) -> None:
     seconds = [100.0]
     clock = DatabaseClock(lambda: seconds[0])
     with pytest.raises(StoreUnavailable, match="time"):
         clock.cached()
-    go_to(AWAY)
+    switch_database(UNREACHABLE_URL)
     with pytest.raises(StoreUnavailable):
         clock()
-    go_to(state)
+    switch_database(state)
     first = clock()
-    go_to(AWAY)
+    switch_database(UNREACHABLE_URL)
     seconds[0] += CLOCK_REFRESH_S
     assert clock() - first == timedelta(seconds=CLOCK_REFRESH_S)
 

@@ -18,7 +18,7 @@ from models.jobs import records
 from models.money.spending import Spending, spending_since
 from models.money.usage import MAX_ROWS, NO_TAG, NO_TOKEN, Calendar, GroupBy, Usage, UsageFilter, usage_report
 from models.tables import Attempt, Job
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 
 BERLIN = ZoneInfo("Europe/Berlin")
 NOON = datetime(2026, 11, 24, 11, 0, tzinfo=UTC)
@@ -33,8 +33,8 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
         yield url
 
 
-def a_job(token: str | None = None, **said: object) -> Job:
-    job = records.accept_submission(an_order(**said), who="test", now=NOON, due_at=NOON, token=token).job
+def a_job(token: str | None = None, **fields: object) -> Job:
+    job = records.accept_submission(make_submission(**fields), who="test", now=NOON, due_at=NOON, token=token).job
     Job.update(parsed_pages=2).where(Job.job_id == job.job_id).execute()
     return job
 
@@ -97,7 +97,7 @@ def test_every_settled_millicredit_is_counted_once(by: GroupBy, rows: dict[str, 
 
 @pytest.mark.usefixtures("spending")
 def test_what_the_provider_had_in_its_cache_is_told_apart() -> None:
-    """It went there as a real attempt; one before it, which failed and was billed, is not called cached."""
+    """A cache hit is a real attempt. An earlier attempt that failed and was billed does not count as cached."""
     job = a_job()
     settled(job, 2_000)
     settled(job, 0)
@@ -141,7 +141,7 @@ def test_nothing_settled_is_an_empty_report() -> None:
 
 @pytest.mark.usefixtures("state")
 def test_a_day_is_the_budgets_day() -> None:
-    """On the day of 25 hours too: each hour belongs to the day in whose window it lies."""
+    """Includes the 25-hour day at the end of daylight saving time."""
     start = datetime(2026, 10, 24, 21, 30, tzinfo=UTC)
     expected: dict[str, int] = {}
     job = a_job()

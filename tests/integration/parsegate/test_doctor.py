@@ -1,4 +1,4 @@
-"""What `parsegate doctor` finds where a server is too old, a clock is wrong, or something was not looked at."""
+"""`parsegate doctor` findings for outdated servers, clock skew and overdue jobs."""
 
 from __future__ import annotations
 
@@ -13,69 +13,69 @@ from models.jobs.records import accept_submission
 from models.recovery.checkpoint import mark_restored
 from parsegate.doctor import broker_checks, checks
 from parsegate.doctor.checks import Finding, run_checks
-from tests.support.database import an_order, state_of
+from tests.support.database import make_submission, state_of
 
 
-def found(name: str, url: str, **others: str) -> Finding:
-    """What is said of one thing; what comes after it is not looked at."""
+def run_check(name: str, url: str, **others: str) -> Finding:
+    """Return the named finding without running later checks."""
     settings = read_settings({"PARSEGATE_DATABASE_URL": url, "PARSEGATE_SECRET_KEY": "0123456789abcdef" * 4, **others})
     return next(finding for finding in run_checks(settings, []) if finding.name == name)
 
 
-def test_a_clock_that_is_off(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_clock_skew_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path) as url:
-        assert found("clocks", url).ok
+        assert run_check("clocks", url).ok
         monkeypatch.setattr(checks, "server_now", lambda: datetime.now(UTC) - timedelta(minutes=2))
-        clocks = found("clocks", url)
+        clocks = run_check("clocks", url)
     assert not clocks.ok
     assert "120" in clocks.message
     assert "NTP" in clocks.fix
 
 
-def test_the_mode_is_that_of_the_workers_whatever_this_host_is_told(tmp_path: Path) -> None:
+def test_mode_comes_from_the_database_not_local_settings(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path) as url:
-        assert found("mode", url).message.startswith("mock")
+        assert run_check("mode", url).message.startswith("mock")
         configure_mode(Mode.REAL, now=datetime.now(UTC))
-        assert found("mode", url).message.startswith("real (")
-        assert (provider := found("provider", url)).ok
+        assert run_check("mode", url).message.startswith("real (")
+        assert (provider := run_check("provider", url)).ok
         assert "LLAMA_CLOUD_API_KEY" in provider.message
 
 
 @pytest.mark.parametrize(("minutes_ago", "well"), [(14, True), (20, False)])
-def test_a_restored_copy_that_pays_nothing_yet(tmp_path: Path, minutes_ago: int, well: bool) -> None:
+def test_spending_freeze_after_a_restore_is_reported(tmp_path: Path, minutes_ago: int, well: bool) -> None:
     with state_of("sqlite", tmp_path) as url:
         copy = mark_restored(datetime.now(UTC) - timedelta(minutes=minutes_ago))
-        restore = found("restore", url)
+        restore = run_check("restore", url)
     assert restore.ok is well
     assert f"{copy.at + timedelta(minutes=15):%H:%M:%S} UTC" in restore.message
 
 
-def test_documents_at_which_nobody_looks(tmp_path: Path) -> None:
+def test_overdue_jobs_are_reported(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path) as url:
-        assert found("documents", url).ok
+        assert run_check("documents", url).ok
         long_ago = datetime.now(UTC) - timedelta(minutes=10)
-        accept_submission(an_order(), who="test", now=long_ago, due_at=long_ago)
-        documents = found("documents", url)
+        accept_submission(make_submission(), who="test", now=long_ago, due_at=long_ago)
+        documents = run_check("documents", url)
     assert not documents.ok
     assert "10 minutes" in documents.message
     assert "parsegate clock" in documents.fix
 
 
-def test_a_database_server_that_is_too_old(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_outdated_database_server_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(checks, "MIN_POSTGRESQL_VERSION", 99)
     with state_of("postgresql", tmp_path) as url:
-        database = found("database", url)
+        database = run_check("database", url)
     assert not database.ok
     assert " 99 " in database.message
 
 
-def test_a_broker_that_is_too_old_and_policies_that_nobody_looked_at(
+def test_outdated_broker_and_unchecked_policies_are_reported(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, fresh_amqp_url: str
 ) -> None:
     monkeypatch.setattr(broker_checks, "MIN_VERSION", (99, 0))
     with state_of("postgresql", tmp_path) as url:
-        broker = found("RabbitMQ", url, PARSEGATE_AMQP_URL=fresh_amqp_url)
-        policies = found("policies", url, PARSEGATE_AMQP_URL=fresh_amqp_url)
+        broker = run_check("RabbitMQ", url, PARSEGATE_AMQP_URL=fresh_amqp_url)
+        policies = run_check("policies", url, PARSEGATE_AMQP_URL=fresh_amqp_url)
     assert not broker.ok
     assert "99.0" in broker.message
     assert policies.ok

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from parsegate.cli.commands.doctor import doctor
 from parsegate.cli.commands.live_check import live_check as command
 from parsegate.doctor import live_check
-from tests.support.provider.proxy import PARSE, standing_in
+from tests.support.provider.proxy import PARSE, provider_proxy
 
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
 
@@ -41,7 +41,7 @@ def differing(found):
     return [check["name"] for check in found["checks"] if not check["well"]]
 
 
-def test_default_findings_within_the_stated_cost_and_nothing_is_left(run, provider):
+def test_default_run_stays_within_the_stated_cost_and_cleans_up(run, provider):
     found = report(run)
     expected = {
         "metadata": "returned",
@@ -95,7 +95,7 @@ def test_a_provider_without_a_cache_and_with_few_metadata_entries(run, start):
 
 
 def test_a_billed_failure_an_expensive_spreadsheet_and_shortened_metadata_are_noticed(run, provider):
-    def twist(each):
+    def rewrite_response(each):
         job = (each.said or {}).get("job", {})
         if "usage" in job:
             bills = {"live-check-broken.pdf": 1, "live-check.xlsx": 6}
@@ -104,7 +104,7 @@ def test_a_billed_failure_an_expensive_spreadsheet_and_shortened_metadata_are_no
             job["user_metadata"].pop("parsegate_order")
             each.said.pop("result_content_metadata", None)
 
-    with standing_in(provider.base_url, tell=twist) as url:
+    with provider_proxy(provider.base_url, tell=rewrite_response) as url:
         found = report(run, url=url)
     expected = {"failed job": "billed", "spreadsheet": "above_estimate", "metadata": "altered", "link": "none"}
     assert expected.items() <= found["observed"].items()
@@ -135,13 +135,13 @@ def test_a_job_that_never_ends_is_cancelled(run, provider):
 
 @pytest.mark.parametrize("arguments", [(), ("--json",)])
 def test_the_report_has_no_secrets_even_if_the_provider_quotes_them(run, provider, arguments):
-    def twist(each):
+    def rewrite_response(each):
         each.said = json.loads(re.sub(r'"project_id": "[^"]+"', '"project_id": "acme_prod"', json.dumps(each.said)))
         if each.path.startswith(f"{PARSE}/") and each.said.get("job", {}).get("status") == "FAILED":
             each.said["job"]["error_message"] = f"Cannot read https://store.test/a?signature=abc of acme_prod ({KEY})"
         (each.said or {}).pop("result_content_metadata", None)
 
-    with standing_in(provider.base_url, tell=twist) as url:
+    with provider_proxy(provider.base_url, tell=rewrite_response) as url:
         output = run("--yes", *arguments, url=url).output
     assert "Cannot read" in output
     assert [secret for secret in (KEY, "signature", "acme_prod", "127.0.0.1") if secret in output] == []

@@ -1,4 +1,4 @@
-"""The alert rules and the Grafana dashboard: they ask for metrics that there are, and Prometheus accepts them."""
+"""Alert rules and the Grafana dashboard use only existing metrics, and Prometheus accepts the rules."""
 
 from __future__ import annotations
 
@@ -19,44 +19,44 @@ from prometheus_client.parser import text_string_to_metric_families
 from domain.wire.messages import Message
 from gateway.dependencies import host_now
 from tests.support.database import state_of
-from tests.support.dead_letters import graves_of
+from tests.support.dead_letters import dead_letter_queues
 from tests.support.gateway_harness import running_gateway
 from tests.support.system.processes import Program
 from tests.support.system.servers import RabbitMQ, free_port
 from tests.support.waiting import until
 
 DEPLOY: Final = Path(__file__).parents[3] / "deploy"
-OTHERS: Final = {"up", "rabbitmq_detailed_queue_messages"}
+EXTERNAL_METRICS: Final = {"up", "rabbitmq_detailed_queue_messages"}
 """Prometheus' own, and one of RabbitMQ's plugin (`rabbitmq_prometheus`, "detailed")."""
 MESSAGES: Final = 40
-WORDS: Final = {"sum", "by", "max", "min", "rate", "increase", "histogram_quantile", "le", "unless"}
+PROMQL_KEYWORDS: Final = {"sum", "by", "max", "min", "rate", "increase", "histogram_quantile", "le", "unless"}
 
 
 def expressions() -> list[str]:
-    """All that rules and panels ask for."""
+    """Return the PromQL expressions of all rules and panels."""
     rules = re.findall(r"^ +expr: (.+)$", (DEPLOY / "prometheus" / "alerts.yml").read_text(), re.MULTILINE)
     panels = json.loads((DEPLOY / "grafana" / "parsegate.json").read_text())["panels"]
     return rules + [target["expr"] for panel in panels for target in panel["targets"]]
 
 
-def asked() -> set[str]:
+def queried_metrics() -> set[str]:
     """The metrics' names."""
     found = set[str]()
     for text in expressions():
         plain = re.sub(r"\{[^}]*\}|\[[^]]*\]|by \([^)]*\)|\"[^\"]*\"", " ", text)
-        found |= set(re.findall(r"[a-z_]{2,}", plain)) - WORDS
+        found |= set(re.findall(r"[a-z_]{2,}", plain)) - PROMQL_KEYWORDS
     return found
 
 
-def told(text: str) -> set[str]:
-    """The names of all metrics, those that have no value yet too."""
+def exported_metrics(text: str) -> set[str]:
+    """Return the names of all metrics, including those without samples."""
     families = list(text_string_to_metric_families(text))
     return {sample.name for family in families for sample in family.samples} | {
         f"{family.name}_total" if family.type == "counter" else family.name for family in families
     }
 
 
-def test_every_metric_that_is_asked_for_exists(tmp_path: Path, fresh_amqp_url: str) -> None:
+def test_every_queried_metric_exists(tmp_path: Path, fresh_amqp_url: str) -> None:
     port = free_port()
     settings = {
         "PARSEGATE_AMQP_URL": fresh_amqp_url,
@@ -65,7 +65,7 @@ def test_every_metric_that_is_asked_for_exists(tmp_path: Path, fresh_amqp_url: s
     }
     with state_of("postgresql", tmp_path) as url, running_gateway(tmp_path / "store") as gateway:
         httpx.get(f"{gateway.url}/healthz")
-        known = told(httpx.get(f"{gateway.url}/metrics").text)
+        known = exported_metrics(httpx.get(f"{gateway.url}/metrics").text)
         settings["PARSEGATE_DATABASE_URL"] = url
         arguments = ("worker", "--processes", "2", "--metrics-port", str(port))
         with Program(*arguments, folder=tmp_path, environment=settings) as worker:
@@ -76,21 +76,21 @@ def test_every_metric_that_is_asked_for_exists(tmp_path: Path, fresh_amqp_url: s
                     connection.channel().basic_publish("", message.queue_name, message.encode())
             until(lambda: handled(port) == MESSAGES, 30)
             assert [handled(port) for _ in range(10)] == [MESSAGES] * 10, "whichever of its processes answers"
-            known |= told(scrape(port))
+            known |= exported_metrics(scrape(port))
         with Program("clock", "--metrics-port", str(port), folder=tmp_path, environment=settings) as clock:
             clock.wait_for("ready")
-            assert "python_info" in told(scrape(port))
-    assert asked() - known - OTHERS == set()
+            assert "python_info" in exported_metrics(scrape(port))
+    assert queried_metrics() - known - EXTERNAL_METRICS == set()
 
 
-def test_every_metric_that_is_asked_for_is_in_the_reference() -> None:
+def test_every_queried_metric_is_in_the_reference() -> None:
     reference = (DEPLOY.parent / "docs" / "reference" / "metrics.md").read_text()
-    said = set(re.findall(r"^\| `(\w+)`", reference, re.MULTILINE))
-    assert {name.removesuffix("_bucket") for name in asked()} - said - OTHERS == set()
+    documented = set(re.findall(r"^\| `(\w+)`", reference, re.MULTILINE))
+    assert {name.removesuffix("_bucket") for name in queried_metrics()} - documented - EXTERNAL_METRICS == set()
 
 
 class ScrapedRabbitMQ(RabbitMQ):
-    """With the plugin that RabbitMQ's image has switched on."""
+    """RabbitMQ with the Prometheus plugin, which the official image enables."""
 
     def _prepare(self) -> None:
         super()._prepare()
@@ -101,14 +101,14 @@ class ScrapedRabbitMQ(RabbitMQ):
 
 
 @pytest.mark.timeout(180)
-def test_rabbitmq_tells_of_a_dead_letter_where_prometheus_asks(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def test_rabbitmq_exports_dead_letters_at_the_scraped_path(tmp_path: Path, request: pytest.FixtureRequest) -> None:
     jobs = yaml.safe_load((DEPLOY / "prometheus" / "prometheus.yml").read_text())["scrape_configs"]
-    [job], [name] = [job for job in jobs if job["job_name"] == "rabbitmq"], OTHERS - {"up"}
+    [job], [name] = [job for job in jobs if job["job_name"] == "rabbitmq"], EXTERNAL_METRICS - {"up"}
     node = ScrapedRabbitMQ(tmp_path)
     request.addfinalizer(node.stop)
     node.start()
-    with graves_of(node.url) as graves:
-        graves.bury("notify", b"{", "it is not JSON")
+    with dead_letter_queues(node.url) as graves:
+        graves.add_dead_letter("notify", b"{", "it is not JSON")
     url, line = (
         f"http://127.0.0.1:{node.metrics_port}{job['metrics_path']}",
         f'{name}{{vhost="parsegate",queue="notify.XQ"}} 1',
@@ -117,7 +117,7 @@ def test_rabbitmq_tells_of_a_dead_letter_where_prometheus_asks(tmp_path: Path, r
 
 
 def scrape(port: int) -> str:
-    """What a program tells; nothing while it does not listen yet."""
+    """Return the program's metrics, or an empty string if it is not listening yet."""
     try:
         return httpx.get(f"http://127.0.0.1:{port}/metrics").raise_for_status().text
     except httpx.ConnectError:
@@ -131,8 +131,8 @@ def handled(port: int) -> float:
     return sum(sample.value for sample in samples if sample.name == "dramatiq_messages_total")
 
 
-def test_the_values_that_rules_choose_exist(tmp_path: Path) -> None:
-    """An alert on a reason that nobody gives would never be heard."""
+def test_label_values_used_by_rules_exist(tmp_path: Path) -> None:
+    """An alert that matches no real label value would never fire."""
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
         httpx.post(f"{gateway.url}/webhooks/llamaparse/{uuid4()}", content=b"{}")
         until(lambda: "parsegate_rejected_webhooks_total{" in httpx.get(f"{gateway.url}/metrics").text, 30)
@@ -145,14 +145,13 @@ def test_the_values_that_rules_choose_exist(tmp_path: Path) -> None:
 
 
 def test_the_runbook_has_every_alert() -> None:
-    """By its first look."""
     rules = yaml.safe_load((DEPLOY / "prometheus" / "alerts.yml").read_text())["groups"][0]["rules"]
-    said = (DEPLOY.parent / "docs" / "runbook.md").read_text()
-    assert [rule["alert"] for rule in rules if f"`{rule['alert']}`" not in said] == []
+    runbook = (DEPLOY.parent / "docs" / "runbook.md").read_text()
+    assert [rule["alert"] for rule in rules if f"`{rule['alert']}`" not in runbook] == []
 
 
-def test_the_rules_are_whole(tmp_path: Path) -> None:
-    """Each says what is wrong and what to do; and Prometheus' own tool, if it is there, accepts all."""
+def test_alert_rules_are_complete_and_valid(tmp_path: Path) -> None:
+    """Each rule has a summary and a description. `promtool` validates them if it is installed."""
     path = DEPLOY / "prometheus" / "alerts.yml"
     [group] = yaml.safe_load(path.read_text())["groups"]
     for rule in group["rules"]:
@@ -169,8 +168,8 @@ def test_the_rules_are_whole(tmp_path: Path) -> None:
         assert f"{len(group['rules'])} rules found" in done.stdout
 
 
-def test_the_example_for_alertmanager_is_whole() -> None:
-    """It knows the rules' severities, and each receiver that it names."""
+def test_alertmanager_example_is_consistent() -> None:
+    """It matches the rules' severities and defines every receiver that it uses."""
     text = (DEPLOY.parent / "docs" / "monitoring.md").read_text()
     prometheus, alertmanager = map(yaml.safe_load, re.findall("```yaml\n(.*?)```", text, re.DOTALL))
     assert set(prometheus) == {"alerting"}

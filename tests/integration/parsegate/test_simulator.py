@@ -1,4 +1,4 @@
-"""The stand-in that `up --simulator` and the demo start beside themselves."""
+"""The simulator that `up --simulator` and the demo start."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from parsegate.runtime.simulator import running_simulator
 AT_ONCE = 6
 
 
-def test_those_that_start_at_the_same_moment_each_get_a_port(tmp_path: Path) -> None:
-    """The usual one is free for all of them when they look, and only one can have it."""
+def test_simulators_started_concurrently_get_distinct_ports(tmp_path: Path) -> None:
+    """All of them see the default port as free, but only one can bind it."""
     settings, together = read_settings({"PARSEGATE_DATA_DIR": str(tmp_path)}, None), threading.Barrier(AT_ONCE)
 
     def start(_number: int) -> str:

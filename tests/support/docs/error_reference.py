@@ -1,4 +1,4 @@
-"""The page of all errors: what each means, and what to do about it."""
+"""Generates the error reference: what each error means and what to do about it."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from domain.errors import ParsegateError
 from tests.support.docs.reasons import Reason, reasons
 from tests.support.docs.reference_tables import NOTE, first, table
 
-NEXT: Final[Mapping[str, str]] = {
+ADVICE_BY_CLASS: Final[Mapping[str, str]] = {
     "Waiting": "Nothing. The job resumes automatically, and waiting does not count as a retry.",
     "Transient": "Nothing. Parsegate retries with backoff.",
     "AnswerLost": "Nothing. Parsegate checks whether the call took effect, and repeats it only if it did not.",
@@ -24,7 +24,7 @@ NEXT: Final[Mapping[str, str]] = {
     "ResultLost": "Try again in a minute. If the result is still missing, submit with a new `document_id`.",
     "Misconfigured": "Run `parsegate doctor`, and fix the setting, key or account that it reports.",
 }
-"""What somebody does about an error, by the branch of the tree that it is on."""
+"""The advice for each branch of the error hierarchy."""
 
 BY_STATUS: Final[Mapping[str, str]] = {
     "400": "Fix the request.",
@@ -41,11 +41,13 @@ BY_STATUS: Final[Mapping[str, str]] = {
     "429": "Retry after the delay in `Retry-After`.",
     "503": "Retry after the delay in `Retry-After`.",
 }
-"""What somebody does whose request was answered so."""
+"""The advice for each HTTP status."""
 
-ONCE_MORE: Final = "Run `parsegate jobs retry`. The retry may be billed."
-OTHERWISE: Final[Mapping[str, str]] = {
-    **dict.fromkeys(("cancelled_at_provider", "gone_at_provider", "never_taken", "sent_elsewhere", "stuck"), ONCE_MORE),
+RETRY_ADVICE: Final = "Run `parsegate jobs retry`. The retry may be billed."
+ADVICE_BY_REASON: Final[Mapping[str, str]] = {
+    **dict.fromkeys(
+        ("cancelled_at_provider", "gone_at_provider", "never_taken", "sent_elsewhere", "stuck"), RETRY_ADVICE
+    ),
     **dict.fromkeys(
         ("digest_mismatch", "document_mismatch", "job_mismatch", "job_missing", "malformed_event", "event_refused"),
         "Fix the service that sends the event.",
@@ -55,7 +57,7 @@ OTHERWISE: Final[Mapping[str, str]] = {
     "no_slot": "Nothing. The job resumes automatically.",
     "nothing_to_retry": "Nothing.",
     "sent_just_now": "Wait a minute.",
-    "UNKNOWN": ONCE_MORE,
+    "UNKNOWN": RETRY_ADVICE,
     "TIMEOUT": "Parsegate retries once. If that fails too, run `parsegate jobs retry`.",
     "internal_error": "Check the log, then run `parsegate jobs retry`.",
     "cancelled": "Nothing, or run `parsegate jobs retry`.",
@@ -83,9 +85,9 @@ OTHERWISE: Final[Mapping[str, str]] = {
     "differs": "Follow the advice in the message. See [Go live](../go-live.md).",
     "too_soon": "Wait until the time given in the message.",
 }
-"""What to do where a reason says more than its error."""
+"""Advice for reasons that need more than their error class's."""
 
-UNSAID: Final[Mapping[str, str]] = {
+DESCRIPTIONS: Final[Mapping[str, str]] = {
     "bad_parameter": "A query parameter is invalid or repeated. The response names it.",
     "foreign_form": "The dashboard form belongs to another session.",
     "foreign_tenant": "The request concerns another tenant, which requires the admin scope.",
@@ -109,7 +111,7 @@ UNSAID: Final[Mapping[str, str]] = {
     "unsupported_media_type": "The route does not accept this `Content-Type`. The response lists the accepted types.",
     "malformed_limits": "A rate limit must be COUNT/SECONDS, such as 50/10.",
 }
-"""Reasons whose words are made elsewhere, or say little by themselves."""
+"""Descriptions for reasons whose message is built elsewhere or is too terse."""
 
 WEBHOOKS: Final[Mapping[str, str]] = {
     "signature_missing": "The request is unsigned, so it is probably not from the provider.",
@@ -124,23 +126,26 @@ WEBHOOKS: Final[Mapping[str, str]] = {
     "not_this_attempts_job": "According to the provider, the job in the event does not belong to this attempt.",
     "other_parse_job": 'A "003" event names a different parse than the one the job is waiting for.',
 }
-"""Why a webhook was not let in, or has changed nothing."""
+"""Why a webhook was rejected or ignored."""
 
 
 def errors_page() -> str:
-    """What stands in `docs/reference/errors.md`."""
+    """Render `docs/reference/errors.md`."""
     tree, rows = [], [("Error", "`reason`", "Meaning", "What to do")]
     for kind, depth in _below(ParsegateError):
         tree.append(f"{'    ' * depth}{kind.__name__}")
         if branch := _branch(kind):
-            rows.append((f"`{kind.__name__}`", f"`{kind.reason}`", first(kind.__doc__), NEXT[branch]))
+            rows.append((f"`{kind.__name__}`", f"`{kind.reason}`", first(kind.__doc__), ADVICE_BY_CLASS[branch]))
     general = {kind.reason for kind, _ in _below(ParsegateError)}
     known = reasons()
-    said = {name: one for name, one in known.items() if name not in general}
-    said |= {name: Reason(words, known[name].by if name in known else "") for name, words in UNSAID.items()}
+    specific = {name: one for name, one in known.items() if name not in general}
+    specific |= {name: Reason(words, known[name].by if name in known else "") for name, words in DESCRIPTIONS.items()}
     own = table(
         ("`reason`", "Message or meaning", "What to do"),
-        *((f"`{name}`", said[name].words, what_to_do(name, said[name].by)) for name in sorted(said, key=str.lower)),
+        *(
+            (f"`{name}`", specific[name].words, what_to_do(name, specific[name].by))
+            for name in sorted(specific, key=str.lower)
+        ),
     )
     provider = {**errors.PERMANENT_FAILURES, **errors.TRANSIENT_FAILURES}
     provider["UNKNOWN"] = "Any other failure. The job's `message` has the provider's explanation."
@@ -162,16 +167,12 @@ def errors_page() -> str:
 
 
 def what_to_do(reason: str, by: str) -> str:
-    """What somebody does about a reason.
-
-    Args:
-        by: the error that has it, or the HTTP status that it comes with.
-    """
-    if reason in OTHERWISE:
-        return OTHERWISE[reason]
+    """Return the advice for a reason. `by` is its error class or HTTP status."""
+    if reason in ADVICE_BY_REASON:
+        return ADVICE_BY_REASON[reason]
     if by in BY_STATUS:
         return BY_STATUS[by]
-    return NEXT[_branch(getattr(errors, by, errors.Permanent)) or "Permanent"]
+    return ADVICE_BY_CLASS[_branch(getattr(errors, by, errors.Permanent)) or "Permanent"]
 
 
 def _below(kind: type[ParsegateError], depth: int = 0) -> Iterator[tuple[type[ParsegateError], int]]:
@@ -184,4 +185,4 @@ def _below(kind: type[ParsegateError], depth: int = 0) -> Iterator[tuple[type[Pa
 
 def _branch(kind: type[ParsegateError]) -> str | None:
     """The nearest error above it, or itself, that has a next step."""
-    return next((parent.__name__ for parent in kind.__mro__ if parent.__name__ in NEXT), None)
+    return next((parent.__name__ for parent in kind.__mro__ if parent.__name__ in ADVICE_BY_CLASS), None)

@@ -1,4 +1,4 @@
-"""The project's documents as Markdown: their blocks of code, and what stands in their lines."""
+"""Reads tokens and code blocks from the project's Markdown files."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DRAWN: Final = re.compile("[─━]")
 
 
 def tokens_of(file: Path) -> Iterator[Token]:
-    """Those of its blocks, and of what stands in its lines."""
+    """Yield a file's block and inline tokens."""
     for token in MarkdownIt("commonmark").enable("table").parse((ROOT / file).read_text()):
         yield token
         yield from token.children or ()

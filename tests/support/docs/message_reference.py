@@ -1,4 +1,4 @@
-"""What goes over RabbitMQ to and from others, as the reference says it: for people, and by AsyncAPI for programs."""
+"""Generates the reference for RabbitMQ messages and events, as Markdown and AsyncAPI."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ EVENTS: Final[Mapping[EventType, str]] = {
 
 
 def events_page() -> str:
-    """Each event, and what it says."""
+    """Render the events page."""
     rows = table(("Routing key", "What happened"), *((f"`{one}`", EVENTS[one]) for one in EventType))
     forms = dict.fromkeys(EVENT_DATA_TYPES.values())
     return (
@@ -45,20 +45,31 @@ def events_page() -> str:
 def _fields_of(form: Any) -> str:
     names = ", ".join(f"`{one}`" for one in EventType if EVENT_DATA_TYPES[one] is form)
     schema = TypeAdapter(form).json_schema()
-    rows = [(f"`{name}`", _kind(said)) for name, said in schema["properties"].items()]
+    rows = [(f"`{name}`", _kind(field_schema)) for name, field_schema in schema["properties"].items()]
     words = " ".join(inspect.cleandoc(form.__doc__ or "").split()).replace("``", "`")
     return f"\n## {names}\n\n{words}\n\n{table(('Field', 'Type'), *rows)}"
 
 
 def orders_page() -> str:
-    """The fields of an order."""
+    """Render the request fields page."""
     about = dict(re.findall(r"^ {4}(\w+): (.+(?:\n {8}.+)*)", inspect.cleandoc(Submission.__doc__ or ""), re.MULTILINE))
     schema = Submission.model_json_schema()
     rows = []
-    for name, said in schema["properties"].items():
-        default = "required" if name in schema["required"] else f"`{said['default']}`" if said.get("default") else ""
+    for name, field_schema in schema["properties"].items():
+        default = (
+            "required"
+            if name in schema["required"]
+            else f"`{field_schema['default']}`"
+            if field_schema.get("default")
+            else ""
+        )
         rows.append(
-            (f"`{name}`", _kind(said, schema["$defs"]), default, " ".join(about[name].split()).replace("``", "`"))
+            (
+                f"`{name}`",
+                _kind(field_schema, schema["$defs"]),
+                default,
+                " ".join(about[name].split()).replace("``", "`"),
+            )
         )
     return (
         f"{NOTE}# Request fields\n\nThese fields go in the `kwargs` of a message to the `{SUBMIT_EXCHANGE}` exchange, "
@@ -85,7 +96,7 @@ def _kind(said: Mapping[str, Any], known: Mapping[str, Any] | None = None) -> st
 
 
 def asyncapi() -> dict[str, Any]:
-    """What goes over RabbitMQ to and from others, as AsyncAPI 3.0 says it."""
+    """Build the AsyncAPI 3.0 document."""
     kwargs = Submission.model_json_schema(ref_template="#/components/schemas/{model}")
     schemas = kwargs.pop("$defs", {})
     text = {"type": "string"}

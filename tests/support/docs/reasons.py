@@ -1,4 +1,4 @@
-"""The reasons that errors give, read from the code: who writes a new one need not list it."""
+"""Extracts error reason codes from the source, so that new ones are documented automatically."""
 
 from __future__ import annotations
 
@@ -11,20 +11,15 @@ from tests.support.docs.reference_tables import first
 from tests.support.system.servers import ROOT
 
 FOLDERS: Final = ("domain", "models", "actors", "gateway", "parsegate")
-MOST_LINES: Final = 15
-"""Between a text and its use."""
+MAX_LINES: Final = 15
+"""The maximum distance between a message's assignment and its use."""
 PROBLEM: Final = "Problem"
-"""It has its HTTP status and its reason in front of the words."""
+"""Its arguments are the HTTP status, the reason and the message."""
 
 
 @dataclass(frozen=True)
 class Reason:
-    """How a reason is given.
-
-    Args:
-        words: the first that go with it; empty if they are made elsewhere.
-        by: the error that has it, or the HTTP status that it comes with.
-    """
+    """A reason's first message (`words`, empty if built elsewhere) and its error class or HTTP status (`by`)."""
 
     words: str
     by: str
@@ -36,9 +31,9 @@ def reasons() -> dict[str, Reason]:
     for folder in FOLDERS:
         for path in sorted((ROOT / folder).rglob("*.py")):
             tree = ast.parse(path.read_text())
-            for reason, said in (*_said_in(tree), *_classes_in(tree)):
+            for reason, entry in (*_calls_in(tree), *_classes_in(tree)):
                 if reason not in found or not found[reason].words:
-                    found[reason] = said
+                    found[reason] = entry
     return dict(sorted(found.items(), key=lambda one: one[0].lower()))
 
 
@@ -52,7 +47,7 @@ def _classes_in(tree: ast.Module) -> Iterator[tuple[str, Reason]]:
                         yield reason, Reason(first(ast.get_docstring(node)), node.name)
 
 
-def _said_in(tree: ast.Module) -> Iterator[tuple[str, Reason]]:
+def _calls_in(tree: ast.Module) -> Iterator[tuple[str, Reason]]:
     names = {
         target.id: node.value
         for node in tree.body
@@ -62,25 +57,25 @@ def _said_in(tree: ast.Module) -> Iterator[tuple[str, Reason]]:
         if not isinstance(node, ast.Call):
             continue
         if isinstance(node.func, ast.Name) and node.func.id == PROBLEM and len(node.args) > 2:
-            said, words, by = node.args[1], node.args[2], ast.unparse(node.args[0])
+            code, words, by = node.args[1], node.args[2], ast.unparse(node.args[0])
         else:
             given = {keyword.arg: keyword.value for keyword in node.keywords}
             if "reason" not in given or not node.args:
                 continue
-            said, words, by = given["reason"], node.args[0], ast.unparse(node.func)
-        if isinstance(said, ast.Name):
-            said = names.get(said.id) or said
+            code, words, by = given["reason"], node.args[0], ast.unparse(node.func)
+        if isinstance(code, ast.Name):
+            code = names.get(code.id) or code
         if isinstance(words, ast.Name):
             words = _assigned(tree, words)
-        if isinstance(said, ast.Constant) and isinstance(said.value, str):
-            yield said.value, Reason(_text(words), by)
+        if isinstance(code, ast.Constant) and isinstance(code.value, str):
+            yield code.value, Reason(_text(words), by)
 
 
 def _assigned(tree: ast.Module, name: ast.Name) -> ast.expr:
-    """What a name was given last before it is used."""
+    """Return the last value assigned to a name before its use."""
     found: ast.expr = name
     for node in ast.walk(tree):
-        if isinstance(node, ast.Assign) and name.lineno - MOST_LINES < node.lineno < name.lineno:
+        if isinstance(node, ast.Assign) and name.lineno - MAX_LINES < node.lineno < name.lineno:
             for target in node.targets:
                 if isinstance(target, ast.Name) and target.id == name.id:
                     found = node.value
@@ -88,7 +83,7 @@ def _assigned(tree: ast.Module, name: ast.Name) -> ast.expr:
 
 
 def _text(node: ast.expr) -> str:
-    """A text with ``…`` for what is put into it; empty if it is made elsewhere."""
+    """Return a message with ``…`` for interpolated values, or an empty string if it is not a literal."""
     match node:
         case ast.Constant(value=str() as text):
             return text

@@ -1,4 +1,4 @@
-"""Writes docs/reference/ and docs/settings.md from the code: `scripts/reference`. A test fails where it is old."""
+"""Generates docs/reference/ and docs/settings.md for `scripts/reference`. A test fails if they are stale."""
 
 from __future__ import annotations
 
@@ -104,11 +104,13 @@ def _metric(one: Metric) -> str:
 def _openapi() -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(1) as pool:
         settings = settings_of()
-        told = Dependencies(settings, RecordingPublisher(), Store(folder), host_now, settings.effective_mode, pool)
+        dependencies = Dependencies(
+            settings, RecordingPublisher(), Store(folder), host_now, settings.effective_mode, pool
+        )
         try:
-            return document(routes(told))
+            return document(routes(dependencies))
         finally:
-            told.parsers.close()
+            dependencies.parsers.close()
 
 
 def _routes() -> str:
@@ -124,14 +126,16 @@ def _routes() -> str:
 
 
 def _options() -> str:
-    said = [f"{NOTE}# Command options\n\nThe `--help` of every command. [Commands](../commands.md) has an overview.\n"]
+    sections = [
+        f"{NOTE}# Command options\n\nThe `--help` of every command. [Commands](../commands.md) has an overview.\n"
+    ]
     for path, command in commands_of(cli):
-        # Click keeps how `--help` itself was called the first time: each has it anyhow.
+        # Click caches the name of the help option. Every command has it, so leave it out.
         command = copy.copy(command)
         command.add_help_option = False
         context = click.Context(command, info_name=" ".join(("parsegate", *path)), terminal_width=WIDTH)
-        said.append(f"\n## parsegate {' '.join(path)}\n\n```text\n{command.get_help(context)}\n```\n")
-    return "".join(said)
+        sections.append(f"\n## parsegate {' '.join(path)}\n\n```text\n{command.get_help(context)}\n```\n")
+    return "".join(sections)
 
 
 def commands_of(group: click.Group, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], click.Command]]:

@@ -1,4 +1,4 @@
-"""The page of the older "003" pipeline, for who still speaks to it."""
+"""Generates the reference for clients of the legacy "003" pipeline."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ SHORTER: Final[tuple[dict[str, Any], ...]] = (
 
 
 def page_003() -> str:
-    """What stands in `docs/reference/003.md`."""
+    """Render `docs/reference/003.md`."""
     body = json.dumps(EVENT, indent=2)
     forms = [EVENT, *(EVENT | one for one in SHORTER)]
     assert [parse_003(json.dumps(form).encode()).status for form in forms]

@@ -1,4 +1,4 @@
-"""Writes `docs/settings.md`: each setting's names, its default, and the words that follow it in the code."""
+"""Generates `docs/settings.md` from each setting's names, default and docstring."""
 
 from __future__ import annotations
 
@@ -36,9 +36,11 @@ def settings_page() -> str:
     """The page."""
     rows = [("Setting", "Default", "Description")]
     for field, words in _documented():
-        said, _, unset = words.removesuffix(".").partition(UNSET)
+        description, _, unset = words.removesuffix(".").partition(UNSET)
         names = ", ".join(f"`{name}`" for name in setting_names(field))
-        rows.append((names, unset or f"`{_written(Settings.model_fields[field].default)}`", said.removesuffix(".")))
+        rows.append(
+            (names, unset or f"`{_written(Settings.model_fields[field].default)}`", description.removesuffix("."))
+        )
     return NOTE + BEFORE + table(*rows) + AFTER
 
 

@@ -1,4 +1,4 @@
-"""Forms that are none, that lie, or that hide what they carry."""
+"""Malformed and misleading multipart forms."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def forms(target: Target) -> list[Attack]:
         for name, (content_type, body) in _TYPES.items():
             found.append(Attack(f"{name} at {path}", _posted(target, path, body, content_type), REFUSED))
         for name, body in _ODD.items():
-            # What the document is called is nobody's harm, if its name goes nowhere.
+            # Any filename is harmless as long as it is never used as a path.
             found.append(Attack(f"{name} at {path}", _posted(target, path, body), then="served"))
     return found
 
@@ -44,7 +44,7 @@ def _posted(target: Target, path: str, body: bytes, content_type: str = "multipa
 
 
 def lies(target: Target) -> list[Attack]:
-    """Lengths that are not those of the body, on every route that reads one: each is answered, in time."""
+    """Wrong body lengths on every route that reads a body. Each must get a timely response."""
     found: list[Attack] = []
     for path in ROUTES:
         head = (

@@ -1,4 +1,4 @@
-"""Requests that are no proper HTTP, or that two readers could read in two ways; no library would send them."""
+"""Malformed or ambiguous HTTP requests that no client library would send."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.support.hostile.target import EVENT, JOB, Attack, Target, request, si
 HOOK: Final = f"/webhooks/llamaparse/{JOB}"
 REFUSED: Final = frozenset({400})
 INNER: Final = b"GET /v1/documents HTTP/1.1\r\nHost: x\r\n\r\n"
-"""What a smuggler wants to be read as a request of its own. It would be answered with 401, where nobody asked."""
+"""A smuggled request. If the server parsed it, an extra 401 response would appear."""
 OK: Final = frozenset({200})
 
 
@@ -85,7 +85,7 @@ _FRAMINGS: Final[dict[str, tuple[tuple[str, ...], bytes]]] = {
 
 
 def lines(target: Target) -> list[Attack]:
-    """First lines that are odd, foreign, or none."""
+    """Malformed request lines, and greetings of other protocols."""
     host = b"\r\nHost: x\r\n\r\n"
     itself = target.url.removeprefix("http://").encode()
     bad = {
@@ -151,7 +151,7 @@ def _upgrade(to: str, path: str) -> bytes:
 
 
 def streams(target: Target) -> list[Attack]:
-    """Several requests in a row, promises to send more, and offers to speak another protocol."""
+    """Pipelined requests, `Expect` headers and protocol upgrades."""
     health = request("GET", "/healthz")
     guarded = request("POST", "/v1/documents", b"{}", "Content-Type: application/json")
     expecting = f"POST {HOOK} HTTP/1.1\r\nHost: x\r\nLC-Signature: {sign(EVENT)}\r\nContent-Length: {len(EVENT)}\r\n"

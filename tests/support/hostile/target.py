@@ -1,4 +1,4 @@
-"""A running Parsegate as a target, raw sockets to send it what no library would, and a strict reader of its answers."""
+"""A test-owned Parsegate process, raw sockets for sending it bad input, and a strict response parser."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ JSON_TYPE: Final = "Content-Type: application/json"
 SENTINEL: Final = b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
 HEALTHY: Final = b'{"status": "ok"}'
 
-# What tells a stranger how it is built; 'python' alone would also match what he sent himself.
-INSIDES: Final = re.compile(
+# Text that reveals implementation details. 'python' is left out because it would match echoed input.
+INTERNALS: Final = re.compile(
     rb"traceback|site-packages|\.py\b|uvicorn|uvloop|httptools|llhttp|falcon|peewee|psycopg|sqlite|pydantic|asyncio"
     rb"|errno|exception|<class|object at 0x",
     re.IGNORECASE,
@@ -115,24 +115,20 @@ class Target:
         return httpx.Client(base_url=self.url, headers={"Authorization": f"Bearer {self.token}"}, timeout=HANG_S)
 
     def find_leak(self, said: bytes) -> str | None:
-        """What there is in an answer or a log that must not be there."""
+        """Describe a secret or path leaked in a response or log, if there is one."""
         for secret in [self.token, *self.secrets]:
             if secret.encode() in said:
                 return f"the secret {secret[:6]}..."
         return f"the path {self.folder}" if str(self.folder).encode() in said else None
 
     def check(self, answer: Answer) -> None:
-        """An answer that a stranger may see.
-
-        Raises:
-            Fault: 5xx, or something in it that tells of our insides.
-        """
+        """Raise `Fault` if a response is a 5xx or leaks internals."""
         if answer.status >= 500:
             raise Fault(f"{answer.status}: {answer.body[:300]!r}")
         if leak := self.find_leak(answer.raw):
             raise Fault(f"the answer tells {leak}")
-        if told := INSIDES.search(answer.raw):
-            raise Fault(f"the answer tells {told[0]!r}: {answer.raw[:600]!r}")
+        if match := INTERNALS.search(answer.raw):
+            raise Fault(f"the answer tells {match[0]!r}: {answer.raw[:600]!r}")
         if "server" in answer.headers or "x-powered-by" in answer.headers:
             raise Fault("the answer has a banner")
 
@@ -225,10 +221,16 @@ def run_all(target: Target, attacks: Sequence[Attack]) -> dict[str, Answer | Non
     assert len({attack.name for attack in attacks}) == len(attacks), "two attacks have one name"
     with ThreadPoolExecutor(AT_ONCE) as threads:
         outcomes = list(threads.map(lambda attack: _outcome(target, attack), attacks))
-    faults = {attack.name: said for attack, said in zip(attacks, outcomes, strict=True) if isinstance(said, Fault)}
+    faults = {
+        attack.name: outcome for attack, outcome in zip(attacks, outcomes, strict=True) if isinstance(outcome, Fault)
+    }
     lines = [f"{name}: {fault}" for name, fault in faults.items()]
     assert not faults, f"{len(faults)} of {len(attacks)}:\n" + "\n".join(lines)
-    return {attack.name: said for attack, said in zip(attacks, outcomes, strict=True) if not isinstance(said, Fault)}
+    return {
+        attack.name: outcome
+        for attack, outcome in zip(attacks, outcomes, strict=True)
+        if not isinstance(outcome, Fault)
+    }
 
 
 def _outcome(target: Target, attack: Attack) -> Answer | Fault | None:
@@ -273,7 +275,7 @@ def _check_last(attack: Attack, last: Answer | None) -> None:
         raise Fault(f"the request after it met {last and (last.status, last.body[:200])}")
     if attack.then == "closed" and last is not None:
         raise Fault(f"one answer too many: {last.raw[:300]!r}")
-    # What was left of the attack may spoil our request, but nobody else's answer may come in its place.
+    # Leftover bytes may corrupt the follow-up request, but it must never get another request's response.
     if last is not None and not served and last.status not in {400, 408, 431}:
         raise Fault(f"the request after it was answered as another one: {last.raw[:300]!r}")
 

@@ -1,4 +1,4 @@
-"""Well-formed requests with hostile words in them: signatures, JSON, ids and URLs."""
+"""Well-formed requests with hostile values in signatures, JSON, ids, queries and headers."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ def _variants(header: str, prefix: str, right: str) -> Iterator[tuple[str, tuple
 
 
 def json_bodies(target: Target) -> list[Attack]:
-    """JSON that is none, that two readers would read differently, or that is made to exhaust: 4xx, and no change."""
+    """Invalid, ambiguous or oversized JSON. Each must get a 4xx and change nothing."""
     return [
         Attack(f"{name} at {method} {path}", make(body), frozenset() if name in _HARMLESS else REFUSED, then="served")
         for (method, path), make in _json_routes(target).items()
@@ -223,15 +223,15 @@ _JSON: Final[dict[str, bytes]] = {
 
 
 _HARMLESS: Final = ("a proto", "60,000 names")
-"""What a route that looks for other names may take."""
+"""Bodies that a route may accept, because it ignores their keys."""
 
 
 def ids(target: Target) -> list[Attack]:
-    """Ids that lead elsewhere, or are none: refused, and never a file of ours."""
+    """Malformed and path-traversal ids. Each must be rejected without serving a file."""
     found: list[Attack] = []
     for method, template in _ID_ROUTES:
-        for name, said in _IDS.items():
-            path = template.replace("{}", said)
+        for name, value in _IDS.items():
+            path = template.replace("{}", value)
             body = b"{}" if method == "POST" else None
             sent = request(method, path, body, f"LC-Signature: {sign(b'{}')}", token=target.token)
             found.append(Attack(f"{name} at {method} {template}", sent, REFUSED))
@@ -300,9 +300,9 @@ _IDS: Final[dict[str, str]] = {
 def queries(target: Target) -> list[Attack]:
     """Parameters of lists and of tokens of pages, with hostile values: whatever it is, it is answered below 500."""
     return [
-        Attack(f"{name} at {template}", request("GET", template.replace("{}", said), token=target.token))
+        Attack(f"{name} at {template}", request("GET", template.replace("{}", value), token=target.token))
         for template in _QUERIES
-        for name, said in _VALUES.items()
+        for name, value in _VALUES.items()
     ]
 
 
@@ -374,9 +374,9 @@ _VALUES: Final[dict[str, str]] = {
 def headers(target: Target) -> list[Attack]:
     """Headers that the application itself reads, with hostile values."""
     return [
-        Attack(f"{name}: {said[:20]!r} ({place})", request("GET", path, None, f"{name}: {said}", token=target.token))
+        Attack(f"{name}: {value[:20]!r} ({place})", request("GET", path, None, f"{name}: {value}", token=target.token))
         for name, values in _HEADERS.items()
-        for place, (path, said) in enumerate((path, said) for path in _HEADER_PATHS for said in values)
+        for place, (path, value) in enumerate((path, value) for path in _HEADER_PATHS for value in values)
     ]
 
 

@@ -1,4 +1,4 @@
-"""Every call of the client, and how the tests reach a server with it."""
+"""Every provider client call, and helpers to run one against a test server."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def connect(
 
 
 def assert_secret_free(error: BaseException) -> None:
-    """Nor in what the error drags along."""
+    """Check that no secret appears in the error, its traceback or its causes."""
     shown = "".join(traceback.format_exception(error)) + repr(error) + repr(vars(error))
     assert KEY not in shown
     assert SECRET not in shown

@@ -1,6 +1,6 @@
-"""The "003" pipeline as it was: its upload service and its mock parser, and the installation that they speak to.
+"""The legacy "003" upload service and mock parser, run against a Parsegate installation.
 
-None of Parsegate's own code is used here: paths, states, signatures and bodies are those that the old programs knew.
+They use no Parsegate code: paths, states, signatures and bodies are those of the legacy programs.
 """
 
 from __future__ import annotations
@@ -41,16 +41,15 @@ STATUS: Final = {
 
 
 def until(look: Callable[[], T | None], what: str = "it did not come") -> T:
-    """What `look` answers, once that is something; a whole pipeline may take its time."""
+    """Poll `look` until it returns a value, with a timeout long enough for the whole pipeline."""
     return waiting.until(look, LIMIT_S, what=what)
 
 
 @dataclass(frozen=True)
 class Money:
-    """What is spent and held, by the gateway's own word, and what the provider made and billed.
+    """Spend and reservations as the gateway reports them, and the provider's job count and bill.
 
-    Args:
-        most_for_one: how many of the provider's jobs were made for one of ours, at the most.
+    `most_for_one` is the maximum number of provider jobs created for one Parsegate job.
     """
 
     spent: int
@@ -62,7 +61,7 @@ class Money:
 
 
 @dataclass(frozen=True)
-class Standing:
+class JobSnapshot:
     """All that an event could change of a job."""
 
     state: str
@@ -103,7 +102,7 @@ class Upload:
 
 
 @dataclass(frozen=True)
-class Ordered:
+class Submitted:
     """A document, its job, and the parser's own job."""
 
     upload: Upload
@@ -128,8 +127,8 @@ class UploadService:
     def __init__(self, http: httpx.Client, store: Path, system: Installation | None) -> None:
         self.http, self.store, self.system = http, store, system
 
-    def order(self, upload: Upload) -> Ordered:
-        """Order a document; answers it with its job."""
+    def order(self, upload: Upload) -> Submitted:
+        """Submit a document and return it with its job."""
         if self.system is None:
             self._order_over_http(upload)
         else:
@@ -137,17 +136,17 @@ class UploadService:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(upload.content)
             self.system.publish(self._message(upload, path), exchange="parsegate.submit", routing_key="")
-        return Ordered(upload, until(lambda: self._job_id(upload), "no job was made"))
+        return Submitted(upload, until(lambda: self._job_id(upload), "no job was made"))
 
     def _order_over_http(self, upload: Upload) -> None:
-        said = {
+        fields = {
             "document_id": str(upload.document_id),
             "user_id": str(upload.user_id),
             "correlation_id": str(upload.correlation_id),
             "tier": "cost_effective",
         }
         files = {"file": (f"letter.{upload.extension}", upload.content)}
-        answer = self.http.post("/v1/documents", files=files, data=said)
+        answer = self.http.post("/v1/documents", files=files, data=fields)
         assert answer.status_code == 202, answer.text
 
     def _message(self, upload: Upload, path: Path) -> bytes:
@@ -163,56 +162,56 @@ class UploadService:
         return json.dumps(body | {"message_id": str(uuid4()), "message_timestamp": 1763900000000}).encode()
 
     def _job_id(self, upload: Upload) -> str | None:
-        said = {"document_id": str(upload.document_id)}
-        items = self.http.get("/v1/documents", params=said).raise_for_status().json()["items"]
+        params = {"document_id": str(upload.document_id)}
+        items = self.http.get("/v1/documents", params=params).raise_for_status().json()["items"]
         return str(items[0]["job_id"]) if items else None
 
-    def job(self, ordered: Ordered) -> dict[str, Any]:
+    def job(self, ordered: Submitted) -> dict[str, Any]:
         """Its job as it stands."""
         return dict(self.http.get(f"/v1/documents/{ordered.job_id}").raise_for_status().json())
 
-    def wait_for(self, ordered: Ordered, status: str) -> Standing:
-        """The job's standing, once it has the old status; none is ever seen before an earlier one."""
+    def wait_for(self, submitted: Submitted, status: str) -> JobSnapshot:
+        """Wait for a "003" status, checking that statuses appear in order, and return a snapshot."""
         seen: list[str] = []
 
         def look() -> bool:
-            seen.append(self.job(ordered)["status_003"])
+            seen.append(self.job(submitted)["status_003"])
             return seen[-1] == status
 
-        until(look, f"{ordered.job_id} never became {status}")
+        until(look, f"{submitted.job_id} never became {status}")
         passed = [name for name, _ in groupby(seen)]
         assert passed == [name for name in ("uploaded", "parse_queued", status) if name in passed]
-        return self.standing(ordered)
+        return self.standing(submitted)
 
-    def standing(self, ordered: Ordered) -> Standing:
-        """The job, its history and the file, which must be one another's."""
-        job, path = self.job(ordered), self.store / ordered.upload.parsed_path
-        standing = Standing(
-            **{name: job[name] for name in Standing.__dataclass_fields__ if name not in {"history", "file"}},
+    def standing(self, submitted: Submitted) -> JobSnapshot:
+        """Snapshot the job, its history and its file, and check that they agree."""
+        job, path = self.job(submitted), self.store / submitted.upload.parsed_path
+        standing = JobSnapshot(
+            **{name: job[name] for name in JobSnapshot.__dataclass_fields__ if name not in {"history", "file"}},
             history=tuple((step["before"], step["after"]) for step in job["history"]),
             file=path.read_bytes() if path.exists() else None,
         )
         assert standing.status_003 == STATUS[standing.state]
-        assert job["correlation_id"] == str(ordered.upload.correlation_id)
-        assert (self.store / ordered.upload.raw_path).read_bytes() == ordered.upload.content
+        assert job["correlation_id"] == str(submitted.upload.correlation_id)
+        assert (self.store / submitted.upload.raw_path).read_bytes() == submitted.upload.content
         if standing.status_003 == "parsed":
             assert standing.file is not None
-            assert standing.parsed_path == ordered.upload.parsed_path
+            assert standing.parsed_path == submitted.upload.parsed_path
             assert standing.parsed_sha256 == sha256(standing.file).hexdigest()
         else:
             assert (standing.file, standing.parsed_path, standing.parsed_sha256) == (None, None, None)
         return standing
 
-    def statuses(self, ordered: Ordered) -> list[str]:
+    def statuses(self, ordered: Submitted) -> list[str]:
         """The old statuses that the job went through, by its history."""
         steps = [step for step in self.job(ordered)["history"] if step["attempt_id"] is None]
         return [name for name, _ in groupby(STATUS[step["after"]] for step in steps)]
 
-    def event(self, ordered: Ordered) -> dict[str, Any]:
+    def event(self, submitted: Submitted) -> dict[str, Any]:
         """The one event that told of the job's end."""
         assert self.system is not None
-        assert self.system.job_of(ordered.upload.document_id) == ordered.job_id
-        return dict(self.system.events[str(ordered.upload.document_id)])
+        assert self.system.job_of(submitted.upload.document_id) == submitted.job_id
+        return dict(self.system.events[str(submitted.upload.document_id)])
 
 
 class MockParser:
@@ -229,8 +228,8 @@ class MockParser:
 
     def faults(self, **rates: float) -> None:
         """What goes wrong at the provider from now on."""
-        said = {name.replace("_", "-"): rate for name, rate in rates.items()}
-        self._provider.put("/_sim/faults", json=said).raise_for_status()
+        body = {name.replace("_", "-"): rate for name, rate in rates.items()}
+        self._provider.put("/_sim/faults", json=body).raise_for_status()
 
     def requests(self) -> int:
         """How often the provider was asked anything."""
@@ -294,19 +293,19 @@ class Pipeline:
             max([*stats["by_parsegate_job"].values(), *stats["by_parsegate_attempt"].values()], default=0),
         )
 
-    def parsing(self, count: int) -> list[Ordered]:
+    def parsing(self, count: int) -> list[Submitted]:
         """So many documents whose parse is under way."""
-        ordered = [self.service.order(Upload()) for _ in range(count)]
-        until(lambda: all(self.service.job(one)["state"] == "parsing" for one in ordered), "not all are being parsed")
+        submitted = [self.service.order(Upload()) for _ in range(count)]
+        until(lambda: all(self.service.job(one)["state"] == "parsing" for one in submitted), "not all are being parsed")
         made = self.mock.parse_jobs()
-        return [Ordered(one.upload, one.job_id, made[one.job_id]["id"]) for one in ordered]
+        return [Submitted(one.upload, one.job_id, made[one.job_id]["id"]) for one in submitted]
 
-    def logged(self, event: str, ordered: Ordered) -> list[dict[str, Any]]:
+    def logged(self, event: str, submitted: Submitted) -> list[dict[str, Any]]:
         """The log lines about a job that have this word in their event."""
         return [
             line
             for line in self.log_lines()
-            if event in line.get("event", "").split() and line.get("job_id") == ordered.job_id
+            if event in line.get("event", "").split() and line.get("job_id") == submitted.job_id
         ]
 
     def log_lines(self) -> list[dict[str, Any]]:
@@ -314,10 +313,10 @@ class Pipeline:
         lines = "\n".join(program.output for program in self.programs).splitlines()
         return [json.loads(line) for line in lines if line.startswith("{") and line.endswith("}")]
 
-    def rejected(self, ordered: Ordered) -> list[str]:
+    def rejected(self, submitted: Submitted) -> list[str]:
         """Why events about a job were not taken in, oldest first."""
         items = self.service.http.get("/v1/webhooks/rejected?limit=1000").raise_for_status().json()["items"]
-        return [item["reason"] for item in reversed(items) if item["job_id"] == ordered.job_id]
+        return [item["reason"] for item in reversed(items) if item["job_id"] == submitted.job_id]
 
 
 @contextmanager
@@ -357,9 +356,9 @@ def old_pipeline(kind: str, folder: Path) -> Iterator[Pipeline]:
         else:
             amqp_url, database_url = running.enter_context(fresh_vhost()), running.enter_context(fresh_database())
             without = {"LLAMA_CLOUD_API_KEY": "", "LLAMA_CLOUD_BASE_URL": "", "PARSEGATE_SOURCE_ROOTS": str(store)}
-            said: dict[str, Any] = settings | without
+            overrides: dict[str, Any] = settings | without
             system = running.enter_context(
-                installation(start, amqp_url, database_url, folder, simulator=simulator, **said)
+                installation(start, amqp_url, database_url, folder, simulator=simulator, **overrides)
             )
             http = system.http
         mock = MockParser(str(http.base_url), provider_url)

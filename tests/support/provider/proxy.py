@@ -1,4 +1,4 @@
-"""A provider that is the simulator but for one thing: what it is asked and what it answers pass a test's hands."""
+"""A proxy in front of the simulator that lets a test change requests and responses."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Exchange:
     query: str = ""
 
 
-Twist = Callable[[Exchange], None]
+Hook = Callable[[Exchange], None]
 
 
 def nothing(each: Exchange) -> None:
@@ -52,15 +52,14 @@ def nothing(each: Exchange) -> None:
 
 
 @dataclass
-class Hands:
-    """What a test does to the calls that come from now on, or does itself while one is under way.
+class ProxyHooks:
+    """Hooks that run on each request (`ask`) and response (`tell`).
 
-    Args:
-        failed: what went wrong in that: the provider's client only sees an answer that is lost.
+    `failed` collects their exceptions, because the client sees only a lost response.
     """
 
-    ask: Twist = nothing
-    tell: Twist = nothing
+    ask: Hook = nothing
+    tell: Hook = nothing
     failed: list[BaseException] = field(default_factory=list)
 
     def before(self, each: Exchange) -> None:
@@ -71,9 +70,9 @@ class Hands:
         """It is about to be answered."""
         self._do(self.tell, each)
 
-    def _do(self, twist: Twist, each: Exchange) -> None:
+    def _do(self, hook: Hook, each: Exchange) -> None:
         try:
-            twist(each)
+            hook(each)
         except BaseException as error:
             self.failed.append(error)
             raise
@@ -81,40 +80,31 @@ class Hands:
             close_connection()  # of the server's thread
 
 
-def once(method: str, path: str, act: Callable[[], None]) -> Twist:
-    """Do something during the first call of a kind that comes.
-
-    Args:
-        path: how its path begins.
-    """
+def once(method: str, path: str, act: Callable[[], None]) -> Hook:
+    """Run `act` during the first call with this method and path prefix."""
     came = list[Exchange]()
 
-    def twist(each: Exchange) -> None:
+    def hook(each: Exchange) -> None:
         if not came and each.method == method and each.path.startswith(path):
             came.append(each)
             act()
 
-    return twist
+    return hook
 
 
-def answering(method: str, path: str, status: int, words: str = "no") -> Twist:
-    """Answer calls of a kind in the provider's place, in its own form."""
+def answering(method: str, path: str, status: int, words: str = "no") -> Hook:
+    """Respond to matching calls with a provider-style error, without forwarding them."""
 
-    def twist(each: Exchange) -> None:
+    def hook(each: Exchange) -> None:
         if each.method == method and each.path.startswith(path):
             each.status, each.said = status, {"detail": words}
 
-    return twist
+    return hook
 
 
 @contextmanager
-def standing_in(provider_url: str, ask: Twist = nothing, tell: Twist = nothing) -> Iterator[str]:
-    """Its address.
-
-    Args:
-        ask: may change a request before it is forwarded.
-        tell: may change an answer before it is given.
-    """
+def provider_proxy(provider_url: str, ask: Hook = nothing, tell: Hook = nothing) -> Iterator[str]:
+    """Run the proxy and yield its URL. `ask` may change each request, and `tell` each response."""
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"

@@ -1,8 +1,7 @@
-"""The provider's limit under load: four worker processes, counted by the simulator itself.
+"""Load tests of the provider's rate limit with four worker processes, measured by the simulator.
 
-They have two threads each, which is what two cores keep busy: more would take orders in while others are to be sent.
-
-Each test of it is a file of its own, so that they run beside each other: mostly they wait.
+Each worker has two threads, enough for two cores: more would accept submissions while others wait to be sent. Each test
+has its own file so that they run in parallel, since they mostly wait.
 """
 
 from __future__ import annotations
@@ -46,19 +45,15 @@ LOAD = Load(50, 10, 500)
 
 @dataclass(frozen=True)
 class Run:
-    """What came of it, by the simulator's own count.
-
-    Args:
-        used: the part of the permitted rate that was used, from the first order to the last paid call.
-    """
+    """The simulator's counts. `used` is the share of the rate limit used from first submission to last create call."""
 
     refused: int
     used: float
     peak: int
 
 
-def order_messages(folder: Path, count: int) -> list[bytes]:
-    """Orders of small documents, no two alike."""
+def submit_messages(folder: Path, count: int) -> list[bytes]:
+    """Build submit messages for small, distinct documents."""
     messages = []
     for number in range(count):
         path = folder / f"letter-{number}.txt"
@@ -68,7 +63,7 @@ def order_messages(folder: Path, count: int) -> list[bytes]:
 
 
 def run(amqp_url: str, simulator_url: str, messages: list[bytes], load: Load) -> Run:
-    """Order everything at once, and wait until the last document was paid for."""
+    """Submit everything at once, and wait until the provider has created every job."""
     began_at = time.monotonic()
     connection = pika.BlockingConnection(pika.URLParameters(amqp_url))
     channel = connection.channel()
@@ -85,13 +80,9 @@ def run(amqp_url: str, simulator_url: str, messages: list[bytes], load: Load) ->
     return Run(int(stats["answers_429"]), load.permitted_s / took_s, int(stats["max_creates_in_window"]))
 
 
-def pace_of(start_program: Start, amqp_url: str, postgres_url: str, folder: Path, told: str) -> Run:
-    """Five hundred documents at a provider that lets through 50 in 10 seconds.
-
-    Args:
-        told: what the workers are told of that limit.
-    """
-    messages = order_messages(folder, LOAD.documents)
+def measure_rate(start_program: Start, amqp_url: str, postgres_url: str, folder: Path, told: str) -> Run:
+    """Send 500 documents to a provider that allows 50 per 10 seconds. `told` is the workers' configured limit."""
+    messages = submit_messages(folder, LOAD.documents)
     with installation(
         *(start_program, amqp_url, postgres_url, folder),
         workers=[("worker", "--threads", "2")] * WORKERS,

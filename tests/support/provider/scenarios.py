@@ -15,17 +15,17 @@ from models.money import ledger_check
 from models.storage import erasures
 from models.tables import TABLES, Job
 from tests.support.database import state_of
-from tests.support.provider.proxy import PARSE, Exchange, Hands, standing_in
+from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, provider_proxy
 from tests.support.world import World, world_of
 
 
 @contextmanager
 def world_behind(
-    hands: Hands, simulator: RunningSimulator, folder: Path, kind: str = "sqlite", **settings: str
+    hands: ProxyHooks, simulator: RunningSimulator, folder: Path, kind: str = "sqlite", **settings: str
 ) -> Iterator[World]:
     """A world whose provider calls pass through `hands`, without result reuse."""
     with (
-        standing_in(simulator.base_url, hands.before, hands.after) as url,
+        provider_proxy(simulator.base_url, hands.before, hands.after) as url,
         state_of(kind, folder),
         world_of(simulator, folder, LLAMA_CLOUD_BASE_URL=url, PARSEGATE_REUSE_SECONDS="0", **settings) as world,
     ):
@@ -38,7 +38,7 @@ def submit(world: World, name: str = "letter.txt", text: str | None = None, **fi
     """Submit a one-page text file, by default with its name as its content."""
     path = world.folder / name
     path.write_text(text or name)
-    return world.order_file(path, **fields)
+    return world.submit_file(path, **fields)
 
 
 def advance(world: World, rounds: int = 1, **step: float) -> None:

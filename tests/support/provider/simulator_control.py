@@ -1,4 +1,4 @@
-"""What the simulator's tests share: its control, a clock, what a receiver of webhooks saw, ready-made documents."""
+"""Shared helpers for the simulator's tests: its control API, a fake clock, a webhook receiver and sample PDFs."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ QUICK: Mapping[str, Any] = {
     "webhook_late_s": 0.3,
     "fault_list_lag_s": 2.0,
 }
-"""The provider's behaviour at a test's pace. Where a test must find nothing yet, the span outlasts a busy machine."""
+"""Short delays for tests. Those during which a test expects nothing are long enough for a busy machine."""
 
 
 @dataclass(frozen=True)
@@ -153,8 +153,8 @@ def upload(sdk: LlamaCloud, path: Path, **fields: Any) -> str:
     return sdk.files.create(file=path, purpose="parse", **fields).id
 
 
-def parse(sdk: LlamaCloud, file_id: str, **order: Any) -> str:
-    return sdk.parsing.create(file_id=file_id, **{**EFFECTIVE, **order}).id
+def parse(sdk: LlamaCloud, file_id: str, **options: Any) -> str:
+    return sdk.parsing.create(file_id=file_id, **{**EFFECTIVE, **options}).id
 
 
 def credits_of(sdk: LlamaCloud, job_id: str) -> float | None:

@@ -1,4 +1,4 @@
-"""Archives and PDFs of some kilobytes that ask for gigabytes, for hours, or for more stack than there is."""
+"""Small archives and PDFs that exhaust memory, time or stack when parsed."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ LAUGHS: Final = (
     + "".join(f'<!ENTITY {name} "{f"&{before};" * 10}">' for before, name in zip("abcdefghi", "bcdefghij", strict=True))
     + "]>"
 )
-MOST_XML: Final = 60 * MEGABYTE
+MAX_XML: Final = 60 * MEGABYTE
 _ELEMENTS: Final = {
     "docx": b"<w:p><w:r><w:t>TEXT</w:t></w:r></w:p>",
     "xlsx": b'<row><c t="inlineStr"><is><t>TEXT</t></is></c></row>',
@@ -39,7 +39,7 @@ _PAGE: Final = b"<</Type/Page/Parent 2 0 R/MediaBox[0 0 99 99]/Contents 4 0 R>>"
 
 
 def bombs() -> dict[str, Callable[[], bytes]]:
-    """What makes each, by the name of the file that it goes under."""
+    """Return the builder of each sample, by filename."""
     found: dict[str, Callable[[], bytes]] = {
         **{f"{name}.pdf": make for name, make in _PDFS.items()},
         "much-text.txt": _plain_text,
@@ -94,7 +94,7 @@ def _flat(kind: str) -> bytes:
 
 
 def _beside(kind: str) -> bytes:
-    """Nothing is in it that is read; who unpacks all of it is lost."""
+    """A huge part that no parser reads. It only harms code that unpacks everything."""
     return with_parts(office(kind), {"media/zeros.bin": bytes(UNPACKED)})
 
 
@@ -163,7 +163,7 @@ def _filled(kind: str, text: bytes) -> bytes:
     xml, numbers, end = part_of(own, part), text.count(b"%"), element[element.rindex(b"</") :]
     place = xml.index(end, xml.index(b"A note.")) + len(end)
     size = len(element % ((10**6,) * numbers))
-    elements = (element % tuple(range(n, n + numbers)) for n in range(0, MOST_XML // size * numbers, numbers))
+    elements = (element % tuple(range(n, n + numbers)) for n in range(0, MAX_XML // size * numbers, numbers))
     return with_parts(own, {part: xml[:place] + b"".join(elements) + xml[place:]}, zlib.Z_BEST_SPEED)
 
 
@@ -196,7 +196,7 @@ def _page_with(content: bytes, filters: bytes) -> bytes:
     return pdf_of(_PAGES, _ONE_PAGE, _PAGE, stream(filters, content))
 
 
-def _said_pages() -> bytes:
+def _false_page_count() -> bytes:
     return pdf_of(_PAGES, b"<</Type/Pages/Count 2147483647/Kids[3 0 R]>>", _PAGE, stream(b"", b""))
 
 
@@ -258,7 +258,7 @@ def _much_text() -> bytes:
 
 
 _PDFS: Final[dict[str, Callable[[], bytes]]] = {
-    "said-pages": _said_pages,
+    "said-pages": _false_page_count,
     "shared-pages": _shared_pages,
     "many-pages": _many_pages,
     "huge-page": _huge_page,

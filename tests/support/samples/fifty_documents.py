@@ -1,4 +1,4 @@
-"""The same fifty documents on every kind of installation, and how their results are judged."""
+"""Fifty sample documents for end-to-end runs, and checks of their results."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def tier_of(number: int) -> str:
 
 
 def upload(http: httpx.Client, document: TestDocument, tier: str, document_id: UUID) -> str:
-    """Order a document over HTTP; answers its job id."""
+    """Submit a document over HTTP and return its job id."""
     with document.path.open("rb") as content:
         answer = http.post(
             "/v1/documents",
@@ -41,7 +41,7 @@ def upload(http: httpx.Client, document: TestDocument, tier: str, document_id: U
 
 
 def wait_for_jobs(http: httpx.Client, job_ids: Sequence[str], settled: Callable[[], bool]) -> list[dict[str, Any]]:
-    """Every job, once all have ended and `settled` says that all costs are told."""
+    """Return the jobs once all have finished and `settled` is true."""
     until = time.monotonic() + LIMIT_S
 
     def ask(job_id: str) -> Any:
@@ -99,8 +99,8 @@ def billed(stats: Mapping[str, Any]) -> int:
     return round(float(stats["credits_billed"]) * 1000)
 
 
-def submit_message(document: TestDocument, tier: str, document_id: UUID, **said: Any) -> bytes:
-    """The message of the interface page, as any language would write it."""
+def submit_message(document: TestDocument, tier: str, document_id: UUID, **fields: Any) -> bytes:
+    """Build the documented submit message without using Parsegate's code."""
     kwargs = {
         "document_id": str(document_id),
         "user_id": "22222222-2222-4222-8222-222222222222",
@@ -112,7 +112,7 @@ def submit_message(document: TestDocument, tier: str, document_id: UUID, **said:
         "queue_name": "submit",
         "actor_name": "submit_document",
         "args": [],
-        "kwargs": kwargs | said,
+        "kwargs": kwargs | fields,
         "options": {},
         "message_id": str(document_id),
         "message_timestamp": 1763900000000,

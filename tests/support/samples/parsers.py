@@ -1,4 +1,4 @@
-"""One local parser for all tests of a process: most need one, and its children take a second of a core to start."""
+"""One local parser pool per test process, because its child processes take a second to start."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from llamaparse.local.pool import ParserPool
 
 
 class SharedParsers(ParserPool):
-    """As every `ParserPool`, but that whoever uses it does not end it: its children end with this process."""
+    """A `ParserPool` that ignores `close`. Its children exit with this process."""
 
     def close(self) -> None:
         """Nothing: the next test uses it too."""
 
     def end(self) -> None:
-        """End its children; who uses it afterwards has others."""
+        """Stop the children. The next caller gets a new pool."""
         super().close()
         shared_parsers.cache_clear()
 

@@ -102,12 +102,10 @@ def start_processes(
     simulator: tuple[str, ...] | None = ("simulator", "--port", "0", "--parse-limit", "500/1"),
     **environment: str,
 ) -> Started:
-    """Start simulator, gateway, workers and clock, each a process.
+    """Start the simulator, gateway, workers and scheduler as separate processes.
 
-    Args:
-        workers: the command of each.
-        simulator: the simulator's command; None if `environment` names a provider.
-        environment: settings over those of the tests.
+    `workers` has each worker's command. `simulator` is None if `environment`, which overrides the test settings, names
+    a provider.
     """
     if simulator is None:
         simulator_url = environment["LLAMA_CLOUD_BASE_URL"]
@@ -139,10 +137,12 @@ def start_processes(
 
 
 @contextmanager
-def installation(start: Start, amqp_url: str, database_url: str, folder: Path, **said: Any) -> Iterator[Installation]:
+def installation(
+    start: Start, amqp_url: str, database_url: str, folder: Path, **options: Any
+) -> Iterator[Installation]:
     """What `start_processes` starts, with a client and an upload service's connection."""
-    started = start_processes(start, amqp_url, database_url, folder, **said)
-    # A test may look elsewhere for minutes, and answers no heartbeat meanwhile.
+    started = start_processes(start, amqp_url, database_url, folder, **options)
+    # A test may not service this connection for minutes, so disable heartbeats.
     parameters = pika.URLParameters(amqp_url)
     parameters.heartbeat = 0
     amqp = pika.BlockingConnection(parameters)

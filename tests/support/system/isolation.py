@@ -1,8 +1,7 @@
-"""Tests that measure time run in peace: those marked ``alone`` by themselves, ``quiet`` ones beside one more like them.
+"""Isolates timing tests: ``alone`` tests run by themselves, and ``quiet`` tests beside at most one other quiet test.
 
-File locks, since workers are processes of their own (pytest-xdist): one for each kind of test, which its tests share
-while they run; one for each place of the quiet ones; and one for whoever waits, without which who is to be alone would
-wait while others go on and on.
+pytest-xdist workers are processes, so this uses file locks: a shared one per kind of test, one per quiet slot, and one
+for waiters, which keeps ``alone`` tests from starving.
 """
 
 from __future__ import annotations
@@ -21,13 +20,13 @@ ALONE: Final = "alone"
 QUIET: Final = "quiet"
 ANY: Final = "any"
 KINDS: Final = (QUIET, ALONE, ANY)
-"""In the order in which they run: what others wait for first, so that they do not stop for it again and again."""
+"""In run order. Exclusive tests go first, so that the others are not interrupted repeatedly."""
 MARKS: Final = {
     ALONE: "measures time: nothing else runs beside it",
     QUIET: "measures time, and mostly waits: only one with another kind of number, odd or even, runs beside it",
 }
 QUIET_AT_ONCE: Final = 2
-"""Of three that start at once each would have to wait for a core."""
+"""With three at once, each would wait for a core."""
 SHORT_TESTS_FOLDER: Final = "unit"
 FOLDER: Final = "PARSEGATE_TEST_TURNS"
 

@@ -1,6 +1,6 @@
-"""Whoever loses its parent becomes this process's child, and ends with it (`PR_SET_CHILD_SUBREAPER`). Linux only.
+"""Adopts orphaned processes and kills them at exit (`PR_SET_CHILD_SUBREAPER`). Linux only.
 
-A process of pytest that is killed in the middle of a test leaves the programs that the test had started.
+A pytest process that is killed during a test leaves behind the programs that the test started.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A server that does what a test's script says, byte by byte: raw bytes in, raw bytes out."""
+"""A scripted socket server with byte-level control over its responses."""
 
 from __future__ import annotations
 

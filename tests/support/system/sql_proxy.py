@@ -4,10 +4,10 @@ import asyncio
 from contextlib import contextmanager, suppress
 from urllib.parse import urlsplit
 
-from tests.support.system.tcp_proxy import HOST, Line
+from tests.support.system.tcp_proxy import HOST, TcpProxy
 
 
-class SqlProxy(Line):
+class SqlProxy(TcpProxy):
     """Reads the client's side of the wire protocol, so BEGIN, COMMIT and savepoints are recorded too."""
 
     def __init__(self, database_url, delay_s=0.0):
@@ -42,7 +42,7 @@ class SqlProxy(Line):
 @contextmanager
 def sql_proxy(database_url, delay_s=0.0):
     proxy = SqlProxy(database_url, delay_s)
-    proxy.mend()
+    proxy.resume()
     try:
         yield proxy
     finally:

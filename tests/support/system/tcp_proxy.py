@@ -1,4 +1,4 @@
-"""A line to servers on this host that can be cut, and mended again."""
+"""A TCP proxy to local servers that can be cut and restored."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _T = TypeVar("_T")
 HOST = "127.0.0.1"
 
 
-class Line:
+class TcpProxy:
     """Forwards TCP connections. Cut, it refuses new ones and resets those that are open.
 
     Args:
@@ -35,7 +35,7 @@ class Line:
         """Where the server is, over this line."""
         return f"http://{HOST}:{self.port}"
 
-    def mend(self) -> None:
+    def resume(self) -> None:
         """Forward from now on."""
         self._run(self._listen())
 
@@ -95,15 +95,15 @@ async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
             await writer.drain()
         writer.write_eof()
     except OSError:
-        # Who was reset at one end must not wait at the other.
+        # Pass a reset on to the other end, so that it does not hang.
         writer.transport.abort()
 
 
 @contextmanager
-def line_to(*ports: int) -> Iterator[Line]:
-    """A line that is whole."""
-    line = Line(*ports)
-    line.mend()
+def proxy_to(*ports: int) -> Iterator[TcpProxy]:
+    """Yield a running proxy."""
+    line = TcpProxy(*ports)
+    line.resume()
     try:
         yield line
     finally:

@@ -1,4 +1,4 @@
-"""A busy worker takes what is urgent first, and starves nothing."""
+"""Priority aging: a busy worker runs urgent messages first, but starves none."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ STEPS = 20
 LIMIT_S = 30
 
 
-def test_an_order_is_overtaken_for_its_time_and_no_longer() -> None:
-    """Urgent work that begets urgent work, as where thousands wait to be admitted; one thread, a clock of its own."""
+def test_submission_waits_behind_urgent_work_only_until_it_has_aged() -> None:
+    """Urgent work keeps enqueueing more urgent work, as in a large backlog. Uses one thread and a fake clock."""
     broker, done, ended = StubBroker(middleware=[]), list[str](), threading.Event()
     worker = dramatiq.Worker(broker, worker_threads=1, worker_timeout=10)
     aging = partial(AgingActor, monotonic=lambda: len(done) * STEP_S)

@@ -1,4 +1,4 @@
-"""Places for calls to servers that strangers name: who finds none is called when one is free, or looks by itself."""
+"""The bulkhead limits concurrent calls. A caller without a permit is woken on release, or retries later."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from actors.bulkhead import RETRY_S, SLOW_FOR_S, SLOW_S, Bulkhead
 from domain.errors import Waiting
 
 
-def test_the_last_to_leave_calls_nobody() -> None:
-    places = Bulkhead(1)
-    assert places.try_acquire(uuid4(), "a")
-    assert places.release("a") is None
+def test_release_without_waiters_wakes_no_job() -> None:
+    permits = Bulkhead(1)
+    assert permits.try_acquire(uuid4(), "a")
+    assert permits.release("a") is None
 
 
-def test_no_more_are_remembered_than_there_is_room_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The others look again by themselves, and who is remembered already stays so."""
+def test_waiter_list_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Callers that don't fit retry later, and existing waiters keep their position."""
     monkeypatch.setattr(bulkhead, "MAX_WAITING", 1)
-    places, first, second = Bulkhead(1), uuid4(), uuid4()
-    assert places.try_acquire(uuid4(), "a")
+    permits, first, second = Bulkhead(1), uuid4(), uuid4()
+    assert permits.try_acquire(uuid4(), "a")
     for who in (first, second, first):
-        assert not places.try_acquire(who, "a")
-    assert places.retry_after_s() >= RETRY_S
-    assert (places.release("a"), places.try_acquire(first, "a"), places.release("a")) == (first, True, None)
+        assert not permits.try_acquire(who, "a")
+    assert permits.retry_after_s() >= RETRY_S
+    assert (permits.release("a"), permits.try_acquire(first, "a"), permits.release("a")) == (first, True, None)
 
 
-class Time:
+class FakeClock:
     now = 1000.0
 
     def __call__(self) -> float:
@@ -36,7 +36,7 @@ class Time:
 
 
 def test_a_tenant_with_slow_documents_gets_one_permit_at_a_time() -> None:
-    time = Time()
+    time = FakeClock()
     parsers = Bulkhead(monotonic=time)
     with parsers.permit("slow"), parsers.permit("slow"):
         time.now += SLOW_S + 1
@@ -55,7 +55,7 @@ def test_a_tenant_with_slow_documents_gets_one_permit_at_a_time() -> None:
 
 
 def test_a_tenant_with_quick_documents_is_not_limited() -> None:
-    parsers = Bulkhead(monotonic=Time())
+    parsers = Bulkhead(monotonic=FakeClock())
     with parsers.permit("quick"), parsers.permit("quick"), parsers.permit("quick"):
         pass
     with parsers.permit("quick"), parsers.permit("quick"):

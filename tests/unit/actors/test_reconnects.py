@@ -1,4 +1,4 @@
-"""Workers that lost RabbitMQ together do not come back together."""
+"""Workers reconnect to RabbitMQ with jittered backoff."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from dramatiq.errors import ConnectionClosed
 from actors.broker import MAX_WAIT_S, RabbitBroker
 
 
-class Waits(Event):
-    """Nobody waits in a test; what was asked for is kept."""
+class RecordingEvent(Event):
+    """Records the requested timeouts without waiting."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -23,8 +23,8 @@ class Waits(Event):
         return False
 
 
-def waits_of_a_consumer() -> list[float]:
-    broker, waits = RabbitBroker(confirm_delivery=True, middleware=[]), Waits()
+def reconnect_delays() -> list[float]:
+    broker, waits = RabbitBroker(confirm_delivery=True, middleware=[]), RecordingEvent()
     broker.stopping = waits
     broker.connect_to("amqp://nobody:hush@127.0.0.1:9/v")
     for _ in range(7):
@@ -33,9 +33,9 @@ def waits_of_a_consumer() -> list[float]:
     return waits.asked
 
 
-def test_a_consumer_waits_ever_longer_and_never_as_long_as_another() -> None:
-    """Not before its first try; then from one second to ten, scattered between half and all."""
-    one, other = waits_of_a_consumer(), waits_of_a_consumer()
+def test_reconnect_delays_grow_and_are_jittered() -> None:
+    """The first try has no delay. Later delays are 50% to 100% of a backoff that grows to `MAX_WAIT_S`."""
+    one, other = reconnect_delays(), reconnect_delays()
     for asked in (one, other):
         assert len(asked) == 6
         for wait_s, longest_s in zip(asked, (1.0, 2.0, 4.0, MAX_WAIT_S, MAX_WAIT_S, MAX_WAIT_S), strict=True):

@@ -1,4 +1,4 @@
-"""Where a document is said to be: over the network, in a folder, or nowhere."""
+"""Reading a document from a URL or a local path, and rejecting invalid sources."""
 
 from __future__ import annotations
 
@@ -24,18 +24,18 @@ from domain.errors import OrderRefused, SourceUnavailable
         ("", False),
     ],
 )
-def test_what_is_fetched_over_the_network_is_known_however_it_is_written(source: str, remote: bool) -> None:
-    """Else it would take no place among the slow ones."""
+def test_remote_source_is_detected_in_any_spelling(source: str, remote: bool) -> None:
+    """An undetected remote source would bypass the bulkhead."""
     assert is_remote(source) is remote
 
 
 @pytest.mark.parametrize("source", ["http://[", "ftp://host/a", "x:", ""])
-def test_what_is_nowhere_is_refused(source: str) -> None:
+def test_malformed_or_unsupported_source_is_rejected(source: str) -> None:
     with httpx.Client() as http, pytest.raises(OrderRefused, match=r"file://.*http://"):
         read_source(source, allowed=AllowedPaths(()), http=http)
 
 
-def test_a_private_folder_has_one_file_that_may_be_read(tmp_path: Path) -> None:
+def test_only_the_allowed_file_in_a_private_folder_is_readable(tmp_path: Path) -> None:
     private, own, other, link = (
         tmp_path / name for name in ("private", "private/own", "private/other", "private/link")
     )
@@ -76,8 +76,8 @@ def read_file(source: str, root: Path) -> bytes:
         return b"".join(read_source(source, allowed=AllowedPaths([root]), http=http))
 
 
-def test_what_is_no_document_is_refused_and_waits_for_nobody(tmp_path: Path) -> None:
-    """A pipe that nobody writes to would hold the thread for ever."""
+def test_non_regular_file_is_rejected_without_blocking(tmp_path: Path) -> None:
+    """Reading a pipe that has no writer would block the thread forever."""
     os.mkfifo(tmp_path / "pipe")
     with socket.socket(socket.AF_UNIX) as listening:
         listening.bind(str(tmp_path / "socket"))
@@ -88,14 +88,14 @@ def test_what_is_no_document_is_refused_and_waits_for_nobody(tmp_path: Path) -> 
         read_file(f"{tmp_path.as_uri()}/a%00.pdf", tmp_path)
 
 
-def test_a_file_whose_disk_fails_is_asked_for_again() -> None:
-    """The system's own file of a process's memory fails at its first byte, as a broken disk does."""
+def test_disk_read_error_is_retryable() -> None:
+    """/proc/self/mem fails on its first byte, like a broken disk."""
     with pytest.raises(SourceUnavailable):
         read_file("file:///proc/self/mem", Path("/proc"))
 
 
-def test_a_source_that_is_compressed_unasked_is_refused() -> None:
-    """Its bytes would be kept as the document's."""
+def test_unrequested_content_encoding_is_rejected() -> None:
+    """Otherwise the compressed bytes would be stored as the document."""
     packed = httpx.MockTransport(
         lambda request: httpx.Response(200, headers={"Content-Encoding": "gzip"}, stream=httpx.ByteStream(b"\x1f\x8b"))
     )

@@ -1,4 +1,4 @@
-"""What a worker's process does around its messages: it may never have booted, and is stopped within seconds."""
+"""Worker startup, shutdown and tracing."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from domain.errors import StoreUnavailable
 from domain.telemetry import traces
 
 
-def test_a_process_that_has_not_booted_does_nothing_and_ends_well(caplog: pytest.LogCaptureFixture) -> None:
+def test_worker_that_never_booted_stops_cleanly(caplog: pytest.LogCaptureFixture) -> None:
     boot = Startup()
     worker = dramatiq.Worker(StubBroker(middleware=[boot]), worker_threads=1)
     worker.start()
@@ -31,7 +31,7 @@ def test_a_process_that_has_not_booted_does_nothing_and_ends_well(caplog: pytest
     assert [record.message for record in caplog.records if "Unexpected failure" in record.message] == []
 
 
-def test_who_is_at_work_for_long_is_left_behind_when_a_worker_stops() -> None:
+def test_shutdown_does_not_wait_for_a_slow_actor() -> None:
     began, may_end = threading.Event(), threading.Event()
     broker = StubBroker(middleware=[FastShutdown(finish_s=0.05)])
 
@@ -55,7 +55,7 @@ def test_who_is_at_work_for_long_is_left_behind_when_a_worker_stops() -> None:
 
 
 def test_a_trace_shows_which_messages_failed(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
-    """One that was skipped before its span began has none."""
+    """A message that is skipped before tracing starts has no span."""
 
     class Skipping(Middleware):
         def before_process_message(self, broker: dramatiq.Broker, message: dramatiq.MessageProxy) -> None:

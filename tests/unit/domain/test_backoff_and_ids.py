@@ -1,4 +1,4 @@
-"""Growing waits, and the ids that every request gets."""
+"""Exponential backoff and request ids."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from domain.backoff import backoff_s
 from domain.ids import new_id
 
 
-class Fixed(Random):
+class FixedRandom(Random):
     """Always the same number."""
 
     def __init__(self, number: float) -> None:
@@ -23,8 +23,8 @@ class Fixed(Random):
 
 
 @pytest.mark.parametrize(("tries", "most"), [(0, 2.0), (1, 4.0), (3, 16.0), (4, 20.0), (10**9, 20.0)])
-def test_a_wait_doubles_up_to_a_limit_and_is_scattered_over_its_upper_half(tries: int, most: float) -> None:
-    waits = [backoff_s(tries, first_s=2.0, max_s=20.0, random=Fixed(number)) for number in (0.0, 0.5, 1.0)]
+def test_backoff_doubles_up_to_a_cap_with_jitter_in_the_upper_half(tries: int, most: float) -> None:
+    waits = [backoff_s(tries, first_s=2.0, max_s=20.0, random=FixedRandom(number)) for number in (0.0, 0.5, 1.0)]
     assert waits == [most / 2, most * 0.75, most]
 
 

@@ -25,12 +25,12 @@ GOOD, BAD, SLOW = CallSample(False, False), CallSample(True, False), CallSample(
         ([CallSample(True, True)] * 3, [3, 3]),
     ],
 )
-def test_it_opens_on_a_share_of_bad_calls(calls: list[CallSample], counts: list[int] | None) -> None:
+def test_breaker_opens_on_a_share_of_bad_calls(calls: list[CallSample], counts: list[int] | None) -> None:
     why = trip_reason(calls)
     assert (why and [int(word) for word in why.split() if word.isdigit()]) == counts
 
 
-def test_it_waits_longer_each_time_but_never_long() -> None:
+def test_probe_delay_doubles_up_to_a_cap() -> None:
     breaker, waits = Breaker(), []
     for _ in range(6):
         breaker = breaker.opened("3 of the last 3 calls failed", NOW)
@@ -40,7 +40,7 @@ def test_it_waits_longer_each_time_but_never_long() -> None:
     assert breaker.opened_at == NOW
 
 
-def test_it_remembers_since_when_it_is_open() -> None:
+def test_reopening_keeps_the_first_opening_time() -> None:
     later = NOW + timedelta(seconds=5)
     breaker = Breaker().opened("down", NOW).opened("down", later)
     assert (breaker.opened_at, breaker.openings) == (NOW, 2)
@@ -48,7 +48,7 @@ def test_it_remembers_since_when_it_is_open() -> None:
     assert (closed.is_open, closed.recovered_at, closed.openings) == (False, later, 0)
 
 
-def test_a_refused_key_stops_for_a_minute() -> None:
+def test_rejected_api_key_opens_the_breaker_for_a_minute() -> None:
     breaker = Breaker().opened("401", NOW, refused_key="key")
     assert (breaker.refused_key, breaker.probe_at) == ("key", NOW + timedelta(seconds=60))
     assert breaker.opened("down", NOW).refused_key is None

@@ -1,4 +1,4 @@
-"""What an answer of the provider's means, by its status."""
+"""Mapping of provider HTTP statuses to errors."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from domain.errors import (
         (599, ProviderUnavailable, "provider_unavailable"),
     ],
 )
-def test_a_status_says_what_to_do_next(status: int, kind: type[ParsegateError], reason: str) -> None:
+def test_status_maps_to_error_type_and_reason(status: int, kind: type[ParsegateError], reason: str) -> None:
     error = error_for_status(status, "its words")
     assert (type(error), error.reason) == (kind, reason)
     assert str(status) in str(error)
@@ -49,7 +49,7 @@ def test_a_status_says_what_to_do_next(status: int, kind: type[ParsegateError], 
     assert type(paid) is (AnswerLost if kind is ProviderUnavailable else kind), "a paid call may have had its effect"
 
 
-def test_what_an_error_carries() -> None:
+def test_errors_carry_status_retry_delay_and_evidence() -> None:
     busy, refused = error_for_status(429, "slow down", retry_after_s=2.5), error_for_status(422, "x" * 999)
     assert isinstance(busy, ProviderBusy)
     assert isinstance(refused, CallRefused)
@@ -74,5 +74,5 @@ def test_what_an_error_carries() -> None:
         ("TIMEOUT", "TIMEOUT"),
     ],
 )
-def test_a_failures_reason_is_found_in_its_words(text: str | None, reason: str) -> None:
+def test_failure_reason_is_extracted_from_the_message(text: str | None, reason: str) -> None:
     assert failure_reason(text) == reason

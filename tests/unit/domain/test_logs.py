@@ -1,4 +1,4 @@
-"""What a line in the log never shows."""
+"""Log format, correlation ids, and keeping secrets out of logs."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Screen(io.StringIO):
 
 @pytest.fixture(params=[True, False], ids=["terminal", "file"])
 def screen(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Screen]:
-    """Logs as a process has them; afterwards as they were."""
+    """Configure logging as a real process does, and restore it afterwards."""
     root, made = logging.getLogger(), Screen(terminal=request.param)
     handlers, level = list(root.handlers), root.level
     monkeypatch.setattr(sys, "stderr", made)
@@ -63,30 +63,30 @@ def test_records_logged_together_get_one_line_each(screen: Screen) -> None:
         assert lines[0]["status"] == 204
 
 
-def test_an_error_is_told_without_what_the_variables_held(screen: Screen) -> None:
+def test_traceback_omits_local_variables(screen: Screen) -> None:
     try:
         fail()
     except ValueError as error:
         structlog.get_logger("test").error("unexpected error", exc_info=error)
-    said = screen.getvalue()
-    assert "ValueError" in said
-    assert "in fail" in said
-    assert "pg_secret" not in said
+    output = screen.getvalue()
+    assert "ValueError" in output
+    assert "in fail" in output
+    assert "pg_secret" not in output
 
 
 def test_every_line_has_a_correlation_id(screen: Screen) -> None:
-    """What no order and no request has caused is correlated by its process."""
+    """Lines outside any submission or request use the process's correlation id."""
     structlog.get_logger("test").info("structlog's own")
     logging.getLogger("test").warning("the standard library's")
     with structlog.contextvars.bound_contextvars(correlation_id="of-an-order"):
         structlog.get_logger("test").info("about an order")
-    *own, ordered = re.sub(r"\x1b\[\d+m", "", screen.getvalue()).splitlines()
+    *own, submission_line = re.sub(r"\x1b\[\d+m", "", screen.getvalue()).splitlines()
     ids = [found for line in own for found in re.findall(r"correlation_id\W+([0-9a-f-]{36})", line)]
     assert (len(own), len(ids), len(set(ids))) == (2, 2, 1)
-    assert "of-an-order" in ordered
+    assert "of-an-order" in submission_line
 
 
-def test_a_line_that_can_not_be_written_stops_nobody(screen: Screen, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_log_write_failure_does_not_raise(screen: Screen, monkeypatch: pytest.MonkeyPatch) -> None:
     def full(text: str) -> int:
         raise OSError(28, "No space left on device")
 
@@ -95,11 +95,11 @@ def test_a_line_that_can_not_be_written_stops_nobody(screen: Screen, monkeypatch
     structlog.get_logger("test").warning("waiting, nothing is lost")
 
 
-def test_a_line_that_has_no_form_in_json_is_written_all_the_same(screen: Screen) -> None:
+def test_unserializable_values_are_still_logged(screen: Screen) -> None:
     endless: list[object] = []
     endless.append(endless)
-    for said in ("half a pair: \ud83d", b"\xff", endless, object()):
-        structlog.get_logger("test").warning("odd", said=said)
+    for value in ("half a pair: \ud83d", b"\xff", endless, object()):
+        structlog.get_logger("test").warning("odd", said=value)
     assert screen.getvalue().count("odd") == 4
 
 
@@ -119,14 +119,14 @@ def test_a_line_in_a_file_is_json(screen: Screen) -> None:
 
 
 @pytest.mark.parametrize("screen", [False], indirect=True)
-def test_a_thread_that_ends_unexpectedly_is_told_of(screen: Screen) -> None:
+def test_uncaught_thread_exception_is_logged(screen: Screen) -> None:
     thread = threading.Thread(target=fail, name="helper")
     thread.start()
     thread.join()
-    said = json.loads(screen.getvalue())
-    assert said["level"] == "error"
-    assert "helper" in said["event"]
-    assert "ValueError: something of 9 characters" in said["exception"]
+    record = json.loads(screen.getvalue())
+    assert record["level"] == "error"
+    assert "helper" in record["event"]
+    assert "ValueError: something of 9 characters" in record["exception"]
     wanted = threading.Thread(target=sys.exit)
     wanted.start()
     wanted.join()

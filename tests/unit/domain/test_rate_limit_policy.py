@@ -1,4 +1,4 @@
-"""The rule of the provider's pace: exact whatever the network does, in order, and quick to learn."""
+"""Rate limit policy for provider calls: exact windows, FIFO scheduling, and adapting to 429 responses."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ def after(seconds: float) -> datetime:
 
 
 @dataclass
-class Past:
-    """Calls, as lists."""
+class FakeCallLog:
+    """An in-memory call history."""
 
     ends: list[datetime] = field(default_factory=list)
     in_progress: int = 0
@@ -59,8 +59,8 @@ class Past:
         return self.promises[-rank]
 
 
-def gate(past: Past, *rates: Rate, **said: object) -> Gate:
-    return Gate(past, [(rate, describe_rate(rate)) for rate in rates], **said)  # type: ignore[arg-type]
+def gate(past: FakeCallLog, *rates: Rate, **options: object) -> Gate:
+    return Gate(past, [(rate, describe_rate(rate)) for rate in rates], **options)  # type: ignore[arg-type]
 
 
 seconds = st.integers(-30_000, 0).map(lambda ms: ms / 1000)
@@ -68,20 +68,18 @@ rates = st.lists(st.builds(Rate, st.integers(1, 6), st.integers(1, 20)), min_siz
 
 
 @given(st.lists(seconds, max_size=12), st.integers(0, 4), rates)
-def test_it_is_open_only_with_room_in_every_window_for_what_runs_and_what_just_ended(
-    ends: list[float], under_way: int, windows: list[Rate]
-) -> None:
-    opening = opens_at(gate(Past([after(end) for end in ends], under_way), *windows), NOW)
+def test_gate_opens_only_when_every_window_has_capacity(ends: list[float], under_way: int, windows: list[Rate]) -> None:
+    opening = opens_at(gate(FakeCallLog([after(end) for end in ends], under_way), *windows), NOW)
     has_room = all(under_way + sum(-end < rate.seconds for end in ends) < rate.count for rate in windows)
     assert (opening.at <= NOW) is has_room
     assert bool(opening.why) is not has_room
 
 
 @given(st.lists(seconds, max_size=12), st.integers(0, 4), rates, st.integers(2, 20))
-def test_promised_times_rise_and_each_is_its_own(
+def test_scheduled_times_are_increasing_and_spaced(
     ends: list[float], under_way: int, windows: list[Rate], count: int
 ) -> None:
-    past = Past([after(end) for end in ends], under_way)
+    past = FakeCallLog([after(end) for end in ends], under_way)
     asked = gate(past, *windows)
     for _ in range(count):
         past.promises.append(opens_at(asked, NOW).at)
@@ -91,8 +89,8 @@ def test_promised_times_rise_and_each_is_its_own(
 
 
 @given(st.lists(seconds, max_size=12), rates, st.integers(1, 20))
-def test_promises_alone_never_overfill_a_window(ends: list[float], windows: list[Rate], count: int) -> None:
-    past = Past([after(end) for end in ends])
+def test_scheduled_calls_never_overfill_a_window(ends: list[float], windows: list[Rate], count: int) -> None:
+    past = FakeCallLog([after(end) for end in ends])
     for _ in range(count):
         past.promises.append(opens_at(gate(past, *windows), NOW).at)
     # Each call starts when promised and takes as long as usual.
@@ -103,30 +101,30 @@ def test_promises_alone_never_overfill_a_window(ends: list[float], windows: list
             assert sum(began <= start and ended > opened for began, ended in spans) <= rate.count
 
 
-def test_an_empty_window_is_open_to_the_brim() -> None:
-    assert opens_at(gate(Past(in_progress=49), Rate(50, 10)), NOW).at == NOW
-    full = opens_at(gate(Past(in_progress=50), Rate(50, 10)), NOW)
+def test_empty_window_allows_the_full_limit() -> None:
+    assert opens_at(gate(FakeCallLog(in_progress=49), Rate(50, 10)), NOW).at == NOW
+    full = opens_at(gate(FakeCallLog(in_progress=50), Rate(50, 10)), NOW)
     assert full.at == NOW + CALL + timedelta(seconds=10)
     assert re.findall(r"\d+", full.why) == ["50", "10"]
 
 
-def test_room_is_back_exactly_a_window_after_the_end() -> None:
-    past = Past([after(-10), after(-9.999)])
+def test_capacity_returns_one_window_after_a_call_ends() -> None:
+    past = FakeCallLog([after(-10), after(-9.999)])
     assert opens_at(gate(past, Rate(2, 10)), NOW).at == NOW
     assert opens_at(gate(past, Rate(1, 10)), NOW).at == after(0.001)
 
 
-def test_who_came_first_goes_first() -> None:
-    past = Past([after(-9.5)], promises=[after(0.5)])
+def test_calls_are_scheduled_first_come_first_served() -> None:
+    past = FakeCallLog([after(-9.5)], promises=[after(0.5)])
     assert opens_at(gate(past, Rate(1, 10)), NOW).at >= after(10.5)
     assert opens_at(gate(past, Rate(5, 10)), NOW).at == after(0.505)
-    late = Past(promises=[after(-1.5)], in_progress=1)
+    late = FakeCallLog(promises=[after(-1.5)], in_progress=1)
     assert opens_at(gate(late, Rate(1, 1)), NOW).at > NOW
 
 
-def test_beyond_what_is_known_few_calls_go_at_once() -> None:
+def test_calls_in_progress_are_capped_above_the_proven_rate() -> None:
     known, wide = Rate(3, 10), Rate(5000, 10)
-    busy = Past([after(-1), after(-2)], in_progress=MIN_PROBE_CONCURRENCY - 1)
+    busy = FakeCallLog([after(-1), after(-2)], in_progress=MIN_PROBE_CONCURRENCY - 1)
     assert opens_at(gate(busy, wide, safe_rate=known), NOW).at == NOW
     busy.in_progress = MIN_PROBE_CONCURRENCY
     blocked = opens_at(gate(busy, wide, safe_rate=known), NOW)
@@ -134,31 +132,31 @@ def test_beyond_what_is_known_few_calls_go_at_once() -> None:
     assert re.findall(r"\d+", blocked.why) == [str(known.count), str(known.seconds)]
     busy.stalled = 1
     assert opens_at(gate(busy, wide, safe_rate=known), NOW).at == NOW, "nobody waits for the answer to a killed process"
-    assert opens_at(gate(Past(in_progress=2), wide, safe_rate=known), NOW).at == NOW
+    assert opens_at(gate(FakeCallLog(in_progress=2), wide, safe_rate=known), NOW).at == NOW
     much = Rate(160, 10)
-    assert opens_at(gate(Past([after(-1)] * 160, in_progress=9), wide, safe_rate=much), NOW).at == NOW
-    assert opens_at(gate(Past([after(-1)] * 160, in_progress=10), wide, safe_rate=much), NOW).at > NOW
+    assert opens_at(gate(FakeCallLog([after(-1)] * 160, in_progress=9), wide, safe_rate=much), NOW).at == NOW
+    assert opens_at(gate(FakeCallLog([after(-1)] * 160, in_progress=10), wide, safe_rate=much), NOW).at > NOW
 
 
-def test_in_flight_the_hour_and_the_providers_word_hold_too() -> None:
+def test_in_flight_limit_hourly_limit_and_provider_pause_also_apply() -> None:
     wide = Rate(50, 10)
-    assert opens_at(gate(Past(), wide, in_flight_remaining=1), NOW).at == NOW
-    assert "in flight" in opens_at(gate(Past(), wide, in_flight_remaining=0), NOW).why
-    assert "in flight" in opens_at(gate(Past(promises=[NOW]), wide, in_flight_remaining=1), NOW).why
-    hour = opens_at(gate(Past(), wide, all_calls=Past([after(-600)] * 3), hourly=[Rate(3, 3600)]), NOW)
+    assert opens_at(gate(FakeCallLog(), wide, in_flight_remaining=1), NOW).at == NOW
+    assert "in flight" in opens_at(gate(FakeCallLog(), wide, in_flight_remaining=0), NOW).why
+    assert "in flight" in opens_at(gate(FakeCallLog(promises=[NOW]), wide, in_flight_remaining=1), NOW).why
+    hour = opens_at(gate(FakeCallLog(), wide, all_calls=FakeCallLog([after(-600)] * 3), hourly=[Rate(3, 3600)]), NOW)
     assert (hour.at, re.findall(r"\d+", hour.why)) == (after(3000), ["3", "3600"])
-    held = opens_at(gate(Past(), wide, paused_until=after(7)), NOW)
+    held = opens_at(gate(FakeCallLog(), wide, paused_until=after(7)), NOW)
     assert held.at == after(7)
     assert "provider" in held.why
 
 
-def test_a_refusal_halves_the_pace_and_it_grows_back_within_a_window() -> None:
+def test_refusal_halves_the_rate_which_recovers_within_a_window() -> None:
     learned = Learned.initial(10).after_refusal(48, NOW, NOW)
-    paces = [learned.reduced_rate(after(seconds)) for seconds in (0.0, 2.5, 5.0, 7.5, 9.99)]
-    assert [pace.count for pace in paces if pace is not None] == [24, 30, 36, 42, 47]
+    reduced_rates = [learned.reduced_rate(after(seconds)) for seconds in (0.0, 2.5, 5.0, 7.5, 9.99)]
+    assert [reduced.count for reduced in reduced_rates if reduced is not None] == [24, 30, 36, 42, 47]
 
 
-def test_what_went_through_with_the_refusal_counts_for_the_ceiling() -> None:
+def test_calls_that_succeed_alongside_a_refusal_raise_the_ceiling() -> None:
     """Two calls were under way when a third one was refused; they went through."""
     learned = Learned.initial(10).after_refusal(48, NOW, NOW).after_success(49).after_success(50)
     assert learned.reduced_rate(after(20)) == Rate(50, 10)
@@ -166,19 +164,24 @@ def test_what_went_through_with_the_refusal_counts_for_the_ceiling() -> None:
 
 def test_a_ceiling_stands_for_some_windows_and_then_higher_ones_are_tried() -> None:
     learned = Learned.initial(10).after_refusal(48, NOW, NOW)
-    paces = [learned.reduced_rate(after(10.0 * window + 0.1)) for window in range(STABLE_WINDOWS + 5)]
-    assert [pace.count for pace in paces if pace is not None] == [24] + [48] * STABLE_WINDOWS + [52, 60, 76, 108]
+    reduced_rates = [learned.reduced_rate(after(10.0 * window + 0.1)) for window in range(STABLE_WINDOWS + 5)]
+    assert [reduced.count for reduced in reduced_rates if reduced is not None] == [24] + [48] * STABLE_WINDOWS + [
+        52,
+        60,
+        76,
+        108,
+    ]
     assert learned.safe_rate(trusted=True) == Rate(48, 10)
 
 
-def test_one_incident_is_one_cut() -> None:
+def test_one_burst_of_refusals_reduces_the_rate_once() -> None:
     learned = Learned.initial(10).after_refusal(48, after(-0.1), NOW)
     assert learned.after_refusal(2, NOW, after(1)) == learned
     assert learned.after_refusal(20, after(0.1), after(1)).ceiling == 20
     assert Learned.initial(10).after_refusal(0, NOW, NOW).ceiling == 1
 
 
-def test_what_went_through_is_known() -> None:
+def test_successful_calls_raise_the_safe_rate() -> None:
     fresh = Learned.initial(10)
     assert fresh.safe_rate(trusted=True) is None
     assert fresh.safe_rate(trusted=False) == Rate(10, 10)
@@ -188,7 +191,7 @@ def test_what_went_through_is_known() -> None:
 
 
 @given(st.integers(1, 1000), st.floats(0, 1e6))
-def test_a_learned_pace_is_never_below_one_and_never_falls_back(ceiling: int, elapsed: float) -> None:
+def test_learned_rate_is_at_least_one_and_never_decreases_over_time(ceiling: int, elapsed: float) -> None:
     learned = Learned.initial(10).after_refusal(ceiling, NOW, NOW)
     now, later = learned.reduced_rate(after(elapsed)), learned.reduced_rate(after(elapsed + 10))
     assert now is not None
@@ -196,7 +199,7 @@ def test_a_learned_pace_is_never_below_one_and_never_falls_back(ceiling: int, el
     assert 1 <= now.count <= later.count
 
 
-def test_a_clock_that_went_back_gives_the_careful_pace() -> None:
+def test_clock_going_backwards_gives_the_reduced_rate() -> None:
     assert Learned.initial(10).after_refusal(48, NOW, NOW).reduced_rate(after(-3600)) == Rate(24, 10)
 
 
@@ -220,26 +223,26 @@ def test_a_limit_is_trusted_up_to_what_is_published(text: str, trusted: bool) ->
     assert not is_trusted(Route.CREATE, windows, Rate(50, 10), most - 1, explicit=False)
 
 
-def test_the_window_that_is_learned_for_is_the_shortest_and_never_long() -> None:
+def test_learning_window_is_the_shortest_window_with_a_cap() -> None:
     assert learning_window_s(parse_rates("50/10,10/2")) == 2
     assert learning_window_s(parse_rates("5000/60")) == 10
 
 
-def test_retry_after_is_obeyed_within_reason() -> None:
-    assert [pause_s(said) for said in (None, 7.0, -5.0, 1e9)] == [DEFAULT_PAUSE_S, 7.0, 0.0, MAX_PAUSE_S]
+def test_retry_after_is_clamped() -> None:
+    assert [pause_s(retry_after) for retry_after in (None, 7.0, -5.0, 1e9)] == [DEFAULT_PAUSE_S, 7.0, 0.0, MAX_PAUSE_S]
 
 
-def test_what_is_set_is_the_limit_and_known_as_told() -> None:
-    said = {"PARSEGATE_PARSE_LIMIT": "7/3", "PARSEGATE_HOURLY_LIMIT": "90/3600", "PARSEGATE_MAX_IN_FLIGHT": "12"}
-    usual, limits = Settings(), configured_limits(Settings.model_validate(said))
+def test_configured_limits_come_from_settings() -> None:
+    environment = {"PARSEGATE_PARSE_LIMIT": "7/3", "PARSEGATE_HOURLY_LIMIT": "90/3600", "PARSEGATE_MAX_IN_FLIGHT": "12"}
+    usual, limits = Settings(), configured_limits(Settings.model_validate(environment))
     routes = {Route.UPLOAD: usual.upload_limit, Route.CREATE: (Rate(7, 3),), Route.READ: usual.read_limit}
     assert limits == Limits(routes, (Rate(90, 3600),), 12, frozenset({Route.CREATE}))
     assert configured_limits(usual).hourly == ()
 
 
-def test_without_a_limit_the_longest_window_is_learned() -> None:
+def test_learning_window_defaults_to_the_maximum() -> None:
     assert (learning_window_s(()), learning_window_s((Rate(5, 7), Rate(9, 3)))) == (10, 3)
 
 
-def test_what_was_never_proven_is_tried_one_by_one() -> None:
+def test_unproven_rate_starts_at_one_call_per_window() -> None:
     assert Learned(None, None, 0, 10).safe_rate(trusted=False) == Rate(1, 10)

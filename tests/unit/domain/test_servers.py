@@ -1,4 +1,4 @@
-"""What is said of our own servers: where they are, and whether they are away or refuse us. Never a password."""
+"""Broker and database addresses and connection errors. Messages never include a password."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from domain.config.servers import (
 from domain.errors import BadSetting, StoreRefused, StoreUnavailable
 
 
-def test_every_wait_for_the_broker_has_a_limit() -> None:
+def test_broker_url_sets_all_timeouts() -> None:
     read = pika.URLParameters(build_amqp_url("amqp://a:p%2Fw@host/v", name="us", blocked_timeout_s=30))
     assert (read.host, read.virtual_host, read.credentials.password) == ("host", "v", "p/w")
     assert (read.heartbeat, read.socket_timeout, read.stack_timeout) == (6, 5, 10)
@@ -31,7 +31,7 @@ def test_every_wait_for_the_broker_has_a_limit() -> None:
     assert read.client_properties == {"connection_name": "us"}
 
 
-def test_options_of_the_url_stay() -> None:
+def test_explicit_url_options_are_kept() -> None:
     read = pika.URLParameters(build_amqp_url("amqps://host?heartbeat=7&stack_timeout=1.5", name="us"))
     assert (read.virtual_host, read.heartbeat, read.stack_timeout) == ("parsegate", 7, 1.5)
     assert read.blocked_connection_timeout is None
@@ -57,7 +57,7 @@ def test_a_malformed_url_is_refused_without_its_password(url: str) -> None:
         ("sqlite:///parsegate.db", "parsegate.db"),
     ],
 )
-def test_a_place_is_said_without_credentials(url: str, where: str) -> None:
+def test_displayed_address_omits_credentials(url: str, where: str) -> None:
     assert display_address(url) == where
 
 
@@ -70,7 +70,7 @@ def test_a_place_is_said_without_credentials(url: str, where: str) -> None:
         ChannelClosedByBroker(406, "PRECONDITION_FAILED - inequivalent arg 'x-queue-type'"),
     ],
 )
-def test_a_broker_that_refuses_is_not_away(error: Exception) -> None:
+def test_broker_access_errors_are_classified_as_refused(error: Exception) -> None:
     trouble = classify_broker_error(error)
     assert isinstance(trouble, StoreRefused)
     assert "PARSEGATE_AMQP_URL" in str(trouble)
@@ -85,7 +85,7 @@ def test_a_broker_that_refuses_is_not_away(error: Exception) -> None:
         StreamLostError("gone"),
     ],
 )
-def test_a_broker_that_is_away_does_not_refuse(error: Exception) -> None:
+def test_broker_connection_errors_are_classified_as_unavailable(error: Exception) -> None:
     assert type(classify_broker_error(error)) is StoreUnavailable
 
 
@@ -103,7 +103,7 @@ def test_a_broker_that_is_away_does_not_refuse(error: Exception) -> None:
         ('relation "job" does not exist', False),
     ],
 )
-def test_a_database_refuses_or_is_away(words: str, refuses: bool) -> None:
+def test_database_errors_are_classified_as_refused_or_unavailable(words: str, refuses: bool) -> None:
     assert isinstance(classify_database_error(words), StoreRefused) is refuses
 
 
@@ -122,12 +122,12 @@ def test_a_database_refuses_or_is_away(words: str, refuses: bool) -> None:
         (StreamLostError(OSError("gone")), "OSError: gone"),
     ],
 )
-def test_what_people_read_of_a_broker_in_trouble(error: Exception, words: str) -> None:
+def test_broker_error_message_names_the_cause(error: Exception, words: str) -> None:
     assert "RabbitMQ" in str(classify_broker_error(error))
     assert words in str(classify_broker_error(error))
 
 
-def test_what_people_read_of_a_database_in_trouble() -> None:
+def test_database_error_message_names_the_cause() -> None:
     refused = classify_database_error('FATAL:  password authentication failed for user "u"\n')
     why = 'password authentication failed for user "u"'
     assert why in str(refused)
@@ -135,22 +135,22 @@ def test_what_people_read_of_a_database_in_trouble() -> None:
     assert "connection refused" in str(classify_database_error("connection\n  refused"))
 
 
-def test_a_query_may_be_a_secret() -> None:
+def test_url_query_is_redacted() -> None:
     assert redact_query("https://host/a?sig=hush#x") == "https://host/a?..."
     assert redact_query("https://host/a#hush") == "https://host/a?..."
     assert redact_query("https://host/a") == "https://host/a"
 
 
-class Several(Exception):
-    """As pika's workflow says what each try came to."""
+class WorkflowError(Exception):
+    """Mimics pika's workflow error, which holds one exception per attempt."""
 
     def __init__(self, *exceptions: BaseException) -> None:
         super().__init__("several")
         self.exceptions = exceptions
 
 
-class One(Exception):
-    """As pika's connector wraps what a socket said."""
+class ConnectorError(Exception):
+    """Mimics pika's connector error, which wraps a socket error."""
 
     def __init__(self, exception: object) -> None:
         super().__init__("one")
@@ -162,8 +162,8 @@ class One(Exception):
     [
         (None, "NoneType: None"),
         (ValueError("it is\n  so"), "ValueError: it is so"),
-        (Several(ValueError("first"), One(KeyError("last"))), "KeyError: 'last'"),
-        (One("no error"), "One: one"),
+        (WorkflowError(ValueError("first"), ConnectorError(KeyError("last"))), "KeyError: 'last'"),
+        (ConnectorError("no error"), "One: one"),
         (RuntimeError(OSError("inside"), ValueError("beside")), "OSError: inside"),
     ],
 )

@@ -1,4 +1,4 @@
-"""What is said of a setting that can't be used: one clear line, whole as people read it, and never a secret."""
+"""An invalid setting gives a one-line error that never includes a secret."""
 
 from __future__ import annotations
 
@@ -52,8 +52,8 @@ FAULTS = [
 """A setting, an invalid value, and the values or limits that the error must name."""
 
 
-@pytest.mark.parametrize(("name", "text", "named"), FAULTS, ids=lambda said: repr(said)[:40])
-def test_what_is_malformed_stops_with_one_clear_line(name: str, text: str, named: list[str]) -> None:
+@pytest.mark.parametrize(("name", "text", "named"), FAULTS, ids=lambda value: repr(value)[:40])
+def test_invalid_setting_gives_a_one_line_error(name: str, text: str, named: list[str]) -> None:
     with pytest.raises(BadSetting) as refused:
         read_settings({name: text}, None)
     [line] = str(refused.value).splitlines()

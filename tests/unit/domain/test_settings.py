@@ -1,4 +1,4 @@
-"""Settings: aliases, files, one clear line for what is malformed, and no secret in any of it."""
+"""Settings: aliases, files, validation errors and secret redaction."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from models.db.startup import check_startup_settings, open_shared_database
 KEY = "0123456789abcdef" * 4
 
 
-def test_without_settings_documents_are_parsed_here() -> None:
+def test_default_mode_is_mock() -> None:
     settings = read_settings({}, None)
     assert settings.effective_mode is Mode.MOCK
     check_startup_settings(settings)
@@ -38,7 +38,7 @@ def test_the_preferred_name_wins() -> None:
     assert read_settings({"SERVICE_MODE": "mock", "PARSEGATE_MODE": "real"}, None).mode is Mode.REAL
 
 
-def test_secrets_come_from_files_too_and_show_nowhere(tmp_path: Path) -> None:
+def test_secrets_load_from_files_and_are_hidden_in_repr(tmp_path: Path) -> None:
     file = tmp_path / "key"
     file.write_text("llx-very-secret\n")
     settings = read_settings({"LLAMAPARSE_API_KEY_FILE": str(file), "PARSEGATE_SECRET_KEY": f"{KEY}, {KEY}"}, None)
@@ -57,7 +57,7 @@ def test_the_environment_wins_over_the_file(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("mode", ["real", "hybrid"])
-def test_real_money_needs_a_key_and_a_budget(mode: str) -> None:
+def test_paid_modes_require_an_api_key_and_a_budget(mode: str) -> None:
     with pytest.raises(BadSetting, match="LLAMA_CLOUD_API_KEY"):
         check_startup_settings(read_settings({"PARSEGATE_MODE": mode}, None))
     keyed = {"PARSEGATE_MODE": mode, "LLAMA_CLOUD_API_KEY": "llx-x"}
@@ -66,22 +66,26 @@ def test_real_money_needs_a_key_and_a_budget(mode: str) -> None:
     check_startup_settings(read_settings(keyed | {"PARSEGATE_DAILY_BUDGET_USD": "unlimited"}, None))
 
 
-def test_a_webhook_that_nobody_could_sign_is_not_asked_for() -> None:
-    said = {"LLAMA_CLOUD_API_KEY": "llx-x", "PARSEGATE_DAILY_BUDGET_USD": "1", "PARSEGATE_PUBLIC_URL": "https://x.org"}
+def test_public_url_requires_a_secret_key() -> None:
+    environment = {
+        "LLAMA_CLOUD_API_KEY": "llx-x",
+        "PARSEGATE_DAILY_BUDGET_USD": "1",
+        "PARSEGATE_PUBLIC_URL": "https://x.org",
+    }
     with pytest.raises(BadSetting, match="PARSEGATE_SECRET_KEY"):
-        check_startup_settings(read_settings(said, None))
-    check_startup_settings(read_settings(said | {"PARSEGATE_SECRET_KEY": KEY}, None))
+        check_startup_settings(read_settings(environment, None))
+    check_startup_settings(read_settings(environment | {"PARSEGATE_SECRET_KEY": KEY}, None))
 
 
-def test_one_process_of_several_names_what_it_lacks() -> None:
-    """Both servers are shared; one that does not come is waited for, and then named without its password."""
-    said = {"PARSEGATE_START_WAIT_SECONDS": "0"}
+def test_shared_deployment_names_the_missing_url_or_server() -> None:
+    """Both URLs are required. An unreachable server is named without its password."""
+    environment = {"PARSEGATE_START_WAIT_SECONDS": "0"}
     for name, url in (("AMQP", "amqp://u:hush@127.0.0.1:1/v"), ("DATABASE", "postgresql://u:hush@127.0.0.1:1/d")):
         with pytest.raises(BadSetting, match=f"PARSEGATE_{name}_URL.*parsegate up"):
-            open_shared_database(read_settings(said, None))
-        said[f"PARSEGATE_{name}_URL"] = url
+            open_shared_database(read_settings(environment, None))
+        environment[f"PARSEGATE_{name}_URL"] = url
     with pytest.raises(StoreUnavailable, match=r"127\.0\.0\.1:1/d") as refused:
-        open_shared_database(read_settings(said, None))
+        open_shared_database(read_settings(environment, None))
     assert "hush" not in str(refused.value)
 
 
@@ -97,7 +101,7 @@ def test_the_vhost_is_parsegate_by_default(url: str, right: str) -> None:
     assert read_settings({"PARSEGATE_AMQP_URL": url}, None).amqp_url_with_vhost() == right
 
 
-def test_everything_malformed_is_found_and_the_rest_is_in_force(tmp_path: Path) -> None:
+def test_all_invalid_settings_are_reported_and_valid_ones_apply(tmp_path: Path) -> None:
     (tmp_path / "key").write_text("secret-but-short")
     given = {
         "PARSEGATE_DAILY_BUDGET_USD": "ten",
@@ -106,7 +110,7 @@ def test_everything_malformed_is_found_and_the_rest_is_in_force(tmp_path: Path) 
         "PARSEGATE_UPLOAD_LIMIT": "7/7",
     }
     settings, faults = validate_settings(given, None)
-    assert sorted(said.split(":")[0] for said in faults) == [
+    assert sorted(fault.split(":")[0] for fault in faults) == [
         "PARSEGATE_DAILY_BUDGET_USD",
         "PARSEGATE_PARSE_LIMIT",
         "PARSEGATE_SECRET_KEY",
@@ -126,7 +130,7 @@ def test_everything_malformed_is_found_and_the_rest_is_in_force(tmp_path: Path) 
         (None, "rename"),
     ],
 )
-def test_a_settings_file_that_can_not_be_read_is_said(tmp_path: Path, content: bytes | None, words: str) -> None:
+def test_unreadable_settings_file_is_reported(tmp_path: Path, content: bytes | None, words: str) -> None:
     dotenv = tmp_path / ".env"
     if content is None:
         dotenv.mkdir()
@@ -139,7 +143,7 @@ def test_a_settings_file_that_can_not_be_read_is_said(tmp_path: Path, content: b
     assert validate_settings({"PARSEGATE_MODE": "hybrid"}, dotenv)[0].mode is Mode.HYBRID
 
 
-def test_a_settings_file_may_be_no_file(tmp_path: Path) -> None:
+def test_special_settings_file_is_rejected_and_a_missing_one_ignored(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / ".env")
     with pytest.raises(BadSetting, match=r"\.env"):
         read_settings({}, tmp_path / ".env")
@@ -147,7 +151,7 @@ def test_a_settings_file_may_be_no_file(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("content", "words"), [(b" \n", "empty"), (b"\xff", "UTF-8")])
-def test_a_secrets_file_without_a_secret_is_said(tmp_path: Path, content: bytes, words: str) -> None:
+def test_empty_or_undecodable_secret_file_is_reported(tmp_path: Path, content: bytes, words: str) -> None:
     (tmp_path / "key").write_bytes(content)
     with pytest.raises(BadSetting) as refused:
         read_settings({"LLAMA_CLOUD_API_KEY_FILE": str(tmp_path / "key")}, None)

@@ -1,4 +1,4 @@
-"""Spans: each in its order's trace, and none where no collector is named."""
+"""Spans belong to their submission's trace, and none are recorded without a collector."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from gateway.http.request_metrics import RequestTimes
 
 @pytest.fixture(autouse=True)
 def tracer(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One that records, which the process's own does only with a collector."""
+    """Install a recording tracer. The default one records only when a collector is configured."""
     for name in ENDPOINT_VARIABLES:
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setattr(traces, "tracer", TracerProvider().get_tracer("tests"))
 
 
-def test_a_span_stands_alone_and_began_when_it_is_said_to() -> None:
+def test_span_has_no_parent_and_is_backdated() -> None:
     with use_span(begin_span("around", None, SpanKind.SERVER, {})):
         span = begin_span("start_parse", "c-1", SpanKind.CONSUMER, {"tenant": "acme", "tries": 2}, elapsed_s=5.0)
     assert isinstance(span, ReadableSpan)
@@ -40,7 +40,7 @@ def test_a_span_stands_alone_and_began_when_it_is_said_to() -> None:
     assert 5.0 <= (time.time_ns() - span.start_time) / 1e9 < 15.0
 
 
-def test_the_correlation_id_is_in_hand_only_while_the_trace_begins(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_trace_correlation_id_is_set_only_while_starting_the_span(monkeypatch: pytest.MonkeyPatch) -> None:
     seen = []
 
     class Asking:
@@ -60,7 +60,7 @@ def test_without_a_collector_nothing_is_recorded() -> None:
 
 
 @pytest.mark.parametrize("name", ["OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"])
-def test_a_collector_without_the_extra_is_said(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_collector_without_the_otel_extra_is_reported(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(name, "http://127.0.0.1:1")
     monkeypatch.delitem(sys.modules, "domain.telemetry.trace_export", raising=False)
     monkeypatch.setitem(sys.modules, "opentelemetry.exporter.otlp.proto.http.trace_exporter", None)
@@ -70,7 +70,7 @@ def test_a_collector_without_the_extra_is_said(name: str, monkeypatch: pytest.Mo
         assert part in str(refused.value)
 
 
-def test_each_request_is_a_span_but_for_those_of_machines(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_request_gets_a_span_except_metrics_scrapes(monkeypatch: pytest.MonkeyPatch) -> None:
     spans, provider = InMemorySpanExporter(), TracerProvider()
     provider.add_span_processor(SimpleSpanProcessor(spans))
     monkeypatch.setattr(trace, "get_tracer_provider", lambda: provider)

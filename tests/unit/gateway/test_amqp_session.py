@@ -1,4 +1,4 @@
-"""The broker's address, and its errors in words."""
+"""Broker URL parsing and connection error messages."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from gateway.publishing.publisher import AmqpPublisher
         ("amqps://a:b@host", "parsegate", 5671),
     ],
 )
-def test_address(url: str, vhost: str, port: int) -> None:
+def test_url_sets_vhost_port_tls_and_heartbeat(url: str, vhost: str, port: int) -> None:
     """A vhost of our own by default, TLS with a check of the certificate by its scheme, heartbeats always."""
     parameters = amqp_parameters(url)
     assert (parameters.host, parameters.virtual_host, parameters.port) == ("host", vhost, port)
@@ -49,14 +49,14 @@ def test_password_is_unquoted_and_options_are_taken() -> None:
      "amqp://a:s3cret@host/v?heartbeat=x", "amqp://s3cret@host", "amqp://a:s3cret@[host"],
 )  # fmt: skip
 def test_malformed_address_is_refused_without_its_password(url: str) -> None:
-    """At once, not when it is used."""
+    """The URL is validated at construction, not at first use."""
     with pytest.raises(BadSetting, match="PARSEGATE_AMQP_URL") as refused:
         AmqpPublisher(url, random=Random(1))
     assert "s3cret" not in str(refused.value)
     assert refused.value.__suppress_context__
 
 
-def test_cause_is_found_inside_pika_s_wrappings() -> None:
+def test_root_cause_is_extracted_from_pika_wrappers() -> None:
     """One line that an operator can go by."""
     refused = ConnectionRefusedError(111, "Connection refused")
     wrapped = AMQPConnectionError(AMQPConnectionWorkflowFailed([AMQPConnectorSocketConnectError(refused)]))

@@ -1,4 +1,4 @@
-"""JSON and forms as they are let in."""
+"""Parsing of JSON and form request bodies."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_json_is_read_as_it_is(value: object) -> None:
 
 
 @given(st.binary() | st.text())
-def test_whatever_comes_is_read_or_refused(body: bytes | str) -> None:
+def test_arbitrary_input_is_parsed_or_raises_value_error(body: bytes | str) -> None:
     """Never another error than ValueError; and what was read can be written again, as UTF-8."""
     with suppress(ValueError):
         json.dumps(parse_json(body), allow_nan=False, ensure_ascii=False).encode()
@@ -92,7 +92,7 @@ def test_accepted_json() -> None:
     ],
 )
 def test_form_becomes_json_values(fields: dict[str, list[str]], values: dict[str, Any]) -> None:
-    """Texts, but for what is none."""
+    """Values stay strings, except for list, JSON and integer fields."""
     assert form_values(fields) == values
 
 
@@ -107,7 +107,6 @@ def test_form_becomes_json_values(fields: dict[str, list[str]], values: dict[str
         {"tenant": ["\0"]},
     ],
 )
-def test_form_that_can_t_be_read_names_the_field(fields: dict[str, list[str]]) -> None:
-    """One sentence."""
+def test_invalid_form_error_names_the_field(fields: dict[str, list[str]]) -> None:
     with pytest.raises(OrderRefused, match=repr(next(iter(fields)))):
         form_values(fields)

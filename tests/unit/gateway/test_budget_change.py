@@ -1,4 +1,4 @@
-"""A change of a budget: every number and text that is none is refused with a sentence."""
+"""Parsing and validation of budget change requests."""
 
 from __future__ import annotations
 
@@ -16,7 +16,22 @@ from gateway.v1.money.budget_change import BudgetChange, parse_budget_change
 
 UNTIL = "2026-11-25T19:00:00+01:00"
 ACME = parse_budget_key("tenant:acme/month")
-NO_NUMBERS: list[Any] = [None, True, False, "", "12.5", "NaN", [], {}, -1, -0.01, 1e400, -1e400, float("nan"), 10**400]
+INVALID_AMOUNTS: list[Any] = [
+    None,
+    True,
+    False,
+    "",
+    "12.5",
+    "NaN",
+    [],
+    {},
+    -1,
+    -0.01,
+    1e400,
+    -1e400,
+    float("nan"),
+    10**400,
+]
 
 
 @pytest.mark.parametrize(
@@ -36,11 +51,11 @@ NO_NUMBERS: list[Any] = [None, True, False, "", "12.5", "NaN", [], {}, -1, -0.01
         ({"extra_credits": 0}, BudgetChange(GLOBAL_DAY, 0, True)),  # type: ignore[arg-type]
     ],
 )
-def test_what_is_asked_for_is_understood(body: dict[str, Any], change: BudgetChange) -> None:
+def test_valid_budget_change_is_parsed(body: dict[str, Any], change: BudgetChange) -> None:
     assert parse_budget_change(body, USD_PER_CREDIT) == change
 
 
-def test_dollars_buy_credits_at_the_price_in_force() -> None:
+def test_dollars_convert_to_credits_at_the_current_price() -> None:
     assert parse_budget_change({"daily_limit_usd": 1}, Decimal("0.003")).amount == 333_333, (
         "never more than was granted"
     )
@@ -48,8 +63,8 @@ def test_dollars_buy_credits_at_the_price_in_force() -> None:
 
 
 @pytest.mark.parametrize("name", ["daily_limit_usd", "limit_usd", "limit_credits", "extra_usd", "extra_credits"])
-@pytest.mark.parametrize("value", NO_NUMBERS, ids=lambda value: repr(value)[:20])
-def test_what_is_no_number_is_refused(name: str, value: object) -> None:
+@pytest.mark.parametrize("value", INVALID_AMOUNTS, ids=lambda value: repr(value)[:20])
+def test_invalid_amount_is_rejected(name: str, value: object) -> None:
     with pytest.raises(OrderRefused, match=rf"{name}.* 0 to \d"):
         parse_budget_change({name: value, "until": UNTIL}, USD_PER_CREDIT)
 
@@ -82,7 +97,7 @@ def test_what_is_no_number_is_refused(name: str, value: object) -> None:
         ({"extra_usd": 0, "until": "tomorrow"}, "RFC 3339"),
     ],
 )
-def test_what_is_malformed_is_refused(body: object, named: str) -> None:
+def test_malformed_budget_change_is_rejected(body: object, named: str) -> None:
     with pytest.raises(OrderRefused, match=named):
         parse_budget_change(body, USD_PER_CREDIT)
 

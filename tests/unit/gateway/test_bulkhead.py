@@ -14,7 +14,7 @@ BUSY = Problem(503, "too_many", "Wait.")
 
 
 async def settled() -> None:
-    """Everybody who can go on has."""
+    """Let every runnable task proceed."""
     for _ in range(5):
         await asyncio.sleep(0)
 
@@ -41,8 +41,8 @@ def test_the_tenant_with_the_fewest_permits_is_served_next() -> None:
     assert asyncio.run(run()) == ["a", "b"]
 
 
-def test_who_waits_no_more_leaves_its_turn_to_the_next() -> None:
-    """Also at the very moment at which it comes."""
+def test_cancelled_waiter_passes_its_permit_on() -> None:
+    """This includes a waiter that is cancelled just as its permit is granted."""
 
     async def run() -> None:
         bulkhead = Bulkhead(2, 1, busy=BUSY)

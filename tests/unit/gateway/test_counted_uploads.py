@@ -1,4 +1,4 @@
-"""Documents of quotes are counted a few at a time, in bounded time, and take no thread while they wait."""
+"""Page counting for quotes is limited in parallelism and time, and waiting requests use no thread."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ THREADS = MAX_COUNTS_PER_TENANT + 1
 TOKEN = UUID(int=1)
 
 
-class HeldParsers(ParserPool):
-    """Count only once they are let, or have no more time."""
+class BlockingParsers(ParserPool):
+    """A parser pool whose counts block until released or timed out."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -50,8 +50,8 @@ class HeldParsers(ParserPool):
 
 
 @pytest.fixture
-def parsers() -> HeldParsers:
-    return HeldParsers()
+def parsers() -> BlockingParsers:
+    return BlockingParsers()
 
 
 @pytest.fixture
@@ -69,21 +69,19 @@ def form(files: int = 1, token_id: UUID = TOKEN, tenant: str = "default") -> fal
     return request
 
 
-def test_who_finds_no_place_is_told_to_come_again_and_takes_no_thread(
-    parsers: HeldParsers, threads: ThreadPoolExecutor
-) -> None:
-    desk = PageCounter(threads, 1000, parsers, wait_s=0.2)
+def test_busy_counter_returns_503_without_using_a_thread(parsers: BlockingParsers, threads: ThreadPoolExecutor) -> None:
+    counter = PageCounter(threads, 1000, parsers, wait_s=0.2)
 
     async def run() -> tuple[list[CountedForm], list[CountedForm | BaseException]]:
-        first = [asyncio.create_task(desk.count(form())) for _ in range(MAX_COUNTS_PER_TENANT)]
+        first = [asyncio.create_task(counter.count(form())) for _ in range(MAX_COUNTS_PER_TENANT)]
         for _ in first:
             assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
-        others = asyncio.gather(*[desk.count(form()) for _ in range(10)], return_exceptions=True)
+        others = asyncio.gather(*[counter.count(form()) for _ in range(10)], return_exceptions=True)
         # The one thread that is left is free all the time.
         assert await asyncio.get_running_loop().run_in_executor(threads, lambda: "free") == "free"
         refused = await others
         parsers.go.set()
-        return [*await asyncio.gather(*first), await desk.count(form())], refused
+        return [*await asyncio.gather(*first), await counter.count(form())], refused
 
     counted, refused = asyncio.run(run())
     assert [counts.documents[0].pages.guessed for counts in counted] == [False] * (MAX_COUNTS_PER_TENANT + 1)
@@ -92,15 +90,15 @@ def test_who_finds_no_place_is_told_to_come_again_and_takes_no_thread(
         assert (problem.status_code, problem.reason, problem.headers) == (503, "counting_busy", {"Retry-After": "5"})
 
 
-def test_another_tenants_document_is_counted_at_once(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
-    """Though one has more slow ones waiting than are counted at a time."""
-    desk = PageCounter(threads, 1000, parsers)
+def test_another_tenants_document_is_counted_at_once(parsers: BlockingParsers, threads: ThreadPoolExecutor) -> None:
+    """One tenant's backlog of slow documents does not delay another tenant."""
+    counter = PageCounter(threads, 1000, parsers)
 
     async def run() -> None:
-        slow = [asyncio.create_task(desk.count(form())) for _ in range(10)]
+        slow = [asyncio.create_task(counter.count(form())) for _ in range(10)]
         for _ in range(MAX_COUNTS_PER_TENANT):
             assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
-        other = asyncio.create_task(desk.count(form(tenant="another")))
+        other = asyncio.create_task(counter.count(form(tenant="another")))
         assert await asyncio.to_thread(parsers.counting.acquire, timeout=10)
         assert len(parsers.limits_s) == MAX_COUNTS_PER_TENANT + 1
         parsers.go.set()
@@ -109,58 +107,58 @@ def test_another_tenants_document_is_counted_at_once(parsers: HeldParsers, threa
     asyncio.run(run())
 
 
-def test_a_form_has_one_time_limit(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
-    """Not one for each of its files; and the place is free again afterwards."""
-    desk = PageCounter(threads, 1000, parsers, form_s=0.3)
+def test_a_form_has_one_time_limit(parsers: BlockingParsers, threads: ThreadPoolExecutor) -> None:
+    """The limit covers all files together, and the permit is released afterwards."""
+    counter = PageCounter(threads, 1000, parsers, form_s=0.3)
 
     async def run() -> CountedForm:
         for _ in range(MAX_COUNTS_PER_TENANT + 1):
             with pytest.raises(OrderRefused, match=r"\b0 s") as refusal:
-                await desk.count(form(files=50))
+                await counter.count(form(files=50))
             assert refusal.value.reason == "counting_takes_too_long"
         parsers.go.set()
-        await desk.count(form())
+        await counter.count(form())
         return await PageCounter(threads, 1000, parsers).count(form(files=50))
 
     assert len(asyncio.run(run()).documents) == 50
 
 
-def test_the_first_unknown_field_is_enough() -> None:
+def test_validation_stops_at_the_first_unknown_field() -> None:
     """Pydantic would make a list of all of them first, which takes seconds."""
     with pytest.raises(OrderRefused, match="documents") as refusal:
         declared_counts({"documents": [{"pages": 1} | {str(number): 0 for number in range(1000)}]})
     assert refusal.value.__context__ is None
 
 
-def test_one_document_is_counted_for_a_few_seconds(
-    parsers: HeldParsers, threads: ThreadPoolExecutor, tmp_path: Path
+def test_counting_one_document_has_a_short_timeout(
+    parsers: BlockingParsers, threads: ThreadPoolExecutor, tmp_path: Path
 ) -> None:
-    """Sent or stored: who asks has an answer within ten, though it be a guess."""
-    desk, store = PageCounter(threads, 1000, parsers), Store(str(tmp_path))
+    """Uploaded or stored, a document gets a count within ten seconds, even if only an estimate."""
+    counter, store = PageCounter(threads, 1000, parsers), Store(str(tmp_path))
     store.write_bytes("a.txt", b"A note.")
     parsers.go.set()
 
     async def run() -> None:
-        await desk.count(form())
-        await desk.count_stored(store, "a.txt", "a.txt", "default")
+        await counter.count(form())
+        await counter.count_stored(store, "a.txt", "a.txt", "default")
 
     asyncio.run(run())
     assert parsers.limits_s == [COUNT_TIMEOUT_S, COUNT_TIMEOUT_S]
     assert COUNT_TIMEOUT_S < 10
 
 
-def test_one_token_has_only_so_many_copies_on_the_disk(parsers: HeldParsers, threads: ThreadPoolExecutor) -> None:
-    desk = PageCounter(threads, 1000, parsers)
+def test_spooled_uploads_are_limited_per_token(parsers: BlockingParsers, threads: ThreadPoolExecutor) -> None:
+    counter = PageCounter(threads, 1000, parsers)
 
     async def run() -> Problem:
-        first = [asyncio.create_task(desk.count(form())) for _ in range(MAX_PER_TOKEN)]
+        first = [asyncio.create_task(counter.count(form())) for _ in range(MAX_PER_TOKEN)]
         await asyncio.sleep(0)
         with pytest.raises(Problem) as refusal:
-            await desk.count(form())
+            await counter.count(form())
         parsers.go.set()
-        await desk.count(form(token_id=UUID(int=2)))
+        await counter.count(form(token_id=UUID(int=2)))
         await asyncio.gather(*first)
-        await desk.count(form())
+        await counter.count(form())
         return refusal.value
 
     refused = asyncio.run(run())

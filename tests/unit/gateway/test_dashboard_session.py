@@ -1,4 +1,4 @@
-"""Sessions of the dashboard: who is let in, from where forms may come, and where log-in leads."""
+"""Dashboard sessions: cookies, CSRF checks, login redirects and login throttling."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def request_of(
     return request
 
 
-def asked(method: str = "GET", path: str = HOME, query: str = "", **headers: str) -> falcon.asgi.Request:
+def make_request(method: str = "GET", path: str = HOME, query: str = "", **headers: str) -> falcon.asgi.Request:
     return request_of(method, path, query, {name.replace("_", "-"): value for name, value in headers.items()})
 
 
@@ -66,16 +66,16 @@ def cookie_of(sessions: Sessions, scheme: str = "http") -> tuple[str, str]:
     return header.split(";")[0].partition("=")[2], header
 
 
-def test_a_session_says_who_and_since_when() -> None:
+def test_session_records_token_and_login_time() -> None:
     cookie, _ = cookie_of(at(NOON, NEW))
-    session = at(NOON + timedelta(hours=1), NEW).from_request(asked(cookie=f"{COOKIE}={cookie}"))
+    session = at(NOON + timedelta(hours=1), NEW).from_request(make_request(cookie=f"{COOKIE}={cookie}"))
     assert session is not None
     assert (session.token_id, session.logged_in_at) == (BEARER.token_id, NOON)
     assert len(session.form_key) >= 32
     assert BEARER.token_id.hex not in cookie
 
 
-def test_its_cookie_goes_nowhere_else() -> None:
+def test_session_cookie_has_restrictive_attributes() -> None:
     _, header = cookie_of(at(NOON, NEW))
     assert set(header.split("; ")[1:]) == {"HttpOnly", "Max-Age=43200", "Path=/dashboard", "SameSite=Strict"}
     _, header = cookie_of(at(NOON, NEW), scheme="https")
@@ -90,20 +90,20 @@ def test_two_sessions_have_different_keys_for_their_forms() -> None:
     assert first.form_key != second.form_key
 
 
-def test_it_ends_after_twelve_hours() -> None:
+def test_session_expires_after_twelve_hours() -> None:
     cookie, _ = cookie_of(at(NOON, NEW))
     assert at(NOON + SESSION_LIFETIME - timedelta(seconds=1), NEW).read(cookie) is not None
     assert at(NOON + SESSION_LIFETIME, NEW).read(cookie) is None
 
 
-def test_one_from_the_future_is_refused() -> None:
+def test_session_from_the_future_is_rejected() -> None:
     """The clocks of two gateways may differ by a little, and not by more."""
     cookie, _ = cookie_of(at(NOON + timedelta(seconds=30), NEW))
     assert at(NOON, NEW).read(cookie) is not None
     assert at(NOON - timedelta(minutes=2), NEW).read(cookie) is None
 
 
-def test_it_outlives_a_rotation_of_the_secret_key_until_the_old_one_goes() -> None:
+def test_session_survives_key_rotation_until_the_old_key_is_removed() -> None:
     cookie, _ = cookie_of(at(NOON, OLD))
     assert at(NOON, NEW, OLD).read(cookie) is not None
     assert at(NOON, NEW).read(cookie) is None
@@ -111,11 +111,11 @@ def test_it_outlives_a_rotation_of_the_secret_key_until_the_old_one_goes() -> No
     assert at(NOON, NEW).read(newest) is not None
 
 
-def test_what_another_key_or_another_purpose_sealed_is_refused() -> None:
-    said = {"token": BEARER.token_id.hex, "at": int(NOON.timestamp()), "form": "x"}
-    assert at(NOON, NEW).read(seal([NEW], said, PURPOSE)) is not None
-    assert at(NOON, NEW).read(seal([FOREIGN], said, PURPOSE)) is None
-    assert at(NOON, NEW).read(seal([NEW], said)) is None, "a secret of others in the database opens no session"
+def test_cookie_sealed_with_another_key_or_purpose_is_rejected() -> None:
+    payload = {"token": BEARER.token_id.hex, "at": int(NOON.timestamp()), "form": "x"}
+    assert at(NOON, NEW).read(seal([NEW], payload, PURPOSE)) is not None
+    assert at(NOON, NEW).read(seal([FOREIGN], payload, PURPOSE)) is None
+    assert at(NOON, NEW).read(seal([NEW], payload)) is None, "a secret of others in the database opens no session"
 
 
 def test_a_changed_cookie_is_refused_wherever_it_was_changed() -> None:
@@ -126,15 +126,15 @@ def test_a_changed_cookie_is_refused_wherever_it_was_changed() -> None:
 
 
 @pytest.mark.parametrize("cookie", ["", "x", "=" * 40, "a" * 5000, "é", "%00", "e30=", "AAAA" * 20])
-def test_nonsense_is_no_session(cookie: str) -> None:
+def test_malformed_cookie_gives_no_session(cookie: str) -> None:
     assert at(NOON, NEW).read(cookie) is None
     assert at(NOON).read(cookie) is None
 
 
-def test_of_two_cookies_none_counts() -> None:
+def test_duplicate_session_cookies_are_ignored() -> None:
     cookie, _ = cookie_of(at(NOON, NEW))
-    assert at(NOON, NEW).from_request(asked(cookie=f"{COOKIE}={cookie}; {COOKIE}={cookie}")) is None
-    assert at(NOON, NEW).from_request(asked()) is None
+    assert at(NOON, NEW).from_request(make_request(cookie=f"{COOKIE}={cookie}; {COOKIE}={cookie}")) is None
+    assert at(NOON, NEW).from_request(make_request()) is None
 
 
 @pytest.mark.parametrize(
@@ -152,11 +152,11 @@ def test_of_two_cookies_none_counts() -> None:
         {"origin": ""},
     ],
 )
-def test_nothing_changes_at_another_sites_word(headers: dict[str, str]) -> None:
+def test_cross_origin_post_is_rejected(headers: dict[str, str]) -> None:
     with pytest.raises(Problem) as refused:
-        check_origin(asked("POST", **headers))
+        check_origin(make_request("POST", **headers))
     assert refused.value.status_code == 403
-    check_origin(asked("GET", **headers))
+    check_origin(make_request("GET", **headers))
 
 
 @pytest.mark.parametrize(
@@ -167,8 +167,8 @@ def test_nothing_changes_at_another_sites_word(headers: dict[str, str]) -> None:
         {"sec_fetch_site": "same-origin"},
     ],
 )
-def test_the_dashboards_own_pages_may_change_something(headers: dict[str, str]) -> None:
-    check_origin(asked("POST", **headers))
+def test_same_origin_post_is_accepted(headers: dict[str, str]) -> None:
+    check_origin(make_request("POST", **headers))
 
 
 FORM: Final = "application/x-www-form-urlencoded"
@@ -236,30 +236,32 @@ def test_a_malformed_form_is_refused(body: bytes, kind: str, status: int) -> Non
         "/dashboard/logout",
     ],
 )
-def test_log_in_leads_nowhere_but_to_the_dashboard(wanted: str | None) -> None:
+def test_unsafe_next_path_falls_back_to_the_dashboard(wanted: str | None) -> None:
     assert safe_next_path(wanted) == HOME
 
 
 @pytest.mark.parametrize("wanted", ["/dashboard", "/dashboard/drifts/12", "/dashboard?explained=3"])
-def test_log_in_leads_back_to_a_page(wanted: str) -> None:
+def test_dashboard_next_path_is_kept(wanted: str) -> None:
     assert safe_next_path(wanted) == wanted
 
 
-def test_who_has_no_session_is_sent_to_log_in_and_back() -> None:
+def test_anonymous_request_redirects_to_login_with_next_path() -> None:
     def place(request: falcon.asgi.Request) -> tuple[int, str]:
         answer = login_redirect(request)
         assert answer.headers is not None
         (where,) = dict(answer.headers).values()
         return int(str(answer.status)[:3]), where
 
-    assert place(asked(path="/dashboard/drifts/4")) == (303, "/dashboard/login?next=/dashboard/drifts/4")
-    assert place(asked(query="explained=3")) == (303, "/dashboard/login?next=/dashboard%3Fexplained%3D3")
-    assert place(asked("POST", path="/dashboard/drifts/4")) == (303, "/dashboard/login")
+    assert place(make_request(path="/dashboard/drifts/4")) == (303, "/dashboard/login?next=/dashboard/drifts/4")
+    assert place(make_request(query="explained=3")) == (303, "/dashboard/login?next=/dashboard%3Fexplained%3D3")
+    assert place(make_request("POST", path="/dashboard/drifts/4")) == (303, "/dashboard/login")
     part = {"hx_request": "true", "hx_current_url": "https://parsegate.example/dashboard/drifts/4"}
-    answer = login_redirect(asked(path="/dashboard/money", **part))
+    answer = login_redirect(make_request(path="/dashboard/money", **part))
     assert answer.headers == {"HX-Redirect": "/dashboard/login?next=/dashboard/drifts/4"}
     elsewhere = {"hx_request": "true", "hx_current_url": "https://evil.example/phish"}
-    assert login_redirect(asked(path="/dashboard/money", **elsewhere)).headers == {"HX-Redirect": "/dashboard/login"}
+    assert login_redirect(make_request(path="/dashboard/money", **elsewhere)).headers == {
+        "HX-Redirect": "/dashboard/login"
+    }
 
 
 def test_failed_log_ins_are_counted_by_address_and_forgotten() -> None:
@@ -286,7 +288,7 @@ def test_one_network_of_ipv6_is_one_address() -> None:
     assert failed.wait_s("2001:db8:1:3::1") == 0
 
 
-def test_who_comes_over_a_unix_socket_is_counted_too() -> None:
+def test_failed_logins_over_a_unix_socket_are_counted() -> None:
     """A proxy there has no address."""
     failed = FailedLogins(lambda: 0.0)
     for _ in range(FailedLogins.MAX_FAILURES):
@@ -294,7 +296,7 @@ def test_who_comes_over_a_unix_socket_is_counted_too() -> None:
     assert failed.wait_s("") > 0
 
 
-def test_the_count_takes_the_same_memory_however_many_fail() -> None:
+def test_failed_login_counter_uses_constant_memory() -> None:
     failed = FailedLogins(lambda: 0.0)
     for number in range(20_000):
         failed.record_attempt(f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}")

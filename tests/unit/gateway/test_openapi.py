@@ -1,4 +1,4 @@
-"""The description of the HTTP interface: complete, and valid OpenAPI 3.1. Whether it is true: `tests/acceptance`."""
+"""The OpenAPI document is complete and valid. `tests/acceptance` checks it against real responses."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_every_route_and_method_is_described(table: dict[str, Resource], said: d
     assert {(path, method) for path, method, _ in operations(said)} == served
 
 
-def test_it_is_valid(said: dict[str, Any]) -> None:
+def test_document_is_valid_openapi(said: dict[str, Any]) -> None:
     """By the metaschemas of OpenAPI 3.1 and of its JSON Schemas, and every reference leads somewhere."""
     assert said["openapi"] == "3.1.0"
     schemathesis.openapi.from_dict(said).validate()
@@ -71,7 +71,9 @@ def test_it_is_valid(said: dict[str, Any]) -> None:
             found = found[part]
 
 
-def test_every_operation_can_be_called_by_what_is_said(table: dict[str, Resource], said: dict[str, Any]) -> None:
+def test_every_operation_has_an_id_parameters_summary_and_security(
+    table: dict[str, Resource], said: dict[str, Any]
+) -> None:
     names = [operation["operationId"] for _, _, operation in operations(said)]
     assert len(set(names)) == len(names)
     for path, method, operation in operations(said):
@@ -83,6 +85,6 @@ def test_every_operation_can_be_called_by_what_is_said(table: dict[str, Resource
         assert ("401" in operation["responses"]) or scope is None, (path, method)
 
 
-def test_it_names_this_version(said: dict[str, Any]) -> None:
+def test_document_has_the_package_version(said: dict[str, Any]) -> None:
     assert said["info"]["version"] == version("parsegate")
     assert said["servers"] == [{"url": "/"}]

@@ -1,4 +1,4 @@
-"""What a problem's detail looks like to whoever reads it."""
+"""Formatting of the `detail` field in problem responses."""
 
 from __future__ import annotations
 
@@ -19,5 +19,5 @@ from gateway.http.problems import capitalize_detail
         ("", ""),
     ],
 )
-def test_a_detail_is_a_sentence_and_a_field_keeps_its_name(detail: str, shown: str) -> None:
+def test_detail_is_capitalized_unless_it_starts_with_a_field_name(detail: str, shown: str) -> None:
     assert capitalize_detail(detail) == shown

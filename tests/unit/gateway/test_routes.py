@@ -1,4 +1,4 @@
-"""What holds for every route and every error."""
+"""Invariants for all routes and error types."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ def table(tmp_path: Path) -> dict[str, Resource]:
     return routes(dependencies)
 
 
-def test_only_named_routes_are_open_to_everybody(table: dict[str, Resource]) -> None:
-    """A new route asks for a token unless somebody decides otherwise here."""
+def test_only_listed_routes_are_public(table: dict[str, Resource]) -> None:
+    """A new route requires a token unless it is added to PUBLIC."""
     assert {template for template, resource in table.items() if resource.scopes is None} == PUBLIC
 
 
-def test_every_responder_says_its_scope(table: dict[str, Resource]) -> None:
+def test_every_responder_declares_its_scope(table: dict[str, Resource]) -> None:
     """And no scope is named for what does not exist."""
     for template, resource in table.items():
         responders = {
@@ -96,7 +96,7 @@ def test_every_error_of_the_tree_has_its_status() -> None:
 
 
 def test_a_reason_may_have_a_status_of_its_own() -> None:
-    """Too large a file is 413, though it is a refused order like any other."""
+    """An oversized file gives 413, unlike other rejected submissions."""
     assert STATUS_BY_REASON == {"file_too_large": 413}
     assert status_of(errors.OrderRefused("too large", reason="file_too_large")) == 413
     assert status_of(errors.OrderRefused("empty", reason="file_empty")) == 422

@@ -1,4 +1,4 @@
-"""Copies of documents that are only looked at do not take the disk."""
+"""Temporary copies of uploads can't fill the disk."""
 
 from __future__ import annotations
 
@@ -21,26 +21,26 @@ def threads() -> Iterator[ThreadPoolExecutor]:
         yield pool
 
 
-async def coming(*pieces: bytes) -> AsyncIterator[bytes]:
+async def stream(*pieces: bytes) -> AsyncIterator[bytes]:
     for piece in pieces:
         yield piece
 
 
-def test_a_token_has_so_many_bytes_of_copies_at_once(threads: ThreadPoolExecutor) -> None:
+def test_spooled_bytes_are_limited_per_token(threads: ThreadPoolExecutor) -> None:
     copies = Spool(threads, 60, max_bytes_per_token=100)
 
     async def run() -> Problem:
-        async with copies.write(coming(b"a" * 50), "a.txt", ONE):
+        async with copies.write(stream(b"a" * 50), "a.txt", ONE):
             with pytest.raises(Problem) as refusal:
-                async with copies.write(coming(b"b" * 50, b"b"), "b.txt", ONE):
+                async with copies.write(stream(b"b" * 50, b"b"), "b.txt", ONE):
                     raise AssertionError
             async with (
-                copies.write(coming(b"b" * 50), "b.txt", ONE),
-                copies.write(coming(b"c" * 50), "c.txt", ANOTHER) as copy,
+                copies.write(stream(b"b" * 50), "b.txt", ONE),
+                copies.write(stream(b"c" * 50), "c.txt", ANOTHER) as copy,
             ):
                 copy.seek(0)
                 assert copy.read() == b"c" * 50
-        async with copies.write(coming(b"a" * 60), "a.txt", ONE):
+        async with copies.write(stream(b"a" * 60), "a.txt", ONE):
             return refusal.value
 
     refused = asyncio.run(run())

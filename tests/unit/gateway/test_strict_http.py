@@ -1,4 +1,4 @@
-"""The protocol by itself, over a transport that only keeps what is written: what uvicorn would let through."""
+"""The strict HTTP protocol class, over a fake transport: it rejects requests that uvicorn would accept."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from uvicorn.server import ServerState
 from gateway.server.strict_http import MAX_HEAD_BYTES, MAX_HEADERS, StrictProtocol
 
 GOOD = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"
-ODD_HEADS = {
+MALFORMED_HEADS = {
     "no host": b"GET / HTTP/1.1\r\n\r\n",
     "two hosts": b"GET / HTTP/1.1\r\nHost: x\r\nHost: x\r\n\r\n",
     "a host with a path": b"GET / HTTP/1.1\r\nHost: x/y\r\n\r\n",
@@ -27,7 +27,7 @@ ODD_HEADS = {
 }
 
 
-class Kept(asyncio.Transport):
+class RecordingTransport(asyncio.Transport):
     """Keeps what is written."""
 
     def __init__(self) -> None:
@@ -71,14 +71,17 @@ class App:
         await send({"type": "http.response.body", "body": b""})
 
 
-def spoken(*pieces: bytes) -> tuple[list[bytes], bool, App]:
+def exchange(*pieces: bytes) -> tuple[list[bytes], bool, App]:
     """The statuses that were answered to what was sent, whether the connection was closed, and the app."""
     app = App()
 
-    async def run() -> Kept:
+    async def run() -> RecordingTransport:
         config = uvicorn.Config(app, lifespan="off", log_config=None, access_log=False)
         config.load()
-        protocol, transport = StrictProtocol(config=config, server_state=ServerState(), app_state={}), Kept()
+        protocol, transport = (
+            StrictProtocol(config=config, server_state=ServerState(), app_state={}),
+            RecordingTransport(),
+        )
         protocol.connection_made(transport)
         for piece in pieces:
             protocol.data_received(piece)
@@ -95,9 +98,9 @@ def spoken(*pieces: bytes) -> tuple[list[bytes], bool, App]:
     return [line.split()[1] for line in lines if line.startswith(b"HTTP/1.1 ")], transport.closed, app
 
 
-@pytest.mark.parametrize("head", ODD_HEADS.values(), ids=ODD_HEADS)
-def test_an_odd_head_meets_one_400_and_nothing_after_it_is_read(head: bytes) -> None:
-    statuses, closed, app = spoken(head + GOOD)
+@pytest.mark.parametrize("head", MALFORMED_HEADS.values(), ids=MALFORMED_HEADS)
+def test_malformed_head_gets_one_400_and_closes_the_connection(head: bytes) -> None:
+    statuses, closed, app = exchange(head + GOOD)
     assert (statuses, closed, app.seen) == ([b"400"], True, [])
 
 
@@ -112,23 +115,23 @@ def test_an_odd_head_meets_one_400_and_nothing_after_it_is_read(head: bytes) -> 
     ],
 )
 def test_a_good_head_is_served(head: bytes) -> None:
-    assert spoken(head)[0] == [b"200"]
+    assert exchange(head)[0] == [b"200"]
 
 
-def test_requests_are_answered_in_their_order_and_a_bad_one_after_those_before_it() -> None:
-    statuses, closed, app = spoken(GOOD + GOOD + b"GET / HTTP/9.9\r\nHost: x\r\n\r\n" + GOOD)
+def test_pipelined_requests_before_a_bad_one_are_answered_in_order() -> None:
+    statuses, closed, app = exchange(GOOD + GOOD + b"GET / HTTP/9.9\r\nHost: x\r\n\r\n" + GOOD)
     assert (statuses, closed, len(app.seen)) == ([b"200", b"200", b"400"], True, 2)
 
 
-def test_a_byte_at_a_time_is_read_as_at_once() -> None:
+def test_request_sent_byte_by_byte_is_parsed() -> None:
     body = b"POST /b HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n"
-    _, _, app = spoken(*[bytes([byte]) for byte in body])
+    _, _, app = exchange(*[bytes([byte]) for byte in body])
     assert [(path, content) for path, content, _ in app.seen] == [("/b", b"abc")]
 
 
 def test_a_trailer_is_no_header() -> None:
     head = b"POST /b HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
-    statuses, _, app = spoken(head + b"1\r\na\r\n0\r\nLC-Signature: late\r\n\r\n")
+    statuses, _, app = exchange(head + b"1\r\na\r\n0\r\nLC-Signature: late\r\n\r\n")
     assert statuses == [b"200"]
     assert b"lc-signature" not in dict(app.seen[0][2])
 
@@ -143,37 +146,37 @@ def test_a_trailer_is_no_header() -> None:
     ],
     ids=["head", "line", "extension of a chunk", "trailer"],
 )
-def test_what_is_no_body_has_a_limit(beginning: bytes) -> None:
-    statuses, closed, app = spoken(beginning, *[b"a" * 1024] * (MAX_HEAD_BYTES // 1024 + 1))
+def test_non_body_data_has_a_size_limit(beginning: bytes) -> None:
+    statuses, closed, app = exchange(beginning, *[b"a" * 1024] * (MAX_HEAD_BYTES // 1024 + 1))
     assert (statuses, closed, app.seen) == ([b"431"], True, [])
 
 
 def test_a_head_that_comes_in_one_piece_has_that_limit_too() -> None:
-    statuses, closed, app = spoken(b"GET / HTTP/1.1\r\nHost: x\r\nX: " + b"a" * MAX_HEAD_BYTES + b"\r\n\r\n")
+    statuses, closed, app = exchange(b"GET / HTTP/1.1\r\nHost: x\r\nX: " + b"a" * MAX_HEAD_BYTES + b"\r\n\r\n")
     assert (statuses, closed, app.seen) == ([b"431"], True, [])
 
 
-def test_a_head_may_have_only_so_many_fields() -> None:
+def test_header_count_is_limited() -> None:
     """It is refused before it ends: what is half sent is kept, at twenty times its size if the fields are tiny."""
     most = b"GET /a HTTP/1.1\r\nHost: x\r\n" + b"a:b\r\n" * (MAX_HEADERS - 1)
-    statuses, closed, app = spoken(most + b"\r\n", most + b"a:b\r\na")
+    statuses, closed, app = exchange(most + b"\r\n", most + b"a:b\r\na")
     assert (statuses, closed, [len(headers) for _, _, headers in app.seen]) == ([b"200", b"431"], True, [MAX_HEADERS])
 
 
 def test_a_body_larger_than_that_limit_is_read() -> None:
     length = 3 * MAX_HEAD_BYTES
     head = b"POST /b HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % length
-    statuses, _, app = spoken(head, *[b"a" * 1024] * (length // 1024))
+    statuses, _, app = exchange(head, *[b"a" * 1024] * (length // 1024))
     assert (statuses, len(app.seen[0][1])) == ([b"200"], length)
 
 
-def test_another_protocol_is_not_spoken() -> None:
+def test_protocol_upgrade_is_ignored() -> None:
     """The request is served; what follows it is nothing to be read."""
-    statuses, closed, _ = spoken(b"GET /a HTTP/1.1\r\nHost: x\r\nUpgrade: h2c\r\nConnection: Upgrade\r\n\r\n" + GOOD)
+    statuses, closed, _ = exchange(b"GET /a HTTP/1.1\r\nHost: x\r\nUpgrade: h2c\r\nConnection: Upgrade\r\n\r\n" + GOOD)
     assert (statuses, closed) == ([b"200"], True)
 
 
 def test_a_bad_chunk_ends_its_request_with_one_answer() -> None:
     head = b"POST /b HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
-    statuses, closed, app = spoken(head + b"zz\r\n" + GOOD)
+    statuses, closed, app = exchange(head + b"zz\r\n" + GOOD)
     assert (statuses, closed, app.seen) == ([b"400"], True, [])

@@ -1,4 +1,4 @@
-"""Which connections make room for others, in a time that the test tells."""
+"""Eviction of slow connections, with a manual clock."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from uvicorn.server import ServerState
 
 from gateway.http.middleware import ON_AUTHENTICATED
 from gateway.server.timeouts import ConnectionLimits, TimeoutProtocol
-from tests.unit.gateway.test_strict_http import GOOD, Kept
+from tests.unit.gateway.test_strict_http import GOOD, RecordingTransport
 
 
-class ToldTime(asyncio.SelectorEventLoop):
-    """A loop whose time stands still until it is told."""
+class ManualClockLoop(asyncio.SelectorEventLoop):
+    """An event loop whose time advances only when the test sets it."""
 
     now = 0.0
 
@@ -25,8 +25,8 @@ class ToldTime(asyncio.SelectorEventLoop):
         return self.now
 
 
-class Trickle(Kept):
-    """Whoever is at the other end reads a byte of the answer whenever we look."""
+class SlowReaderTransport(RecordingTransport):
+    """A transport whose peer reads one byte between checks."""
 
     left = 1_000_000
 
@@ -40,18 +40,18 @@ class Connection(TimeoutProtocol):
 
 
 @pytest.mark.parametrize("token", [None, UUID(int=1)], ids=["nobody", "a token"])
-def test_who_reads_an_answer_byte_by_byte_makes_room_unless_it_has_shown_a_token(token: UUID | None) -> None:
+def test_slow_reader_becomes_evictable_unless_authenticated(token: UUID | None) -> None:
     async def answering(scope: dict[str, Any], receive: Any, send: Any) -> None:
         if token is not None:
             scope[ON_AUTHENTICATED](token)
         while (await receive())["type"] != "http.disconnect":
             """It answers for as long as somebody is there."""
 
-    async def run(loop: ToldTime) -> list[bool]:
+    async def run(loop: ManualClockLoop) -> list[bool]:
         config = uvicorn.Config(answering, lifespan="off", log_config=None, access_log=False)
         config.load()
         connection = Connection(config=config, server_state=ServerState(), app_state={})
-        connection.connection_made(Trickle())
+        connection.connection_made(SlowReaderTransport())
         connection.data_received(GOOD)
         seen = []
         for _ in range(10):
@@ -63,7 +63,7 @@ def test_who_reads_an_answer_byte_by_byte_makes_room_unless_it_has_shown_a_token
         await asyncio.gather(*connection.tasks)
         return seen
 
-    loop = ToldTime()
+    loop = ManualClockLoop()
     with asyncio.Runner(loop_factory=lambda: loop) as runner:
         seen = runner.run(run(loop))
     assert seen == ([False] * 10 if token else [False] * 5 + [True] * 5)

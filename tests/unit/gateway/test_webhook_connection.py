@@ -17,7 +17,7 @@ from gateway.dependencies import host_now
 from gateway.server.timeouts import ConnectionLimits, TimeoutProtocol
 from models.storage.store import Store
 from tests.support.gateway_harness import EVENT, settings_of, sign, worker_threads
-from tests.unit.gateway.test_strict_http import Kept
+from tests.unit.gateway.test_strict_http import RecordingTransport
 
 JOB = "0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001"
 BODY = json.dumps(EVENT).encode()
@@ -65,7 +65,7 @@ class Server:
 
     def connect(self, data):
         connection = Connection(config=self._config, server_state=self.state, app_state={})
-        connection.connection_made(Kept())
+        connection.connection_made(RecordingTransport())
         connection.data_received(data)
         return connection
 

@@ -1,4 +1,4 @@
-"""What strangers name leads to nothing private, however it is spelled and whatever its name resolves to."""
+"""SSRF guard: user-supplied URLs can't reach private addresses, however they are written or resolved."""
 
 from __future__ import annotations
 
@@ -138,14 +138,14 @@ def test_an_allowed_private_url_is_let_through(url: str, allowed: list[str]) -> 
     check_url(url, allowed)
 
 
-def test_an_allowance_opens_nothing_else() -> None:
+def test_allowlist_entry_permits_only_its_own_hosts() -> None:
     for url in ["http://10.0.1.1", "http://localhost", "http://[::1]"]:
         with pytest.raises(OrderRefused):
             check_url(url, ["10.0.0.0/24", "intranet"])
 
 
 @pytest.mark.parametrize("entry", ["10.0.0.0/99", "a b", "http://x", "host:80"])
-def test_a_malformed_allowance_is_a_bad_setting(entry: str) -> None:
+def test_malformed_allowlist_entry_is_a_bad_setting(entry: str) -> None:
     with pytest.raises(BadSetting, match="PARSEGATE_PRIVATE_HOSTS"):
         AddressGuard([entry])
 
@@ -199,7 +199,7 @@ def test_of_several_addresses_only_good_ones_are_tried(decoy: RawServer) -> None
         assert client.get(f"http://several.test:{decoy.port}").text == "x"
 
 
-def test_an_allowed_name_may_lead_anywhere() -> None:
+def test_allowlisted_name_may_resolve_to_a_private_address() -> None:
     with RawServer(answering(reply(200, "x"))) as server, guarded(fixed("127.0.0.1"), ["Intranet.test."]) as client:
         assert client.get(f"http://intranet.test.:{server.port}").text == "x"
 
@@ -220,7 +220,7 @@ def test_a_redirect_is_not_followed(decoy: RawServer) -> None:
         assert len(server.requests) == 1
 
 
-def test_the_environment_changes_nothing(monkeypatch: pytest.MonkeyPatch, decoy: RawServer) -> None:
+def test_proxy_environment_variables_are_ignored(monkeypatch: pytest.MonkeyPatch, decoy: RawServer) -> None:
     monkeypatch.setenv("HTTP_PROXY", decoy.url)
     monkeypatch.setenv("ALL_PROXY", decoy.url)
     with RawServer(answering(reply(200, "x"))) as server, guarded(fixed("127.0.0.1"), ["127.0.0.1"]) as client:

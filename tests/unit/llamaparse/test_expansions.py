@@ -27,7 +27,7 @@ def test_fast_keeps_markdown_when_only_items_are_refused():
     assert request.lacking(expand) == []
 
 
-def test_what_fast_lacks_is_learned_once_for_each_version():
+def test_expansions_missing_on_fast_tier_are_learned_once_per_version():
     expansions, message = Expansions(), "Markdown expansion is not available for FAST tier jobs."
 
     def refuses(name):

@@ -1,4 +1,4 @@
-"""The local parser's children: what a document does to one stays there, and none is left behind."""
+"""The local parser's child processes isolate failures and are always cleaned up."""
 
 from __future__ import annotations
 
@@ -98,14 +98,14 @@ def outcome(parse: Callable[[], ParsedDocument]) -> ParsedDocument | tuple[str, 
         return error.reason, str(error)
 
 
-def test_a_child_says_what_the_parser_says(pool: ParserPool) -> None:
+def test_child_results_match_in_process_parsing(pool: ParserPool) -> None:
     """Pages, refusals and counts of every sample; from a file as from memory."""
     for sample in SAMPLES:
         content = sample_path(sample).read_bytes()
         assert pool.count(io.BytesIO(content), sample.filename) == count_pages(io.BytesIO(content), sample.filename)
         with sample_path(sample).open("rb") as opened:
-            said = outcome(partial(pool.parse, opened, sample.filename))
-            assert said == outcome(partial(parse_locally, io.BytesIO(content), sample.filename))
+            actual = outcome(partial(pool.parse, opened, sample.filename))
+            assert actual == outcome(partial(parse_locally, io.BytesIO(content), sample.filename))
     assert len(children()) == 1
 
 
@@ -145,15 +145,13 @@ def test_a_child_that_died_is_replaced(pool: ParserPool) -> None:
     assert first not in children()
 
 
-def test_the_second_try_has_what_the_first_one_left(
-    pool: ParserPool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    told, child = tmp_path / "told", tmp_path / "child"
-    child.write_text(DYING.format(python=sys.executable, told=str(told)))
+def test_retry_gets_only_the_remaining_time(pool: ParserPool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    limits_file, child = tmp_path / "told", tmp_path / "child"
+    child.write_text(DYING.format(python=sys.executable, told=str(limits_file)))
     child.chmod(0o700)
     monkeypatch.setattr(sys, "executable", str(child))
     assert pool.count(io.BytesIO(NOTE), "a.txt", limit_s=6.0).guessed
-    first, second = map(float, told.read_text().split())
+    first, second = map(float, limits_file.read_text().split())
     assert second <= first - 0.2
 
 
@@ -162,7 +160,7 @@ def cpu_of(pid: int) -> int:
     return sum(int(part) for part in Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[11:13])
 
 
-def test_who_finds_every_child_busy_is_told_to_wait() -> None:
+def test_busy_pool_raises_waiting() -> None:
     pool = ParserPool(max_children=1, wait_s=0, memory_bytes=SMALL_MEMORY)
     parsed(pool, NOTE, "a.txt")
     with pool._borrow_child(), pytest.raises(Waiting, match="busy"):
@@ -172,7 +170,7 @@ def test_who_finds_every_child_busy_is_told_to_wait() -> None:
 
 
 def test_closing_ends_busy_children_too(pool: ParserPool) -> None:
-    """Who waits for one is told to come again: a restart is no fault of the document."""
+    """The caller gets a retryable error, because a restart is not the document's fault."""
     pool.count(io.BytesIO(nested_forms()), "a.pdf")
     (child,) = children()
     before = cpu_of(child)
@@ -184,7 +182,7 @@ def test_closing_ends_busy_children_too(pool: ParserPool) -> None:
             asked.result(60)
 
 
-def test_a_child_knows_no_secret(pool: ParserPool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_child_environment_has_no_secrets(pool: ParserPool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LLAMA_CLOUD_API_KEY", "llx-very-secret")
     parsed(pool, NOTE, "a.txt")
     (child,) = children()
@@ -227,8 +225,8 @@ def test_no_child_outlives_its_parent(tmp_path: Path) -> None:
     until(lambda: not is_parser(child), 10)
 
 
-def test_who_expects_documents_does_not_wait_for_the_readers(pool: ParserPool) -> None:
-    """They load beside, in every child, and once."""
+def test_warm_up_does_not_block_and_preloads_every_child(pool: ParserPool) -> None:
+    """Children load their libraries once, in the background."""
     begun = time.monotonic()
     pool.warm_up()
     pool.warm_up()

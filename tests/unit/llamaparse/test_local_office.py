@@ -1,4 +1,4 @@
-"""The local parser reads Word, Excel and PowerPoint, and refuses whatever is broken, hostile or not its kind."""
+"""The local parser reads Word, Excel and PowerPoint files, and rejects broken, hostile or unsupported ones."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def test_word_inside_content_controls_and_insertions(wrapping: str) -> None:
     assert one_page(saved(document), "a.docx").text == "in a control\nrow\nrow in a control"
 
 
-def test_word_without_what_was_deleted() -> None:
+def test_word_tracked_deletions_are_omitted() -> None:
     document = docx.Document()
     paragraph = document.add_paragraph("kept ")
     deleted = paragraph._p.makeelement(W + "del")
@@ -213,7 +213,7 @@ def test_powerpoint_slide_by_slide() -> None:
     assert (odd.page_number, odd.text) == (4, "no known kind")
 
 
-def test_the_title_stays_where_another_shape_has_its_number() -> None:
+def test_slide_title_survives_a_duplicate_shape_id() -> None:
     presentation = pptx.Presentation()
     slide = presentation.slides.add_slide(presentation.slide_layouts[5])
     slide.shapes.title.text = "title"
@@ -244,7 +244,7 @@ def test_a_word_file_with_macros_is_not_called_broken() -> None:
 
 @pytest.mark.parametrize("name", OFFICE)
 @pytest.mark.parametrize("sent_as", ["a.pdf", "a.txt", "a.csv", "noname", "a.DOCX"])
-def test_the_bytes_count_for_more_than_the_name(name: str, sent_as: str) -> None:
+def test_file_type_is_detected_from_content_not_name(name: str, sent_as: str) -> None:
     make, _, text = OFFICE[name]
     assert one_page(make(), sent_as).text == text
 
@@ -279,12 +279,12 @@ def test_the_bytes_count_for_more_than_the_name(name: str, sent_as: str) -> None
     ],
     ids=lambda value: value if isinstance(value, str) else repr(value[:16]),
 )
-def test_is_refused_with_the_provider_s_word(content: bytes, name: str, reason: str) -> None:
+def test_bad_file_is_rejected_with_the_providers_reason_code(content: bytes, name: str, reason: str) -> None:
     assert refused(content, name) == reason
 
 
 @pytest.mark.parametrize("name", OFFICE)
-def test_office_files_made_to_exhaust_or_to_reach_out(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_zip_bombs_and_xml_entities_are_rejected(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     make, main, _ = OFFICE[name]
     bomb = bytes(archives.RATIO_EXEMPT_BYTES + 1)
     assert refused(changed(make(), {"media/zeros.bin": bomb}), name) == "DOCUMENT_TOO_LARGE"
@@ -329,7 +329,7 @@ def test_an_archive_whose_parts_begin_before_the_file() -> None:
     ],
     ids=lambda markup: markup[:24],
 )
-def test_html_does_not_take_time_with_the_square_of_its_length(markup: str) -> None:
+def test_html_parsing_is_not_quadratic(markup: str) -> None:
     before = time.process_time()
     assert "a" in one_page(markup, "a.html").text
     assert time.process_time() - before < ENOUGH_S
@@ -345,7 +345,7 @@ def test_html_does_not_take_time_with_the_square_of_its_length(markup: str) -> N
     ],
     ids=lambda markup: markup[:24],
 )
-def test_html_too_laborious_for_markdown_is_given_as_text(markup: str) -> None:
+def test_html_too_complex_for_markdown_falls_back_to_text(markup: str) -> None:
     page = one_page(markup, "a.html")
     assert page.markdown == page.text
     assert set(page.text.split()) == {"a"}

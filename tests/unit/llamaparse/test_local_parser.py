@@ -120,11 +120,11 @@ def test_a_pdf_initial_is_no_heading() -> None:
         (("state-", "of-", "the-", "art"), "state-of-the-art"),
     ],
 )
-def test_a_pdf_word_is_joined_only_if_it_stands_elsewhere(lines: tuple[str, ...], text: str) -> None:
+def test_pdf_word_is_dehyphenated_only_if_it_appears_elsewhere(lines: tuple[str, ...], text: str) -> None:
     assert one_page(pdf_of(lines), "a.pdf").text == text
 
 
-def test_a_pdf_word_that_goes_on_overleaf_does_not_take_the_page_number() -> None:
+def test_pdf_word_split_across_pages_is_not_joined_to_the_page_number() -> None:
     pdf = new_pdf()
     pdf.add_page()
     pdf.set_font("Helvetica", size=11)
@@ -159,15 +159,15 @@ def test_a_pdf_that_only_its_owner_may_change_is_read() -> None:
     assert one_page(bytes(pdf.output()), "a.pdf").text == "for all to read"
 
 
-def test_a_pdf_whose_letters_lie_nowhere_is_read() -> None:
-    """A letter spacing beyond all numbers makes the letters' places no numbers."""
+def test_pdf_with_non_finite_glyph_positions_is_read() -> None:
+    """A huge letter spacing makes the glyph coordinates non-finite."""
     large, small = b"3" + b"0" * 38, b"0." + b"0" * 31 + b"1"
     nowhere = b"BT /F1 12 Tf %b Tc 1 100 2%b %b 1000000 700 Tm (some words) Tj ET" % (large, b"0" * 19, small)
     assert one_page(bare_pdf(b"BT /F1 12 Tf 50 700 Td (some words) Tj ET"), "a.pdf").text == "some words"
     assert one_page(bare_pdf(nowhere), "a.pdf").text.replace(" ", "") == "somewords"
 
 
-def test_a_pdf_line_does_not_take_time_with_the_square_of_its_length() -> None:
+def test_pdf_line_parsing_is_not_quadratic() -> None:
     before = time.process_time()
     page = one_page(bare_pdf(b"BT /F1 1 Tf 5 700 Td " + (b"(" + b"a" * 30_000 + b") Tj ") * 4 + b"ET"), "a.pdf")
     assert len(page.text) >= 120_000
@@ -201,7 +201,7 @@ def test_only_the_pages_asked_for_are_read(name: str, asked: dict[str, Any], num
 
 
 @pytest.mark.parametrize("name", PAGED)
-def test_pages_that_are_not_there(name: str) -> None:
+def test_missing_or_invalid_target_pages_are_rejected(name: str) -> None:
     with pytest.raises(DocumentRefused, match="pages") as refusal:
         parse(PAGED[name](), name, target_pages="4")
     assert refusal.value.reason == "NO_DATA_FOUND_IN_FILE"
@@ -231,7 +231,7 @@ def test_a_cut_character_does_not_change_the_others() -> None:
 
 
 @pytest.mark.parametrize("declared", ["iso-8859-1", "latin1", "us-ascii", "windows-1252", "UTF-16", "nonsense", "idna"])
-def test_a_web_page_in_western_windows_whatever_it_says(declared: str) -> None:
+def test_cp1252_html_is_decoded_whatever_charset_it_declares(declared: str) -> None:
     page = f'<html><meta charset="{declared}"><p>don’t, Grüße</p>'.encode("cp1252")
     assert one_page(page, "a.html").text == "don’t, Grüße"
 
@@ -251,7 +251,7 @@ def test_markdown_stays_as_it_is() -> None:
     assert (page.text, page.markdown) == (written, written)
 
 
-def test_characters_without_a_place_in_a_text_are_spelled_out_or_left_out() -> None:
+def test_ligatures_and_control_characters_are_normalized() -> None:
     assert one_page("\ufeffof\ufb01ce\u00a0hours co\u00adop\r\nnext\vline\u2028last\x01\u200b").text == (
         "office hours coop\nnext\nline\nlast"
     )
@@ -319,7 +319,7 @@ def test_html_as_markdown(written: str, markdown: str | None) -> None:
     assert one_page(written, "a.html").markdown == (whole if markdown is None else markdown)
 
 
-def test_html_without_what_is_not_shown() -> None:
+def test_html_scripts_styles_and_comments_are_omitted() -> None:
     page = one_page(
         "<!DOCTYPE html><html><head><title>Seen</title><style>p {color: red}</style><script>a = '<p>no</p>'</script>"
         "</head><body><template><p>no</p></template><!-- no --><p>also seen</p><script>no()</script></body></html>"

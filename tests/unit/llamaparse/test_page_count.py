@@ -1,4 +1,4 @@
-"""The page counter: exact where pages can be counted, elsewhere a page limit that no reader of the document exceeds."""
+"""Page counting: exact where possible, otherwise an upper bound that no parser exceeds."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def simulated(path: Path, name: str) -> int:
     return 0
 
 
-def read_here(content: bytes, name: str) -> int:
+def parsed_locally(content: bytes, name: str) -> int:
     """The pages that the local parser finds; 0 if it can't read the document."""
     with suppress(DocumentRefused):
         return len(parse(content, name).pages)
@@ -131,7 +131,7 @@ def test_a_tiff_of_either_byte_order(order: str) -> None:
 
 @pytest.mark.parametrize("order", ["<", ">"])
 @pytest.mark.parametrize("next_offsets", [[8], [14, 8], [14, 14], [14, 20, 14], [14, 999], [0xFFFFFFFF], [14]])
-def test_a_tiff_that_runs_in_a_circle_or_out_of_the_file(order: str, next_offsets: list[int]) -> None:
+def test_tiff_with_cyclic_or_out_of_range_offsets_is_estimated(order: str, next_offsets: list[int]) -> None:
     assert counted(tiff(order, next_offsets), "a.tiff") == PageCount(1, guessed=True, kind="image", headroom=1)
 
 
@@ -147,7 +147,9 @@ def test_each_document_is_counted_or_has_a_ceiling_that_is_high_enough(documents
         content = document.path.read_bytes()
         count = counted(content, document.filename)
         assert (count.kind, count.guessed) == KINDS[document.kind], document.filename
-        real = max(document.pages, simulated(document.path, document.filename), read_here(content, document.filename))
+        real = max(
+            document.pages, simulated(document.path, document.filename), parsed_locally(content, document.filename)
+        )
         if count.guessed:
             assert limit_of(count) > real, document.filename
         else:
@@ -174,7 +176,7 @@ def test_the_ceiling_of_a_text_is_high_enough(
         path = Path(folder, f"a{suffix}")
         path.write_bytes(content)
         assert limit_of(count) > simulated(path, path.name)
-    assert limit_of(count) > read_here(content, f"a{suffix}")
+    assert limit_of(count) > parsed_locally(content, f"a{suffix}")
     assert count.guessed
 
 
@@ -187,7 +189,7 @@ def test_the_ceiling_holds_for_lines_that_fill_pages_badly(length: int, other: i
 
 def test_each_form_feed_of_a_text_may_end_a_page() -> None:
     assert counted(b"a short page\f" * 500, "a.txt").pages == 500
-    assert read_here(b"a short page\f" * 500, "a.txt") == 500
+    assert parsed_locally(b"a short page\f" * 500, "a.txt") == 500
 
 
 def test_a_word_document_has_room_for_its_pictures() -> None:
@@ -278,8 +280,8 @@ def test_a_document_cut_or_overwritten_anywhere_has_a_count(
         ("film.pdf", b"\0\0\0\x14ftypqt  "),
     ],
 )
-def test_what_is_billed_by_the_minute_has_no_pages(name: str, content: bytes) -> None:
-    """Else a page range would hold one page's price for hours of sound."""
+def test_audio_and_video_are_rejected_as_unpriced(name: str, content: bytes) -> None:
+    """They are billed by the minute, so a page range would reserve one page's price for hours of audio."""
     for count in (count_pages, estimate_unreadable):
         with pytest.raises(OrderRefused) as refused:
             count(io.BytesIO(content), name)

@@ -1,4 +1,4 @@
-"""Which error each status and body stands for: what ends a document must be the provider's own word."""
+"""Mapping of HTTP responses to errors. A proxy's error page must not be mistaken for the provider's rejection."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from llamaparse.responses import RawResponse, ResponsePolicy, json_object, sort_
 
 KEY = "llx-very-secret"
 HTML = b"<html><h1>Sorry</h1></html>"
-OURS = b'{"detail": "said by the provider"}'
+PROVIDER_BODY = b'{"detail": "said by the provider"}'
 
 
-def judged(
-    status: int, body: bytes = OURS, *, paid: bool = False, headers: dict[str, str] | None = None
+def error_for(
+    status: int, body: bytes = PROVIDER_BODY, *, paid: bool = False, headers: dict[str, str] | None = None
 ) -> ParsegateError | None:
     return status_error(
         RawResponse(status, httpx.Headers(headers or {}), body), ResponsePolicy(paid=paid, secrets=(KEY,))
@@ -60,39 +60,39 @@ STATUSES: list[tuple[int, type[ParsegateError], type[ParsegateError], type[Parse
 ]
 
 
-def test_a_403_in_json_is_the_credentials_whatever_it_says() -> None:
-    assert type(judged(403, b'{"error": "Forbidden"}')) is CredentialRefused
-    assert type(judged(403, b'{"error": "Forbidden"}', paid=True)) is AnswerLost
+def test_json_403_on_a_free_call_is_a_credential_error() -> None:
+    assert type(error_for(403, b'{"error": "Forbidden"}')) is CredentialRefused
+    assert type(error_for(403, b'{"error": "Forbidden"}', paid=True)) is AnswerLost
 
 
 @pytest.mark.parametrize(("status", "free", "paid", "proxy_free", "proxy_paid"), STATUSES)
-def test_a_status(
+def test_status_maps_to_error_by_origin_and_billability(
     status: int,
     free: type[ParsegateError],
     paid: type[ParsegateError],
     proxy_free: type[ParsegateError],
     proxy_paid: type[ParsegateError],
 ) -> None:
-    assert type(judged(status)) is free
-    assert type(judged(status, paid=True)) is paid
-    assert type(judged(status, HTML)) is proxy_free
-    assert type(judged(status, HTML, paid=True)) is proxy_paid
-    for by_proxy in (judged(status, HTML), judged(status, HTML, paid=True)):
+    assert type(error_for(status)) is free
+    assert type(error_for(status, paid=True)) is paid
+    assert type(error_for(status, HTML)) is proxy_free
+    assert type(error_for(status, HTML, paid=True)) is proxy_paid
+    for by_proxy in (error_for(status, HTML), error_for(status, HTML, paid=True)):
         assert "<h1>Sorry</h1>" in str(by_proxy)
         assert str(status) in str(by_proxy)
 
 
 @pytest.mark.parametrize("status", [200, 201, 202, 204])
 def test_a_success_is_no_error(status: int) -> None:
-    assert judged(status, b"") is None
+    assert error_for(status, b"") is None
 
 
 @pytest.mark.parametrize(
     "body", [b"", HTML, b"{", b"[]", b'{"message": "no Route matched"}', b'{"detail": 3}', b"\xff"]
 )
-def test_a_body_that_is_not_the_providers_proves_nothing(body: bytes) -> None:
-    assert type(judged(404, body)) is OddAnswer
-    assert type(judged(404, body, paid=True)) is AnswerLost
+def test_404_with_a_non_provider_body_is_inconclusive(body: bytes) -> None:
+    assert type(error_for(404, body)) is OddAnswer
+    assert type(error_for(404, body, paid=True)) is AnswerLost
 
 
 @pytest.mark.parametrize(
@@ -111,18 +111,18 @@ def test_a_body_that_is_not_the_providers_proves_nothing(body: bytes) -> None:
     ],
 )
 def test_detail_becomes_a_sentence(detail: object, sentence: str | None) -> None:
-    error = judged(422, json.dumps({"detail": detail}).encode())
+    error = error_for(422, json.dumps({"detail": detail}).encode())
     shown = str(error).partition("422: ")[2]
     assert shown == sentence if sentence else shown and json.dumps(detail) not in shown and repr(detail) not in shown
 
 
 def test_the_correlation_id_survives_a_long_detail() -> None:
     body = json.dumps({"detail": "x" * 1000, "correlation_id": "c-123"}).encode()
-    assert "c-123" in str(judged(500, body))
+    assert "c-123" in str(error_for(500, body))
 
 
 def test_evidence_is_200_characters_of_one_line() -> None:
-    error = judged(404, b"<p>\n" + b"y" * 1000)
+    error = error_for(404, b"<p>\n" + b"y" * 1000)
     assert isinstance(error, OddAnswer)
     assert error.evidence == "<p> " + "y" * 196
 
@@ -132,7 +132,7 @@ def test_evidence_is_200_characters_of_one_line() -> None:
 def test_an_echoed_key_is_hidden(status: int, paid: bool) -> None:
     padding = "x" * 190
     for body in (f"<p>{KEY}", json.dumps({"detail": f"no key {KEY}"}), f"{padding}{KEY}"):
-        text = str(judged(status, body.encode(), paid=paid))
+        text = str(error_for(status, body.encode(), paid=paid))
         assert "llx-very" not in text
         assert "secret" in text or padding in text
 
@@ -156,19 +156,19 @@ def test_an_echoed_key_is_hidden(status: int, paid: bool) -> None:
 )
 def test_retry_after(value: str, seconds: float | None) -> None:
     headers = httpx.Headers({"Date": "Wed, 21 Oct 2026 07:28:00 GMT", "Retry-After": value})
-    error = status_error(RawResponse(429, headers, OURS), ResponsePolicy(paid=False, secrets=()))
+    error = status_error(RawResponse(429, headers, PROVIDER_BODY), ResponsePolicy(paid=False, secrets=()))
     assert isinstance(error, ProviderBusy)
     assert error.retry_after_s == seconds
 
 
 def test_no_retry_after() -> None:
-    error = judged(429)
+    error = error_for(429)
     assert isinstance(error, ProviderBusy)
     assert error.retry_after_s is None
 
 
 def test_a_retry_after_without_the_servers_date_counts_from_ours() -> None:
-    error = judged(429, headers={"Retry-After": "Wed, 21 Oct 2015 07:28:00 GMT"})
+    error = error_for(429, headers={"Retry-After": "Wed, 21 Oct 2015 07:28:00 GMT"})
     assert isinstance(error, ProviderBusy)
     assert error.retry_after_s == 0.0
 
@@ -203,7 +203,7 @@ def test_json_is_read(content_type: str | None) -> None:
         b'{"a": ' + b"9" * 5000 + b"}",
     ],
 )
-def test_what_is_not_a_json_object_is_odd(body: bytes) -> None:
+def test_non_object_body_is_an_unexpected_response(body: bytes) -> None:
     with pytest.raises(OddAnswer) as free:
         read(body)
     with pytest.raises(AnswerLost) as paid:
@@ -211,16 +211,16 @@ def test_what_is_not_a_json_object_is_odd(body: bytes) -> None:
     assert free.value.evidence in str(paid.value).replace("\\\\", "\\")
 
 
-def test_json_of_another_content_type_is_odd() -> None:
+def test_wrong_content_type_is_an_unexpected_response() -> None:
     with pytest.raises(OddAnswer, match="text/html"):
         read(b"{}", content_type="text/html; charset=utf-8")
 
 
-def test_an_echoed_key_is_hidden_in_a_jobs_words_but_not_in_a_documents_text() -> None:
+def test_echoed_key_is_redacted_in_job_errors_but_not_in_document_text() -> None:
     body = json.dumps({"job": {"error_message": f"bad {KEY}"}, "markdown": f"about {KEY}"}).encode()
     assert read(body) == {"job": {"error_message": "bad [secret]"}, "markdown": f"about {KEY}"}
 
 
-def test_a_secret_inside_another_leaves_no_rest() -> None:
+def test_overlapping_secrets_are_fully_redacted() -> None:
     rules = ResponsePolicy(paid=False, secrets=sort_secrets("abc", None, "", "abcdef"))
     assert rules.printable("1 abcdef 2 abc 3") == "1 [secret] 2 [secret] 3"

@@ -1,4 +1,4 @@
-"""What may come from the provider, what may not, and what is sent to it."""
+"""Validation of provider responses and serialization of requests."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_credits_are_exact(credits_amount: float | None, millicredits: int | Non
     assert job(usage={"credits": credits_amount}).millicredits == millicredits
 
 
-def test_credits_that_were_not_told_are_not_known() -> None:
+def test_unreported_credits_are_none() -> None:
     assert job().millicredits is None
     assert job(usage=None).millicredits is None
     assert job(usage={}).millicredits is None
@@ -107,20 +107,20 @@ def test_credits_that_were_not_told_are_not_known() -> None:
         {"error_message": {"text": "x"}},
     ],
 )
-def test_a_job_of_another_shape_is_none(fields: dict[str, Any]) -> None:
+def test_malformed_job_is_rejected(fields: dict[str, Any]) -> None:
     with pytest.raises(ValidationError):
         job(**fields)
 
 
 @pytest.mark.parametrize("missing", ["id", "project_id", "status"])
-def test_a_job_without_its_fields_is_none(missing: str) -> None:
+def test_job_without_required_fields_is_rejected(missing: str) -> None:
     fields = {"id": "pjb-1", "project_id": "p", "status": "COMPLETED"}
     del fields[missing]
     with pytest.raises(ValidationError):
         Job.model_validate(fields)
 
 
-def test_text_that_cannot_be_stored_is_mended() -> None:
+def test_unstorable_characters_are_replaced() -> None:
     assert job(error_message="a\ud800b\0c\U0001f600").error_message == "a\ufffdb\ufffdc\U0001f600"
 
 
@@ -167,12 +167,12 @@ def test_pages_that_were_not_asked_for() -> None:
         {"markdown": "x", "success": True},
     ],
 )
-def test_a_page_of_another_shape_is_none(page: dict[str, Any]) -> None:
+def test_malformed_page_is_rejected(page: dict[str, Any]) -> None:
     with pytest.raises(ValidationError):
         MarkdownPage.model_validate(page)
 
 
-def test_a_text_page_without_text_is_none() -> None:
+def test_text_page_without_text_is_rejected() -> None:
     with pytest.raises(ValidationError):
         TextPage.model_validate({"page_number": 1})
 
@@ -188,7 +188,7 @@ def test_versions() -> None:
     assert read.latest == {"fast": "2026-06-15"}
 
 
-def test_what_is_final() -> None:
+def test_completed_failed_and_cancelled_are_final() -> None:
     assert {status for status in JobStatus if status.is_final} == {"COMPLETED", "FAILED", "CANCELLED"}
 
 
@@ -224,7 +224,7 @@ def test_an_unknown_failure_is_permanent_and_keeps_its_evidence(message: str | N
 
 
 @pytest.mark.parametrize("status", [status for status in JobStatus if status is not JobStatus.FAILED])
-def test_no_other_job_has_failed(status: JobStatus) -> None:
+def test_only_failed_jobs_have_an_error(status: JobStatus) -> None:
     assert to_provider_job(job(status=status.value, error_message="PDF_IS_BROKEN")).error is None
 
 
@@ -284,7 +284,7 @@ def test_a_full_request() -> None:
         "disable_cache",
     ],
 )
-def test_options_cannot_undo_what_was_priced(name: str) -> None:
+def test_options_cannot_override_priced_fields(name: str) -> None:
     with pytest.raises(OrderRefused, match=name):
         ParseRequest(tier="fast", options={name: "x"})
 

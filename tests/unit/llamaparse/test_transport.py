@@ -1,4 +1,4 @@
-"""The deadline holds whatever the server does."""
+"""The HTTP transport enforces its deadline however the server behaves."""
 
 from __future__ import annotations
 
@@ -124,7 +124,7 @@ def test_the_time_already_spent_counts() -> None:
         assert elapsed(refused) < 1.5
 
 
-def test_the_time_of_the_look_up_counts_for_the_handshake() -> None:
+def test_dns_time_counts_toward_the_deadline() -> None:
     def resolve(host: str, port: int) -> Sequence[str]:
         threading.Event().wait(0.8)
         return ["127.0.0.1"]
@@ -187,8 +187,8 @@ def test_the_clock_is_injected() -> None:
         call(server.url, deadline_s=100, transport=DeadlineTransport(clock=lambda: next(ticks)))
 
 
-def test_nothing_is_sent_after_the_latest_moment() -> None:
-    """However long the process stood still before: the paid call relies on it."""
+def test_nothing_is_sent_after_the_absolute_deadline() -> None:
+    """Billable calls rely on this, however long the process was paused beforehand."""
     client = httpx.Client(transport=DeadlineTransport(clock=lambda: 1000.0))
     with RawServer(answering(reply(200, "x"))) as server, client:
         assert client.get(server.url, extensions={"deadline_s": 60.0, "until": 1001.0}).text == "x"
@@ -198,7 +198,7 @@ def test_nothing_is_sent_after_the_latest_moment() -> None:
 
 
 @pytest.mark.parametrize("drip", [drip_headers, drip_body])
-def test_a_server_that_drips_falls_behind_the_pace(drip: Script) -> None:
+def test_server_below_the_minimum_transfer_rate_times_out(drip: Script) -> None:
     """Each read seems to take a second; no more than a hundred are waited for."""
     seconds = itertools.count()
     transport = DeadlineTransport(clock=lambda: float(next(seconds)))
@@ -211,16 +211,16 @@ def test_a_server_that_drips_falls_behind_the_pace(drip: Script) -> None:
     assert next(seconds) < 4 * (GRACE_S + RATE_WINDOW_S)
 
 
-def test_the_pace_is_asked_for_after_a_while_and_again_and_again() -> None:
-    pace = MinimumRate(10)
+def test_minimum_rate_is_checked_per_window_after_a_grace_period() -> None:
+    minimum_rate = MinimumRate(10)
     for _ in range(30):
-        pace.record(0, 1.0)
+        minimum_rate.record(0, 1.0)
     for _ in range(120):
-        pace.record(10, 1.0)
+        minimum_rate.record(10, 1.0)
     for _ in range(59):
-        pace.record(9, 1.0)
+        minimum_rate.record(9, 1.0)
     with pytest.raises(httpcore.ReadTimeout):
-        pace.record(9, 1.0)
+        minimum_rate.record(9, 1.0)
 
 
 def test_a_slow_look_up_is_cut_off() -> None:
@@ -258,7 +258,7 @@ def test_the_next_address_is_tried() -> None:
 @pytest.mark.parametrize(
     "url", ["http://127.0.0.1:1/", "http://a..b/", f"http://{'a' * 64}.test/", "http://127.0.0.1:99999/"]
 )
-def test_what_cannot_be_reached_is_a_connect_error(url: str) -> None:
+def test_unreachable_url_raises_connect_error(url: str) -> None:
     with pytest.raises(httpx.ConnectError):
         call(url, deadline_s=10)
 

@@ -42,7 +42,7 @@ def test_write_bytes_replaces_a_staged_file(tmp_path):
     assert [path.read_bytes() for path in (tmp_path / STAGING).iterdir()] == [b"second"]
 
 
-def test_what_was_cut_off_is_removed_after_a_day(tmp_path: Path) -> None:
+def test_stale_staged_files_are_removed_after_a_day(tmp_path: Path) -> None:
     now, store = datetime.now(UTC), Store(str(tmp_path))
     staging = tmp_path / STAGING
     staging.mkdir(parents=True)
@@ -54,7 +54,7 @@ def test_what_was_cut_off_is_removed_after_a_day(tmp_path: Path) -> None:
     assert [path.name for path in staging.iterdir()] == ["young"]
 
 
-def test_there_may_be_nothing_to_tidy(tmp_path: Path) -> None:
+def test_cleanup_without_a_staging_folder_removes_nothing(tmp_path: Path) -> None:
     assert Store(str(tmp_path)).delete_stale_staged(datetime.now(UTC)) == 0
 
 
@@ -62,7 +62,7 @@ class Unreachable:
     """A remote store's client whose library has an error of its own."""
 
     def __getattr__(self, name: str) -> Callable[..., NoReturn]:
-        def ask(*said: object, **more: object) -> NoReturn:
+        def ask(*args: object, **kwargs: object) -> NoReturn:
             raise LookupError("could not connect to the endpoint")
 
         return ask
@@ -80,20 +80,20 @@ class Unreachable:
         lambda store: store.delete_staged("a"),
     ],
 )
-def test_a_remote_store_that_cannot_be_reached_is_away(ask: Callable[[Store], object]) -> None:
-    """Whatever its library calls that: else five tries would fail a document."""
+def test_unreachable_remote_store_raises_store_unavailable(ask: Callable[[Store], object]) -> None:
+    """Any library error counts as an outage. Otherwise five retries would fail the document."""
     store = Store("memory://files")
     store._files = Unreachable()
     with pytest.raises(StoreUnavailable, match="LookupError: could not connect"):
         ask(store)
 
 
-def test_a_store_of_an_unknown_kind_stops_the_start() -> None:
+def test_unknown_store_scheme_is_a_bad_setting() -> None:
     with pytest.raises(BadSetting, match=r"PARSEGATE_RESULTS_URL.*gopher"):
         Store("gopher://files")
 
 
-def test_a_mistake_of_ours_is_not_taken_for_a_disk_that_is_away(tmp_path: Path) -> None:
-    """It would be tried again for ever."""
+def test_programming_error_is_not_reported_as_an_outage(tmp_path: Path) -> None:
+    """An outage would be retried forever."""
     with pytest.raises(ValueError, match="null byte"):
         Store(str(tmp_path)).read("a\0b")

@@ -1,4 +1,4 @@
-"""What a quote says to people: when documents could start, and what becomes of those that can't."""
+"""CLI output of a quote: start times, and notes on documents that exceed the budget."""
 
 from __future__ import annotations
 
@@ -48,20 +48,20 @@ def quote(*starts: str | None, policy: str = "defer", mode: str = "real") -> dic
         (quote("never", policy="reject"), ["PARSEGATE_ON_BUDGET_EXHAUSTED"]),
     ],
 )
-def test_what_becomes_of_documents_that_do_not_fit(said: dict[str, Any], keywords: list[str]) -> None:
+def test_notes_explain_documents_that_do_not_fit(said: dict[str, Any], keywords: list[str]) -> None:
     notes = [line for line in quote_notes(said) if ".pdf: " not in line]
     assert all(keyword in note for keyword, note in zip(keywords, notes, strict=True))
 
 
-def test_nothing_is_said_of_what_fits() -> None:
+def test_documents_that_fit_get_no_note() -> None:
     assert list(quote_notes(quote(None))) == []
 
 
-def test_what_is_parsed_here_starts_now_whatever_the_budget_is() -> None:
-    said = quote(LATER, "never", mode="mock")
-    (line,) = quote_notes(said)
+def test_mock_mode_starts_now_regardless_of_budget() -> None:
+    response = quote(LATER, "never", mode="mock")
+    (line,) = quote_notes(response)
     assert "mock" in line
     shown = io.StringIO()
-    Console(file=shown, width=100).print(quote_table(said))
+    Console(file=shown, width=100).print(quote_table(response))
     assert shown.getvalue().count(" now") == 3
     assert "never" not in shown.getvalue()

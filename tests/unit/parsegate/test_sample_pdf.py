@@ -1,4 +1,4 @@
-"""A small PDF is one: another reader finds its pages and their text."""
+"""Generated PDFs can be read by an independent library."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The sample documents are what `parsegate.demo.documents` says they are, and cover what people send."""
+"""The sample documents match their metadata in `parsegate.demo.documents` and cover common formats."""
 
 from __future__ import annotations
 
@@ -77,14 +77,14 @@ def test_every_file_is_listed_and_every_listed_one_is_there() -> None:
 
 
 @pytest.mark.parametrize("sample", SAMPLES, ids=by_name)
-def test_says_all_that_the_demo_needs(sample: Sample) -> None:
+def test_sample_metadata_is_complete(sample: Sample) -> None:
     assert sample.title
     assert sample.tier in {"fast", "cost_effective", "agentic", "agentic_plus"}
     assert (sample.expected_reason is None) == (sample.expected_state == "completed") == bool(sample.snippet)
 
 
 @pytest.mark.parametrize("sample", COMPLETED, ids=by_name)
-def test_has_the_pages_it_says(sample: Sample) -> None:
+def test_sample_has_its_declared_page_count(sample: Sample) -> None:
     content = sample_path(sample).read_bytes()
     counted = count_pages(BytesIO(content), sample.filename)
     assert len(parsed(sample).pages) == sample.pages
@@ -105,7 +105,7 @@ def test_its_snippet_is_in_its_text(sample: Sample) -> None:
 
 
 @pytest.mark.parametrize("sample", FAILED, ids=by_name)
-def test_fails_with_the_reason_it_says(sample: Sample) -> None:
+def test_sample_fails_with_its_declared_reason(sample: Sample) -> None:
     with pytest.raises(DocumentRefused) as refused:
         parsed(sample)
     assert refused.value.reason == sample.expected_reason
@@ -123,7 +123,7 @@ def test_the_scan_has_a_picture_and_no_text() -> None:
     assert pages_drawn(sample_path(the_sample("scanned-receipt.pdf")).read_bytes()) == [("", True)]
 
 
-def test_another_script_than_latin_is_among_them() -> None:
+def test_samples_include_non_latin_scripts() -> None:
     first, second = parsed(the_sample("greek-and-cyrillic.pdf")).pages
     for page, script in ((first, "GREEK"), (second, "CYRILLIC")):
         letters = [letter for letter in page.text if letter.isalpha()]
@@ -131,7 +131,7 @@ def test_another_script_than_latin_is_among_them() -> None:
         assert all(unicodedata.name(letter).startswith(script) for letter in letters)
 
 
-def test_they_cover_what_people_send() -> None:
+def test_samples_cover_common_formats_and_failures() -> None:
     kinds = [file_kind(BytesIO(sample_path(sample).read_bytes()), sample.filename) for sample in SAMPLES]
     assert {"pdf", "csv", "html", "docx", "xlsx", "text"} <= set(kinds)
     assert {1, 40} <= {sample.pages for sample in COMPLETED if sample.filename.endswith(".pdf")}

@@ -1,4 +1,4 @@
-"""A process whose part has ended ends too, and a start that fails ends with one line."""
+"""A process exits when one of its components stops, and a failed startup prints a one-line error."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_a_signal_ends_the_wait_while_all_goes_on(number: signal.Signals) -> Non
     wait_for_signal([Component("the clock", asked)])
 
 
-TOLD_THRICE = """
+THREE_SIGNALS = """
 import signal
 from parsegate.runtime.supervisor import Component, wait_for_signal
 
@@ -57,8 +57,8 @@ print("goes on")
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_two_signals_at_once_are_one_wish_and_a_later_one_ends_the_process(number: signal.Signals) -> None:
-    command = [sys.executable, "-c", TOLD_THRICE.replace("NUMBER", str(int(number)))]
+def test_two_quick_signals_count_as_one_and_a_later_one_kills_the_process(number: signal.Signals) -> None:
+    command = [sys.executable, "-c", THREE_SIGNALS.replace("NUMBER", str(int(number)))]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (-number, "is one wish\n", "")
 
@@ -99,7 +99,7 @@ def test_a_thread_that_ended_early_is_not_running() -> None:
         assert not part.is_running()
 
 
-def test_what_refuses_is_not_waited_for(capsys: pytest.CaptureFixture[str]) -> None:
+def test_refused_connection_is_not_retried(capsys: pytest.CaptureFixture[str]) -> None:
     def attempt() -> None:
         raise StoreRefused("wrong password")
 
@@ -108,7 +108,7 @@ def test_what_refuses_is_not_waited_for(capsys: pytest.CaptureFixture[str]) -> N
     assert capsys.readouterr().err == ""
 
 
-def test_what_is_away_is_waited_for_with_a_line_that_says_where(capsys: pytest.CaptureFixture[str]) -> None:
+def test_unavailable_server_is_retried_and_its_address_printed(capsys: pytest.CaptureFixture[str]) -> None:
     answers = [StoreUnavailable("refused"), None]
 
     def attempt() -> str:
@@ -137,7 +137,7 @@ print("went on")
 
 
 def test_a_worker_whose_start_fails_in_any_way_ends_with_one_line(tmp_path: Path) -> None:
-    """Dramatiq would log it, and go on without any services."""
+    """By default Dramatiq logs the error and continues without a worker context."""
     command = [sys.executable, "-c", f"import sys; sys.path.insert(0, {str(ROOT)!r}){BROKEN}"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stdout) == (1, "")

@@ -1,4 +1,4 @@
-"""Tables of jobs fit the terminal: columns go, nothing is cut."""
+"""Job tables fit the terminal by dropping columns, never by truncating values."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from rich.console import Console
 from parsegate.cli.tables import job_notes, job_table
 
 
-def job(filename: str, **said: Any) -> dict[str, Any]:
+def job(filename: str, **overrides: Any) -> dict[str, Any]:
     made = {
         "filename": filename,
         "state": "completed",
@@ -27,7 +27,7 @@ def job(filename: str, **said: Any) -> dict[str, Any]:
         "created_at": "2026-11-24T10:00:00Z",
         "finished_at": "2026-11-24T10:00:01.5Z",
     }
-    return made | said
+    return made | overrides
 
 
 def printed(width: int, *jobs: dict[str, Any]) -> list[str]:
@@ -46,7 +46,7 @@ def test_a_table_is_never_wider_than_the_terminal_and_cuts_nothing(width: int) -
     assert {"protected-statement.pdf", "a.txt", "completed", "failed", "1", "3"} <= set(words) or width == 40
 
 
-def test_what_a_person_asked_for_goes_before_what_only_the_table_tells() -> None:
+def test_narrow_table_drops_the_least_important_columns() -> None:
     """At 80 columns it is still seen whether the provider parsed it, and what it cost."""
     heading = printed(80, job("protected-statement.pdf"))[0]
     assert heading.split() == ["document", "pages", "credits", "dollars", "state", "provenance"]
@@ -62,7 +62,7 @@ def test_a_long_name_is_folded_not_cut() -> None:
     assert name in "".join(line.split()[0] for line in lines[2:])
 
 
-def test_names_do_not_command_the_terminal() -> None:
+def test_markup_and_escape_codes_in_names_are_neutralized() -> None:
     [row] = printed(160, job("[red]a\x1b[31m.pdf"))[2:]
     assert "[red]a\ufffd[31m.pdf" in row
 
@@ -76,11 +76,11 @@ def test_names_do_not_command_the_terminal() -> None:
         ({"pages": None}, "-"),
     ],
 )
-def test_pages_are_those_of_the_result_once_it_is_there(said: dict[str, Any], shown: str) -> None:
+def test_pages_column_prefers_the_parsed_count(said: dict[str, Any], shown: str) -> None:
     row = printed(160, job("a.pdf", **said))[2]
     assert row.split("  cost_effective")[0].split(maxsplit=1)[1].strip() == shown
 
 
-def test_why_a_job_failed_stands_below() -> None:
+def test_failure_reason_is_listed_below_the_table() -> None:
     failed = job("a.pdf", state="failed", reason="PDF_IS_BROKEN", message="The PDF is broken.")
     assert list(job_notes([failed, job("b.pdf")])) == ["a.pdf: The PDF is broken. (PDF_IS_BROKEN)"]

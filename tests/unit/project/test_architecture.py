@@ -20,14 +20,14 @@ LATE = {
 """Functions that load what most processes of their kind never need."""
 
 
-def test_imports_go_down_only() -> None:
+def test_imports_respect_the_layers() -> None:
     linter = Path(sysconfig.get_path("scripts")) / "lint-imports"
     done = subprocess.run([linter, "--no-cache"], cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout
 
 
 @pytest.mark.parametrize("path", SOURCES, ids=lambda path: str(path.relative_to(ROOT)))
-def test_imports_stand_at_the_top(path: Path) -> None:
+def test_imports_are_at_module_level(path: Path) -> None:
     if path.parent.name == "commands":
         return
     tree = ast.parse(path.read_text())

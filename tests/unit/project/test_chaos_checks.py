@@ -1,4 +1,4 @@
-"""The judge of `scripts/chaos` can find somebody guilty."""
+"""The checks in `scripts/chaos` detect violations."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ import httpx
 import pytest
 
 from tests.chaos.__main__ import markdown
-from tests.chaos.orders import Order
+from tests.chaos.orders import Submission
 from tests.chaos.run import Admitted
-from tests.chaos.truth import Job, Row, going_at, payments, wrongs
+from tests.chaos.truth import Job, Row, find_problems, payments, recovered_at
 from tests.support.samples.documents import TestDocument
 
 CLEAN = Row("a scenario", 40, 3, 0, 0, 0, 0, 1.25, 30.0)
-ORDER = Order(TestDocument("a.txt", Path("a.txt"), (("north", "south"),), "text"), "fast", uuid4())
+SUBMISSION = Submission(TestDocument("a.txt", Path("a.txt"), (("north", "south"),), "text"), "fast", uuid4())
 PAGES = {"right": ["north south"], "mixed up": ["east west"]}
 
 
-def job(result: str = "right", **said: object) -> Job:
+def job(result: str = "right", **overrides: object) -> Job:
     return {
         "job_id": result,
         "filename": "a.txt",
@@ -33,7 +33,7 @@ def job(result: str = "right", **said: object) -> Job:
         "credits": 1,
         "finished_at": "2026-01-05T09:00:00Z",
         "parsed_sha256": "sum",
-        **said,
+        **overrides,
     }
 
 
@@ -45,7 +45,7 @@ def gateway(request: httpx.Request) -> httpx.Response:
 def lost(*jobs: Job) -> list[str]:
     bills = {"credits_by_job": dict.fromkeys(PAGES, 1)}
     with httpx.Client(base_url="http://gateway", transport=httpx.MockTransport(gateway)) as http:
-        return wrongs(http, [ORDER], {str(ORDER.document_id): jobs}, bills)
+        return find_problems(http, [SUBMISSION], {str(SUBMISSION.document_id): jobs}, bills)
 
 
 def test_a_document_with_its_own_text_is_not_lost() -> None:
@@ -64,31 +64,31 @@ def test_a_document_with_its_own_text_is_not_lost() -> None:
     ],
     ids=["no job", "two jobs", "another text", "failed", "not ended", "not settled"],
 )
-def test_a_document_without_it_is_lost(jobs: tuple[Job, ...]) -> None:
+def test_document_without_one_correct_settled_job_is_lost(jobs: tuple[Job, ...]) -> None:
     assert len(lost(*jobs)) == 1
 
 
 def test_every_job_that_the_provider_made_for_a_document_is_a_payment() -> None:
-    jobs = {str(ORDER.document_id): [job(), job("mixed up")]}
-    assert payments(ORDER, jobs, {"by_parsegate_job": {"right": 1}}) == 1
-    assert payments(ORDER, jobs, {"by_parsegate_job": {"right": 1, "mixed up": 1}}) == 2
-    assert payments(ORDER, jobs, {"by_parsegate_job": {"right": 2}}) == 2
+    jobs = {str(SUBMISSION.document_id): [job(), job("mixed up")]}
+    assert payments(SUBMISSION, jobs, {"by_parsegate_job": {"right": 1}}) == 1
+    assert payments(SUBMISSION, jobs, {"by_parsegate_job": {"right": 1, "mixed up": 1}}) == 2
+    assert payments(SUBMISSION, jobs, {"by_parsegate_job": {"right": 2}}) == 2
 
 
-def test_one_broken_promise_is_enough() -> None:
+def test_any_violation_fails_the_scenario() -> None:
     assert CLEAN.is_clean
     for broken in ({"lost": 1}, {"paid_twice": 1}, {"over_budget": 0.5}, {"forged": 1}, {"recovery_s": math.inf}):
         assert not replace(CLEAN, **broken).is_clean
 
 
-def test_the_table_is_as_it_stands_in_the_documentation() -> None:
+def test_table_format_matches_the_documentation() -> None:
     page = (Path(__file__).parents[3] / "docs" / "benchmarks.md").read_text()
     head, _, row = markdown([CLEAN]).splitlines()
     assert head in page
     assert row == "| a scenario | 40 | 3 | 0 | 0 | 0 | 0 | 1.2 s |"
 
 
-def test_the_flow_is_going_when_its_slowest_part_is() -> None:
+def test_recovery_time_is_that_of_the_slowest_path() -> None:
     def at(second: int) -> datetime:
         return datetime(2026, 11, 24, 12, 0, second, tzinfo=UTC)
 
@@ -97,11 +97,11 @@ def test_the_flow_is_going_when_its_slowest_part_is() -> None:
         return {"job_id": name, "document_id": name, "state": "completed", **times}
 
     jobs = [completed("old", 0, 11), completed("http", 12, 15), completed("message", 50, 55)]
-    assert going_at(jobs, [{"old", "http"}], {"old"}, at(10)) == at(15)
-    assert going_at(jobs, [{"http"}, {"old", "message"}], {"old"}, at(10)) == at(50)
-    assert going_at(jobs[:2], [{"http"}, {"old", "message"}], {"old"}, at(10)) is None
+    assert recovered_at(jobs, [{"old", "http"}], {"old"}, at(10)) == at(15)
+    assert recovered_at(jobs, [{"http"}, {"old", "message"}], {"old"}, at(10)) == at(50)
+    assert recovered_at(jobs[:2], [{"http"}, {"old", "message"}], {"old"}, at(10)) is None
 
 
-def test_what_was_admitted_counts_whenever_it_is_billed() -> None:
+def test_admitted_jobs_count_toward_the_budget_whenever_billed() -> None:
     stats = {"credits_by_job": {"a": 6, "b": 6, "later": 100}}
     assert [Admitted({"a", "b", "failed"}, room).over_budget(stats) for room in (10, 12)] == [2, 0]

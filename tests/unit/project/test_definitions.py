@@ -1,4 +1,4 @@
-"""definitions.json, which RabbitMQ loads: what the code declares, least rights, and nothing that deletes silently."""
+"""RabbitMQ's definitions.json matches the code, grants least privilege, and never drops messages silently."""
 
 from __future__ import annotations
 
@@ -28,17 +28,17 @@ Rights = dict[str, set[str]]
 
 
 def for_declaring() -> Rights:
-    """What RabbitMQ asks of whoever declares the topology anew (rabbitmq.com/docs/access-control)."""
+    """The permissions needed to declare the topology (rabbitmq.com/docs/access-control)."""
     needed: Rights = defaultdict(set)
-    for method, said in declarations():
+    for method, arguments in declarations():
         if method == "queue_bind":
-            needed["write"].add(said["queue"])
-            needed["read"].add(said["exchange"])
+            needed["write"].add(arguments["queue"])
+            needed["read"].add(arguments["exchange"])
         else:
-            needed["configure"].add(said.get("queue") or said["exchange"])
-        if "x-dead-letter-exchange" in said.get("arguments", {}):
-            needed["read"].add(said["queue"])
-            needed["write"].add(said["arguments"]["x-dead-letter-exchange"] or DEFAULT_EXCHANGE)
+            needed["configure"].add(arguments.get("queue") or arguments["exchange"])
+        if "x-dead-letter-exchange" in arguments.get("arguments", {}):
+            needed["read"].add(arguments["queue"])
+            needed["write"].add(arguments["arguments"]["x-dead-letter-exchange"] or DEFAULT_EXCHANGE)
     return needed
 
 
@@ -53,28 +53,33 @@ ROLES: Final[dict[str, Rights]] = {
     "uploads": with_more({}, write={SUBMIT_EXCHANGE}),
     "events": with_more({}, configure={"events.mine"}, write={"events.mine"}, read={"events.mine", EVENTS_EXCHANGE}),
 }
-"""Who publishes to queues does so through the default exchange, which declaring asks for already. `parsegate up` is
-gateway, worker and clock in one, and has the worker's user."""
+"""Publishing to a queue uses the default exchange, which declaring already requires.
+
+`parsegate up` runs the gateway, worker and scheduler together as the worker's user.
+"""
 
 
 def every_name() -> set[str]:
-    """All that there is, what RabbitMQ makes by itself, and names that are nearly ours."""
-    ours = {said.get("queue") or said["exchange"] for _, said in declarations()} | {"events.mine", LOCK_QUEUE}
+    """All our names, RabbitMQ's built-in names, and near misses of ours."""
+    ours = {arguments.get("queue") or arguments["exchange"] for _, arguments in declarations()} | {
+        "events.mine",
+        LOCK_QUEUE,
+    }
     near = {changed for name in ours for changed in (f"x{name}", f"{name}x", f"{name}.x", name.replace(".", "-"))}
     return ours | (near - {"events.minex", "events.mine.x"}) | {DEFAULT_EXCHANGE, "amq.topic", "amq.gen-x", "events"}
 
 
-def test_it_declares_what_the_code_declares() -> None:
-    """A queue with other arguments would be refused to the code for ever."""
+def test_definitions_match_the_declared_topology() -> None:
+    """RabbitMQ would reject every declaration of a queue whose arguments differ."""
     declared: list[tuple[str, dict[str, Any]]] = []
     for queue in DEFINITIONS["queues"]:
         assert not queue["auto_delete"]
-        said = {"queue": queue["name"], "durable": queue["durable"], "arguments": queue["arguments"]}
-        declared.append(("queue_declare", said))
+        arguments = {"queue": queue["name"], "durable": queue["durable"], "arguments": queue["arguments"]}
+        declared.append(("queue_declare", arguments))
     for exchange in DEFINITIONS["exchanges"]:
         assert (exchange["auto_delete"], exchange["internal"], exchange["arguments"]) == (False, False, {})
-        said = {"exchange": exchange["name"], "exchange_type": exchange["type"], "durable": exchange["durable"]}
-        declared.append(("exchange_declare", said))
+        arguments = {"exchange": exchange["name"], "exchange_type": exchange["type"], "durable": exchange["durable"]}
+        declared.append(("exchange_declare", arguments))
     for binding in DEFINITIONS["bindings"]:
         assert (binding["destination_type"], binding["routing_key"], binding["arguments"]) == ("queue", "", {})
         declared.append(("queue_bind", {"queue": binding["destination"], "exchange": binding["source"]}))
@@ -114,12 +119,16 @@ def test_full_queues_refuse_and_dead_letters_stay() -> None:
             assert limits == {"delivery-limit": 2**31 - 1}
         else:
             assert set(limits) == {"max-length", "max-length-bytes"}
-        assert not [said for said in DEFINITIONS["parameters"] if re.search(said["value"]["pattern"], queue["name"])]
+        assert not [
+            parameter
+            for parameter in DEFINITIONS["parameters"]
+            if re.search(parameter["value"]["pattern"], queue["name"])
+        ]
     assert DELIVERY_LIMIT >= 20
 
 
-def test_a_message_may_be_buried_in_another_spelling() -> None:
-    """Letters that are no ASCII take up to three times the room when a body is written anew."""
+def test_max_message_size_allows_reencoded_dead_letters() -> None:
+    """Non-ASCII characters take up to three times the space when a body is re-encoded."""
     found = re.search(r"^max_message_size = (\d+)$", (ROOT / "rabbitmq.conf").read_text(), re.MULTILINE)
     assert found is not None
     assert 3 * MAX_BODY_BYTES <= int(found[1]) <= 4 * MAX_BODY_BYTES

@@ -1,4 +1,4 @@
-"""What ships beside the code: the compose file, its variables, the image, RabbitMQ's configuration."""
+"""Deployment files: Compose, `.env.example`, the Dockerfile, systemd units and RabbitMQ's configuration."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def _started(units: list[Path]) -> list[list[str]]:
     return [line.split() for line in found]
 
 
-def _said() -> list[list[str]]:
+def _documented_commands() -> list[list[str]]:
     """Parsegate's commands that documents tell people to give to a container."""
     found = re.findall(r"docker compose (?:run --rm migrate|exec gateway parsegate) ([a-z][\w -]*\w)", DOCUMENTS)
     return [line.split() for line in dict.fromkeys(found)]
@@ -55,7 +55,7 @@ UNITS = sorted((ROOT / "deploy" / "systemd").glob("*.service"))
 KNOWN = {name for field in Settings.model_fields for name in setting_names(field)}
 
 
-def test_every_variable_of_the_compose_file_is_in_the_example_and_no_other_but_settings() -> None:
+def test_env_example_lists_all_compose_variables_and_only_known_settings() -> None:
     used = set(re.findall(r"\$\{([A-Z_]+)", COMPOSE))
     offered = set(re.findall(r"^(?:# )?([A-Z_]+)=", EXAMPLE, re.MULTILINE))
     assert used <= offered
@@ -63,12 +63,12 @@ def test_every_variable_of_the_compose_file_is_in_the_example_and_no_other_but_s
 
 
 def test_the_containers_get_every_setting_of_the_file() -> None:
-    """Not a list of some; but the simulator, which needs none of our secrets, none."""
+    """The simulator is the exception: it needs no secrets, so it gets no env file."""
     assert re.search(r"^x-parsegate:.*(\n .*)*\n  env_file: \.env\b", COMPOSE, re.MULTILINE)
     assert re.search(r"^  simulator:(\n    .*)*\n    env_file: \[\]", COMPOSE, re.MULTILINE)
 
 
-def test_nothing_in_the_example_undoes_what_stands_above() -> None:
+def test_commented_examples_come_after_their_empty_defaults() -> None:
     """Of two lines the last one counts, so what is offered to be uncommented stands after the empty one."""
     lines = re.findall(r"^(# )?([A-Z_]+)=", EXAMPLE, re.MULTILINE)
     commented = [name for comment, name in lines if comment]
@@ -122,7 +122,7 @@ def test_the_command_in_the_example_makes_every_secret(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "words",
-    [*_commands(COMPOSE, "command:"), *_commands(DOCKERFILE, "CMD"), *_started(UNITS), *_said()],
+    [*_commands(COMPOSE, "command:"), *_commands(DOCKERFILE, "CMD"), *_started(UNITS), *_documented_commands()],
     ids=lambda words: " ".join(words),
 )
 def test_every_command_of_the_containers_exists_with_its_options(words: list[str]) -> None:
@@ -147,7 +147,7 @@ def test_the_image_copies_what_exists_and_every_package() -> None:
     assert copied >= set(PACKAGES)
 
 
-def test_the_compose_file_is_whole() -> None:
+def test_compose_references_and_ports_are_consistent() -> None:
     """What Compose itself would say: volumes, files and services that are named are there, and ports agree."""
     compose = yaml.safe_load(COMPOSE)
     services = compose["services"]
@@ -171,7 +171,7 @@ def test_the_compose_file_is_whole() -> None:
 
 
 def test_systemd_accepts_the_units(tmp_path: Path) -> None:
-    """Where its own tool is installed; each runs as somebody who may write to its state alone."""
+    """Each unit runs as a restricted user. The units are also verified if systemd-analyze is installed."""
     assert len(UNITS) == 4
     for unit in UNITS:
         text = unit.read_text()
@@ -183,11 +183,13 @@ def test_systemd_accepts_the_units(tmp_path: Path) -> None:
         here = [tmp_path / unit.name for unit in UNITS]
         for copy, unit in zip(here, UNITS, strict=True):
             copy.write_text(re.sub(r"(?m)^(ExecStart\w*=)\S+", r"\1/bin/true", unit.read_text()))
-        said = subprocess.run(["systemd-analyze", "verify", *here], capture_output=True, text=True, check=False).stderr
-        assert [line for line in said.splitlines() if "parsegate" in line] == []
+        stderr = subprocess.run(
+            ["systemd-analyze", "verify", *here], capture_output=True, text=True, check=False
+        ).stderr
+        assert [line for line in stderr.splitlines() if "parsegate" in line] == []
 
 
-def test_an_installed_package_is_whole() -> None:
+def test_package_data_includes_every_non_python_file() -> None:
     """A checkout finds every file beside the code; an installation only those that pyproject.toml names."""
     data = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["package-data"]
     named = {file for package, globs in data.items() for part in globs for file in (ROOT / package).glob(part)}
@@ -200,7 +202,7 @@ def test_an_installed_package_is_whole() -> None:
     assert {str(file.relative_to(ROOT)) for file in needed - named} == set()
 
 
-def test_the_image_runs_as_nobody_who_may_change_it() -> None:
+def test_image_runs_unprivileged_and_read_only() -> None:
     _, built, runs = f"\n{DOCKERFILE}".split("\nFROM ")
     assert "AS build" in built
     assert re.search(r"^USER parsegate$", runs, re.MULTILINE)
@@ -217,15 +219,15 @@ MARGIN_S = 120
 
 
 def test_rabbitmq_waits_for_the_longest_actor() -> None:
-    """Else it takes a message back while somebody works at it, or at the one before it."""
+    """Otherwise RabbitMQ redelivers a message while a worker is processing it or the previous one."""
     found = re.search(r"^consumer_timeout = (\d+)$", (ROOT / "rabbitmq.conf").read_text(), re.MULTILINE)
     assert found is not None
     longest_s = max(MAX_WAIT_S, PARSE_LEASE_S, MAX_CREATE_CALL_S, DEADLINE_S, Timeouts().upload_deadline_s)
     assert 2 * (longest_s + MARGIN_S) < int(found[1]) / 1000
 
 
-def test_each_wait_outlasts_the_call_that_it_is_for() -> None:
-    """Else a second upload goes beside the first, a slot returns too early, or a file that still comes is missed."""
+def test_leases_outlast_the_calls_they_cover() -> None:
+    """Otherwise an upload is duplicated, a permit is released early, or a file still uploading is missed."""
     call = Timeouts()
     longest = {Route.UPLOAD: call.upload_deadline_s, Route.CREATE: call.deadline_s, Route.READ: call.result_deadline_s}
     assert all(ABANDONED_AFTER[route].total_seconds() > seconds for route, seconds in longest.items())
@@ -237,9 +239,9 @@ def test_each_wait_outlasts_the_call_that_it_is_for() -> None:
 @pytest.mark.parametrize(
     ("file", "schema"), [("docker-compose.yml", "compose-spec"), ("docs/reference/asyncapi.json", "asyncapi-3.0.0")]
 )
-def test_it_is_what_its_own_schema_allows(file: str, schema: str) -> None:
+def test_file_validates_against_its_schema(file: str, schema: str) -> None:
     packed = (ROOT / "tests" / "schemas" / f"{schema}.json.gz").read_bytes()
     validator = jsonschema_rs.validator_for(json.loads(gzip.decompress(packed)))
-    said = yaml.safe_load((ROOT / file).read_text())  # JSON is YAML too
-    assert [error.message for error in validator.iter_errors(said)] == []
-    assert not validator.is_valid({**said, "nonsense": 1})
+    document = yaml.safe_load((ROOT / file).read_text())  # JSON is YAML too
+    assert [error.message for error in validator.iter_errors(document)] == []
+    assert not validator.is_valid({**document, "nonsense": 1})

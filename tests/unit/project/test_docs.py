@@ -1,4 +1,4 @@
-"""Documentation that can't rot: an undocumented setting or command fails."""
+"""Every setting and command is documented, and the docs name no others."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_no_setting_is_documented_that_does_not_exist() -> None:
     assert named == {name for field in Settings.model_fields for name in setting_names(field)} - {"SERVICE_MODE"}
 
 
-def test_documented_defaults_are_what_is_in_force() -> None:
+def test_documented_defaults_match_the_code() -> None:
     rows = re.findall(r"^\| `([A-Z_]+)`[^|]*\| ([^|]*) \|", (DOCS / "settings.md").read_text(), flags=re.M)
     assert len(rows) == len(Settings.model_fields)
     fields, usual = {setting_names(field)[0]: field for field in Settings.model_fields}, read_settings({}, None)

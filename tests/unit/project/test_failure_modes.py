@@ -1,4 +1,4 @@
-"""Documents that name tests name such that there are."""
+"""Every test that the docs name exists."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What people and programs outside hold on to: each name is there. Adding to these lists is fine, removing is not."""
+"""The public commands, routes, settings and message names all exist. Add to these lists, but never remove."""
 
 from __future__ import annotations
 
@@ -121,7 +121,7 @@ def test_every_promised_route_is_there(tmp_path: Path) -> None:
             assert hasattr(served[path], f"on_{method.lower()}"), line
 
 
-def test_the_simulator_tells_the_truth_and_takes_faults() -> None:
+def test_simulator_exposes_stats_faults_and_reset() -> None:
     with serve(SimulatorSettings()) as simulator, httpx.Client(base_url=simulator.base_url) as http:
         stats = http.get("/_sim/stats").raise_for_status().json()
         truth = "jobs_created by_parsegate_job by_parsegate_attempt credits_billed answers_429 webhooks"

@@ -1,4 +1,4 @@
-"""What the documents tell people to type, send or open: it can be read by whom it is for, and it is there."""
+"""Code blocks in the docs parse, and relative links resolve."""
 
 from __future__ import annotations
 
@@ -28,15 +28,15 @@ COMMAND: Final = re.compile(
 BLOCKS: Final = [(f"{file}:{line}", kind, text) for file in FILES for line, kind, text in blocks_of(file)]
 
 
-@pytest.mark.parametrize(("kind", "text"), [pytest.param(*said, id=where) for where, *said in BLOCKS])
-def test_every_block_can_be_read_by_whom_it_is_for(kind: str, text: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("kind", "text"), [pytest.param(*block, id=where) for where, *block in BLOCKS])
+def test_every_code_block_is_valid_in_its_language(kind: str, text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     match kind:
         case "python":
             ast.parse(text)
         case "json":
-            said = json.loads(text)
-            if "actor_name" in said:
-                validate_message(text.encode(), said["queue_name"])
+            payload = json.loads(text)
+            if "actor_name" in payload:
+                validate_message(text.encode(), payload["queue_name"])
         case "yaml":
             assert yaml.safe_load(text)
         case "bash":
@@ -59,7 +59,7 @@ def check_command(words: list[str]) -> None:
 
 
 @pytest.mark.parametrize("file", FILES, ids=str)
-def test_every_link_leads_to_something(file: Path) -> None:
+def test_every_relative_link_resolves(file: Path) -> None:
     links = [str(token.attrs.get("href") or token.attrs.get("src") or "") for token in tokens_of(file)]
     for link in links:
         path = link.partition("#")[0]
@@ -67,7 +67,7 @@ def test_every_link_leads_to_something(file: Path) -> None:
             assert (ROOT / file.parent / path).exists(), link
 
 
-def test_there_is_something_to_look_at() -> None:
+def test_code_blocks_are_found() -> None:
     kinds = [kind for _, kind, _ in BLOCKS]
     assert min(kinds.count("python"), kinds.count("json")) >= 2
     assert kinds.count("bash") >= 20

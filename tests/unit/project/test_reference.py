@@ -1,4 +1,4 @@
-"""The documents as a whole: what is generated is what the code says, and every link leads somewhere."""
+"""The generated reference is up to date, and the docs site builds without broken links."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ from pathlib import Path
 from domain import errors
 from domain.errors import ParsegateError
 from domain.wire.events import EventType
-from tests.support.docs.error_reference import NEXT, UNSAID, WEBHOOKS
+from tests.support.docs.error_reference import ADVICE_BY_CLASS, DESCRIPTIONS, WEBHOOKS
 from tests.support.docs.message_reference import EVENTS
 from tests.support.docs.reasons import reasons
 from tests.support.docs.reference import FOLDER, pages
 from tests.support.system.servers import ROOT
 
 
-def test_the_reference_is_what_the_code_says() -> None:
+def test_generated_reference_is_up_to_date() -> None:
     """If this fails, run scripts/reference."""
     written = pages()
     assert {name: (FOLDER / name).read_text() for name in written} == written
     assert {path.name for path in FOLDER.iterdir()} <= set(written)
     assert set(EVENTS) == set(EventType)
     roots = {kind.__name__ for kind in ParsegateError.__subclasses__() if kind.__module__ == "domain.errors"}
-    assert roots <= set(NEXT) <= set(vars(errors))
+    assert roots <= set(ADVICE_BY_CLASS) <= set(vars(errors))
 
 
 def test_every_reason_of_a_rejected_webhook_is_explained() -> None:
@@ -36,8 +36,8 @@ def test_every_reason_of_a_rejected_webhook_is_explained() -> None:
     assert {*kept, *faults} <= set(WEBHOOKS)
 
 
-def test_a_reason_without_words_has_some_in_the_reference() -> None:
-    assert [name for name, one in reasons().items() if not one.words and name not in UNSAID] == []
+def test_every_reason_code_has_a_description() -> None:
+    assert [name for name, one in reasons().items() if not one.words and name not in DESCRIPTIONS] == []
 
 
 def test_the_site_is_built_and_every_link_leads_somewhere(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The scripts that a stranger runs first, and what they start processes with."""
+"""The setup and test scripts, and the helpers that start processes for tests."""
 
 from __future__ import annotations
 
@@ -96,13 +96,13 @@ def test_a_half_made_environment_asks_for_a_new_set_up(checkout: Path, lost: str
     assert not is_set_up(checkout, "test")
 
 
-def test_a_missing_python_is_told_in_one_line() -> None:
+def test_missing_python_gives_a_one_line_error() -> None:
     done = library("find_python", PYTHON="python-of-nobody")
     assert (done.returncode, done.stdout) == (1, "")
     assert re.fullmatch("scripts/demo: .*python-of-nobody.*apt-get install python3 python3-venv\n", done.stderr)
 
 
-def test_an_old_python_is_told_in_one_line(tmp_path: Path) -> None:
+def test_old_python_gives_a_one_line_error(tmp_path: Path) -> None:
     old = tmp_path / "python3.9"
     old.write_text("#!/bin/sh\necho 3.9 0 /usr/bin/python3.9\n")
     old.chmod(0o755)
@@ -113,12 +113,12 @@ def test_an_old_python_is_told_in_one_line(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("differs", [None, "it is optimised", "its series", "it has made .venv"])
-def test_debians_python_stands_in_for_a_slower_one(tmp_path: Path, differs: str | None) -> None:
-    """This interpreter plays Debian's, and, told how it was built, one's own."""
+def test_debian_python_is_preferred_over_an_unoptimized_build(tmp_path: Path, differs: str | None) -> None:
+    """The current interpreter acts as Debian's and, with faked build flags, as the user's own."""
     built = "--enable-optimizations" if differs == "it is optimised" else "--enable-shared"
-    told = f"import sysconfig; sysconfig.get_config_vars().update(CONFIG_ARGS='{built}')"
+    fake_build = f"import sysconfig; sysconfig.get_config_vars().update(CONFIG_ARGS='{built}')"
     own = tmp_path / "python"
-    own.write_text(f'#!/bin/sh\nexec "{sys.executable}" -I -S -c "{told}; $4"\n')
+    own.write_text(f'#!/bin/sh\nexec "{sys.executable}" -I -S -c "{fake_build}; $4"\n')
     own.chmod(0o755)
     if differs == "it has made .venv":
         (tmp_path / "bin").mkdir()
@@ -131,13 +131,13 @@ def test_debians_python_stands_in_for_a_slower_one(tmp_path: Path, differs: str 
 
 
 @pytest.mark.parametrize(("named", "said"), [("", "another is looked for\n"), (sys.executable, "")], ids=["no", "yes"])
-def test_a_python_that_is_named_is_the_one_that_is_taken(named: str, said: str) -> None:
+def test_explicit_python_is_always_used(named: str, said: str) -> None:
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     done = library("prefer_optimised() { echo another is looked for; }; find_python", PYTHON=named, PATH=path)
     assert (done.returncode, done.stdout) == (0, said)
 
 
-def test_who_may_not_install_is_told_what_to_install(ordinary_user: str) -> None:
+def test_non_root_user_is_shown_the_install_command(ordinary_user: str) -> None:
     done = library("install_packages python3-venv postgresql", PATH=ordinary_user)
     assert done.returncode == 1
     assert re.fullmatch("scripts/demo: .*apt-get install python3-venv postgresql\n", done.stderr)
@@ -166,7 +166,7 @@ def test_one_script_waits_for_another_that_installs(checkout: Path) -> None:
             assert waiting.communicate(timeout=30)[0] == b"mine\n"
 
 
-def test_the_status_of_the_tests_is_the_scripts() -> None:
+def test_wrapper_exits_with_the_commands_status() -> None:
     command = [sys.executable, "-m", "tests.with_servers", "sh", "-c", "exit 7"]
     assert subprocess.run(command, cwd=ROOT, env=os.environ | PROVIDED, check=False).returncode == 7
 
@@ -191,7 +191,7 @@ def test_tools_are_needed_whatever_is_given(tmp_path: Path) -> None:
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
 def test_a_signal_to_the_script_ends_the_tests(tmp_path: Path, signum: signal.Signals) -> None:
     mark = tmp_path / "ended"
-    command = [sys.executable, "-m", "tests.with_servers", "sh", "-c", f"{until_asked(mark)} echo running; {WAITING}"]
+    command = [sys.executable, "-m", "tests.with_servers", "sh", "-c", f"{trap_sigterm(mark)} echo running; {WAITING}"]
     with subprocess.Popen(
         command, cwd=ROOT, env=os.environ | PROVIDED, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE
     ) as script:
@@ -202,7 +202,7 @@ def test_a_signal_to_the_script_ends_the_tests(tmp_path: Path, signum: signal.Si
     assert mark.exists()
 
 
-def until_asked(mark: Path) -> str:
+def trap_sigterm(mark: Path) -> str:
     """Shell that leaves a mark when it is asked to end, once its present child has ended."""
     return f"trap 'touch {mark}; exit 2' TERM;"
 
@@ -226,14 +226,14 @@ sys.exit(with_servers.main(sys.argv[1:]))
 
 
 def test_a_signal_that_comes_as_the_tests_start_ends_them_too(tmp_path: Path) -> None:
-    """Whoever is left holds the script's output open."""
-    command = [sys.executable, "-c", INTERRUPTED, "sh", "-c", f"{until_asked(tmp_path / 'ended')} {WAITING}"]
+    """A surviving process would keep stdout open and cause a timeout."""
+    command = [sys.executable, "-c", INTERRUPTED, "sh", "-c", f"{trap_sigterm(tmp_path / 'ended')} {WAITING}"]
     done = subprocess.run(command, cwd=ROOT, env=os.environ | PROVIDED, stdout=subprocess.PIPE, timeout=30, check=False)
     assert done.returncode == 128 + signal.SIGTERM
 
 
-def test_what_a_killed_process_of_the_tests_has_started_ends_too(tmp_path: Path) -> None:
-    """A program under test leads a session of its own. Whoever is left holds the script's output open."""
+def test_orphans_of_a_killed_test_process_are_terminated(tmp_path: Path) -> None:
+    """Programs under test run in their own session. A survivor would keep stdout open and cause a timeout."""
     left = tmp_path / "left"
     commands = f"setsid sh -c 'echo $$ >{left}; exec sleep 600' & until [ -s {left} ]; do sleep 0.1; done; kill -9 $$"
     command = [sys.executable, "-m", "tests.with_servers", "sh", "-c", commands]
@@ -254,7 +254,7 @@ def test_a_program_is_ready_when_it_says_so(tmp_path: Path) -> None:
     assert time.monotonic() - begun < 10
 
 
-def test_a_program_that_ends_early_shows_its_last_words(tmp_path: Path) -> None:
+def test_early_exit_reports_the_programs_stderr(tmp_path: Path) -> None:
     with shell(tmp_path, "echo no database >&2; exit 1") as program, pytest.raises(ProgramFailed, match="no database"):
         program.ready_url()
     assert program.process.returncode == 1
@@ -282,7 +282,7 @@ def test_a_program_has_only_the_settings_it_is_given(tmp_path: Path, monkeypatch
         assert program.wait_for(r"\[(.*)\]")[1] == "mock"
 
 
-def test_what_killed_programs_leave_goes_with_the_run(tmp_path: Path) -> None:
+def test_temporary_files_of_child_programs_are_removed_after_the_run(tmp_path: Path) -> None:
     place = tmp_path / "temporary"
     place.mkdir()
     test = tmp_path / "test_killed.py"

@@ -1,4 +1,4 @@
-"""Budgets that fill up and run out are told of once in each window."""
+"""Budget threshold and exhaustion events are published once per window."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
         yield made
 
 
-def order(world: World, pages: int, **said: Any) -> Any:
+def submit(world: World, pages: int, **fields: Any) -> Any:
     pdf = new_pdf()
     for number in range(pages):
         pdf.add_page()
@@ -45,93 +45,93 @@ def order(world: World, pages: int, **said: Any) -> Any:
         pdf.cell(0, 10, f"Page {number} of {world.folder}, {len(list(world.folder.iterdir()))}")
     path = world.folder / f"{len(list(world.folder.iterdir()))}.pdf"
     path.write_bytes(bytes(pdf.output()))
-    return world.order_file(path, **said)
+    return world.submit_file(path, **fields)
 
 
-def told(kind: str = "budget.threshold") -> list[dict[str, Any]]:
+def published(kind: str = "budget.threshold") -> list[dict[str, Any]]:
     found = Delivery.select().where(Delivery.event_type == kind).order_by(Delivery.created_at, Delivery.delivery_id)
     return [json.loads(delivery.body)["data"] for delivery in found]
 
 
-def test_each_threshold_is_told_once(world: World) -> None:
-    world.run_until(order(world, 4))
+def test_each_threshold_is_reported_once(world: World) -> None:
+    world.run_until(submit(world, 4))
     report_thresholds(world.services)
-    assert told() == []
-    world.run_until(order(world, 1))
+    assert published() == []
+    world.run_until(submit(world, 1))
     with capture_logs() as lines:
         for _ in range(3):
             report_thresholds(world.services)
-    (half,) = told()
+    (half,) = published()
     (line,) = [line for line in lines if "percent" in line]
     assert (line["log_level"], line["budget"], line["percent"]) == ("warning", "global/day", 50)
     assert (line["limit_credits"], line["spent_credits"], line["reserved_credits"]) == ("30", "15", "0")
     assert (half["percent"], half["budget"], half["limit_credits"], half["spent_credits"]) == (50, "global/day", 30, 15)
     assert half["spent_usd"] == pytest.approx(0.01875)
-    world.run_until(order(world, 5))
+    world.run_until(submit(world, 5))
     report_thresholds(world.services)
-    assert sorted(said["percent"] for said in told()) == [50, 80, 100]
+    assert sorted(event["percent"] for event in published()) == [50, 80, 100]
 
 
-def test_what_is_held_counts(world: World) -> None:
-    """The budget that is held can't be given to anybody else: that is what people must know."""
-    job = order(world, 9)
+def test_reservations_count_toward_thresholds(world: World) -> None:
+    """Reserved budget is unavailable to other jobs, so alerts must include it."""
+    job = submit(world, 9)
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     report_thresholds(world.services)
-    assert sorted(said["percent"] for said in told()) == [50, 80]
-    assert {said["reserved_credits"] for said in told()} == {27}
+    assert sorted(event["percent"] for event in published()) == [50, 80]
+    assert {event["reserved_credits"] for event in published()} == {27}
     world.run_until(job)
 
 
 def test_a_lowered_limit_reaches_thresholds_too(world: World) -> None:
-    world.run_until(order(world, 4))
+    world.run_until(submit(world, 4))
     zone = world.services.settings.budget_timezone
     set_budget(GLOBAL_DAY, Millicredits(15_000), who="test", now=world.now(), zone=zone)
     report_thresholds(world.services)
-    assert sorted(said["percent"] for said in told()) == [50, 80]
+    assert sorted(event["percent"] for event in published()) == [50, 80]
 
 
-def test_every_budget_has_its_own(world: World) -> None:
+def test_each_budget_has_its_own_thresholds(world: World) -> None:
     zone = world.services.settings.budget_timezone
     key = parse_budget_key("tenant:acme/month")
     set_budget(key, Millicredits(6_000), who="test", now=world.now(), zone=zone)
     set_budget(parse_budget_key("tenant:zero/day"), Millicredits(0), who="test", now=world.now(), zone=zone)
-    world.run_until(order(world, 1, tenant="acme"))
+    world.run_until(submit(world, 1, tenant="acme"))
     report_thresholds(world.services)
-    assert [(said["budget"], said["percent"]) for said in told()] == [("tenant:acme/month", 50)]
+    assert [(event["budget"], event["percent"]) for event in published()] == [("tenant:acme/month", 50)]
 
 
-def test_a_new_day_tells_anew(world: World) -> None:
-    world.run_until(order(world, 5))
+def test_thresholds_are_reported_again_on_a_new_day(world: World) -> None:
+    world.run_until(submit(world, 5))
     report_thresholds(world.services)
     world.ahead += timedelta(days=1)
-    world.run_until(order(world, 5))
+    world.run_until(submit(world, 5))
     report_thresholds(world.services)
-    assert [said["percent"] for said in told()] == [50, 50]
-    assert len({said["window"] for said in told()}) == 2
+    assert [event["percent"] for event in published()] == [50, 50]
+    assert len({event["window"] for event in published()}) == 2
 
 
-def test_two_clocks_tell_once(world: World) -> None:
-    world.run_until(order(world, 5))
+def test_threshold_reported_by_another_scheduler_is_not_repeated(world: World) -> None:
+    world.run_until(submit(world, 5))
     BudgetWindow.update(fired=50).execute()
     report_thresholds(world.services)
-    assert told() == []
+    assert published() == []
 
 
-def test_what_did_not_fit_is_told_once_until_the_limit_changes(world: World) -> None:
-    world.run_until(order(world, 9))
-    deferred = [order(world, 2) for _ in range(3)]
+def test_exhaustion_is_reported_once_until_the_limit_changes(world: World) -> None:
+    world.run_until(submit(world, 9))
+    deferred = [submit(world, 2) for _ in range(3)]
     with capture_logs() as lines:
         for job in deferred:
             world.run_until(job, JobState.DEFERRED)
     (line,) = [line for line in lines if "window" in line and "percent" not in line]
     assert (line["log_level"], line["budget"]) == ("warning", "global/day")
-    (said,) = told("budget.exhausted")
-    assert (said["budget"], said["limit_credits"], said["free_credits"]) == ("global/day", 30, 3)
+    (event,) = published("budget.exhausted")
+    assert (event["budget"], event["limit_credits"], event["free_credits"]) == ("global/day", 30, 3)
     zone = world.services.settings.budget_timezone
     set_budget(GLOBAL_DAY, Millicredits(31_000), who="test", now=world.now(), zone=zone)
-    world.run_until(order(world, 3), JobState.DEFERRED)
-    assert len(told("budget.exhausted")) == 2
+    world.run_until(submit(world, 3), JobState.DEFERRED)
+    assert len(published("budget.exhausted")) == 2
 
 
 @pytest.mark.parametrize(("text", "percents"), [("none", ()), ("90", (90,)), ("100, 25,25", (25, 100))])

@@ -35,7 +35,7 @@ def world(start):
 def submit(world, content=TEN_PAGES, name="a.docx", *, tier="fast", options=None, tenant="default", **ranges):
     path = world.folder / name
     path.write_bytes(content)
-    return world.order_file(
+    return world.submit_file(
         path, tier=tier, tenant=tenant, options=options or ({"page_ranges": ranges} if ranges else {})
     )
 
@@ -124,10 +124,10 @@ def test_a_copy_of_a_complete_result_is_complete(world):
 
 
 @pytest.mark.parametrize(("credits", "expected"), [(1000, ("real", 20, False)), (26, ("cached", 13, True))])
-def test_a_cancelled_jobs_truncated_result_is_taken_over_only_if_no_more_can_be_had(world, credits, expected):
+def test_cancelled_jobs_truncated_result_is_adopted_only_if_no_more_pages_fit(world, credits, expected):
     limit(GLOBAL_DAY, 13)
     first = world.run_until(long_text(world), JobState.PARSING)
-    world.until_completed_there()
+    world.wait_for_provider_completion()
     world.cancel(first)
     limit(GLOBAL_DAY, credits)
     job = world.run_until(long_text(world))

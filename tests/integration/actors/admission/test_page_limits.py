@@ -1,4 +1,4 @@
-"""The provider is told the pages that were held, and a result that may not be whole says so."""
+"""The provider is sent the reserved page limit, and possibly incomplete results are flagged."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
         (None, False, {}, 3, False),
     ],
 )
-def test_what_may_not_be_whole_says_so(
+def test_possibly_incomplete_result_is_marked_truncated(
     pages: int | None, guessed: bool, options: dict[str, Any], parsed: int, truncated: bool
 ) -> None:
     job = Job(job_id=uuid4(), pages=pages, pages_guessed=guessed, options=options)
@@ -61,7 +61,7 @@ def test_what_may_not_be_whole_says_so(
         (2, {"page_ranges": {"target_pages": "3,5-9"}}, None, "3,5"),
     ],
 )
-def test_the_provider_is_told_what_was_held(
+def test_request_is_limited_to_the_reserved_pages(
     world: World, pages: int, options: dict[str, Any], most: int | None, target: str | None
 ) -> None:
     job = Job(job_id=uuid4(), document=Document(), pages=pages, tier="fast", options=options)
@@ -69,8 +69,8 @@ def test_the_provider_is_told_what_was_held(
     assert (request.max_pages, request.target_pages) == (most, target)
 
 
-def test_a_count_that_was_too_low_costs_no_more_and_shows(world: World) -> None:
-    """Five pages, of which two were held: two are parsed and billed, and the result says that it may not be whole."""
+def test_undercounted_document_is_truncated_and_costs_no_more_than_reserved(world: World) -> None:
+    """Two of five pages are reserved, so two are parsed and billed."""
     pdf = new_pdf()
     for number in range(5):
         pdf.add_page()
@@ -78,7 +78,7 @@ def test_a_count_that_was_too_low_costs_no_more_and_shows(world: World) -> None:
         pdf.cell(0, 10, f"Page {number}")
     path = world.folder / "five.pdf"
     path.write_bytes(bytes(pdf.output()))
-    job = world.order_file(path)
+    job = world.submit_file(path)
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     Job.update(pages=2, pages_guessed=True).where(Job.job_id == job.job_id).execute()

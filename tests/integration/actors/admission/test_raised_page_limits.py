@@ -27,7 +27,7 @@ def start_with_raised_limit(world):
     limit(GLOBAL_DAY, 100)
     note = world.folder / "note.txt"
     note.write_text("One short page.")
-    job = world.order_file(note, tier="fast", options={"page_ranges": {"max_pages": 2000}})
+    job = world.submit_file(note, tier="fast", options={"page_ranges": {"max_pages": 2000}})
     job = world.run_until(job, JobState.PARSING)
     assert job.pages == 100
     return job
@@ -37,14 +37,14 @@ def start_with_raised_limit(world):
 def test_a_job_that_lacks_only_another_jobs_headroom_waits_for_it(database, simulator, tmp_path, policy):
     with world_of(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED=policy) as world:
         start_with_raised_limit(world)
-        small = world.run_until(world.order_file(make_pdf(tmp_path / "small.pdf", ["a", "b"]), tier="fast"))
+        small = world.run_until(world.submit_file(make_pdf(tmp_path / "small.pdf", ["a", "b"]), tier="fast"))
         assert (small.state, small.provenance) == (JobState.COMPLETED, Provenance.REAL)
 
 
 def test_a_job_that_would_not_fit_anyway_is_still_rejected(database, simulator, tmp_path):
     with world_of(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED="reject") as world:
         start_with_raised_limit(world)
-        large = world.run_until(world.order_file(make_pdf(tmp_path / "large.pdf", ["a"] * 10), tier="agentic"))
+        large = world.run_until(world.submit_file(make_pdf(tmp_path / "large.pdf", ["a"] * 10), tier="agentic"))
         assert (large.state, large.reason) == (JobState.REJECTED, "budget_exhausted")
 
 
@@ -67,7 +67,7 @@ def test_default_headroom_gets_no_job_rejected_while_the_budget_covers_all(datab
         limit(GLOBAL_DAY, 10)
         for number in range(12):
             (tmp_path / f"{number}.txt").write_text(f"Note {number}.")
-        submitted = [world.order_file(tmp_path / f"{number}.txt", tier="fast") for number in range(12)]
+        submitted = [world.submit_file(tmp_path / f"{number}.txt", tier="fast") for number in range(12)]
         ended = Counter(world.run_until(job).state for job in submitted)
         # A job starts only if the budget covers its one page and one more.
         assert ended == {JobState.COMPLETED: 9, JobState.REJECTED: 3}

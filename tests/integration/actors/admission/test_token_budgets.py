@@ -1,4 +1,4 @@
-"""What a token orders is held in that token's own budget too, whichever route it takes."""
+"""Jobs are also reserved against the submitting token's budget, on every route."""
 
 from __future__ import annotations
 
@@ -52,19 +52,19 @@ def gateway(kind: str, tmp_path: Path) -> Iterator[Gateway]:
         yield gateway
 
 
-def asking(gateway: Gateway, name: str, scope: Allowed = Allowed.SUBMIT) -> Ask:
+def client_for(gateway: Gateway, name: str, scope: Allowed = Allowed.SUBMIT) -> Ask:
     """Requests with a new token of that name."""
     token = create_token(name, scope, now=host_now())
 
-    def ask(method: str, path: str, **said: Any) -> httpx.Response:
+    def ask(method: str, path: str, **kwargs: Any) -> httpx.Response:
         headers = {"Authorization": f"Bearer {token}"}
-        return httpx.request(method, gateway.url + path, headers=headers, timeout=30, **said)
+        return httpx.request(method, gateway.url + path, headers=headers, timeout=30, **kwargs)
 
     return ask
 
 
-def test_every_route_that_orders_says_with_which_token(gateway: Gateway) -> None:
-    ask, file = asking(gateway, "uploads"), {"file": ("a.txt", b"A text.")}
+def test_every_submission_route_records_the_token(gateway: Gateway) -> None:
+    ask, file = client_for(gateway, "uploads"), {"file": ("a.txt", b"A text.")}
     uploaded = ask("POST", "/api/v1/beta/files", files=file, data={"purpose": "parse"}).json()["id"]
     answers = [
         ask("POST", "/v1/documents", files=file),
@@ -78,34 +78,36 @@ def test_every_route_that_orders_says_with_which_token(gateway: Gateway) -> None
     assert [job.token for job in Job.select()] == ["uploads"] * 7
 
 
-def test_the_same_order_with_another_token_is_the_same_order(gateway: Gateway) -> None:
-    order = {"source_url": URL, "document_id": str(uuid4())}
-    first, second = (asking(gateway, name)("POST", "/v1/documents", json=order) for name in ("uploads", "other"))
+def test_resubmission_with_another_token_is_idempotent(gateway: Gateway) -> None:
+    submission = {"source_url": URL, "document_id": str(uuid4())}
+    first, second = (
+        client_for(gateway, name)("POST", "/v1/documents", json=submission) for name in ("uploads", "other")
+    )
     assert first.json() == second.json()
     assert [job.token for job in Job.select()] == ["uploads"]
 
 
 @pytest.mark.parametrize("first", ["uploads", None])
-def test_who_retries_does_so_in_its_own_budget(gateway: Gateway, first: str | None) -> None:
+def test_retry_is_charged_to_the_retrying_token(gateway: Gateway, first: str | None) -> None:
     job = a_job(host_now(), token=first)
     end(job, JobState.RECEIVED, JobState.CANCELLED)
-    again = asking(gateway, "other")("POST", f"/v1/documents/{job.job_id}/retry")
+    again = client_for(gateway, "other")("POST", f"/v1/documents/{job.job_id}/retry")
     assert (again.status_code, again.json()["redoes"]) == (202, str(job.job_id))
     assert records.get_job(UUID(again.json()["job_id"])).token == "other"
 
 
-def test_what_is_done_again_for_real_stays_in_the_same_budget(gateway: Gateway) -> None:
+def test_redo_is_charged_to_the_original_token(gateway: Gateway) -> None:
     job = a_job(host_now(), token="uploads")
     again = create_redo(job, who="me", now=host_now(), due_at=host_now())
     assert again is not None
     assert records.get_job(again).token == "uploads"
 
 
-def test_quotes_and_refusals_know_the_budget(gateway: Gateway) -> None:
+def test_quotes_and_rejections_apply_the_token_budget(gateway: Gateway) -> None:
     limit(UPLOADS, 2)
-    uploads, other = asking(gateway, "uploads"), asking(gateway, "other")
-    order = {"pages": 1, "tier": "cost_effective"}
-    assert [ask("POST", "/v1/quote", json=order).json()["fits"] for ask in (uploads, other)] == [False, True]
+    uploads, other = client_for(gateway, "uploads"), client_for(gateway, "other")
+    submission = {"pages": 1, "tier": "cost_effective"}
+    assert [ask("POST", "/v1/quote", json=submission).json()["fits"] for ask in (uploads, other)] == [False, True]
     asked = {"tier": "cost_effective", "version": "latest", "source_url": URL}
     refused = uploads("POST", "/api/v2/parse", json=asked)
     assert (refused.status_code, "uploads" in refused.json()["detail"]) == (402, True)
@@ -126,12 +128,12 @@ def test_a_token_sees_its_own_budget_and_no_other_ones(gateway: Gateway) -> None
         ("other", Allowed.READ, False),
         ("me", Allowed.ADMIN, True),
     ):
-        shown = [one["budget"] for one in asking(gateway, name, scope)("GET", "/v1/budget").json()["budgets"]]
+        shown = [one["budget"] for one in client_for(gateway, name, scope)("GET", "/v1/budget").json()["budgets"]]
         assert (str(UPLOADS) in shown) is sees
 
 
-def test_a_budget_of_whom_nobody_knows_is_set_with_a_note(gateway: Gateway) -> None:
-    ask, user = asking(gateway, "me", Allowed.ADMIN), uuid4()
+def test_budget_for_an_unknown_subject_is_set_with_a_note(gateway: Gateway) -> None:
+    ask, user = client_for(gateway, "me", Allowed.ADMIN), uuid4()
     a_job(host_now(), tenant="acme", user_id=user)
     known, notes = {"tenant:acme", "tenant:default", f"user:{user}", "token:me", "global"}, {}
     for name in (*known, "tenant:acne", f"user:{UUID(int=9)}", "token:mee"):
@@ -146,7 +148,7 @@ def test_a_budget_of_whom_nobody_knows_is_set_with_a_note(gateway: Gateway) -> N
     assert len(note) > len(notes["token:mee"]), "it also says that the limit is reached"
 
 
-def test_a_new_budget_counts_what_its_token_holds_and_has_spent(kind: str, tmp_path: Path) -> None:
+def test_new_token_budget_counts_existing_reservations_and_spend(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path):
         limit(GLOBAL_DAY, 1000)
         hold(3, token="uploads")
@@ -164,22 +166,22 @@ def world(kind: str, tmp_path: Path, simulator: RunningSimulator) -> Iterator[Wo
         yield world
 
 
-def waiting(world: World, token: str | None, pages: int = 1, **said: object) -> UUID:
+def waiting(world: World, token: str | None, pages: int = 1, **kwargs: object) -> UUID:
     """A counted document that waits to be admitted."""
-    job = records.get_job(a_job(world.now(), token=token, **said).job_id)
+    job = records.get_job(a_job(world.now(), token=token, **kwargs).job_id)
     estimate = Millicredits(3000 * pages)
     assert arrange.enqueue(job, pages=pages, pages_guessed=False, estimate=estimate, work_key=None, due_at=world.now())
     job_id: UUID = job.job_id
     return job_id
 
 
-def test_who_is_beyond_its_tokens_budget_waits_and_holds_up_nobody_else(world: World) -> None:
+def test_job_over_its_token_budget_waits_without_delaying_others(world: World) -> None:
     budgets.set_budget(UPLOADS, Millicredits(7000), who="t", now=world.now(), zone=ZONE)
     mine = [waiting(world, "uploads") for _ in range(4)]
-    dear = waiting(world, "uploads", pages=9)
+    expensive = waiting(world, "uploads", pages=9)
     others = [waiting(world, name) for name in ("other", None)]
     admit_waiting(world.services)
-    states = [records.get_job(job_id).state for job_id in (*mine, dear, *others)]
+    states = [records.get_job(job_id).state for job_id in (*mine, expensive, *others)]
     assert states == ["reserved", "reserved", "deferred", "received", "received", "reserved", "reserved"]
     late = records.get_job(mine[2])
     assert late.waits_for == "token:uploads/day"
@@ -193,7 +195,7 @@ USER = UUID(int=5)
 
 
 @pytest.mark.parametrize("name", ["tenant:acme", f"user:{USER}", "token:uploads"])
-def test_a_budget_that_is_used_up_holds_up_its_own_alone(world: World, name: str) -> None:
+def test_exhausted_budget_delays_only_its_own_jobs(world: World, name: str) -> None:
     """To the last credit, and then with one left."""
     key = parse_budget_key(f"{name}/day")
     budgets.set_budget(key, Millicredits(6000), who="t", now=world.now(), zone=ZONE)
@@ -213,8 +215,8 @@ def test_a_budget_that_is_used_up_holds_up_its_own_alone(world: World, name: str
     assert [records.get_job(job_id).state for job_id in (*mine[2:], late)] == ["deferred", "received", "reserved"]
 
 
-def test_a_raised_limit_wakes_everybody_who_waits(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In pieces: others need the rows too."""
+def test_raised_limit_wakes_all_deferred_jobs(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Jobs are woken in batches so that other transactions can reach the rows."""
     monkeypatch.setattr(queue, "BATCH_SIZE", 2)
     later = world.now() + timedelta(days=1)
     for turn in range(5):
@@ -223,7 +225,7 @@ def test_a_raised_limit_wakes_everybody_who_waits(world: World, monkeypatch: pyt
     assert not Job.select().where(Job.due_at >= later).exists()
 
 
-def test_who_is_beyond_the_whole_budget_stops_nobody(world: World) -> None:
+def test_job_above_the_whole_token_budget_does_not_delay_others(world: World) -> None:
     budgets.set_budget(UPLOADS, Millicredits(7000), who="t", now=world.now(), zone=ZONE)
     found = [
         waiting(world, token, pages)
@@ -232,12 +234,12 @@ def test_who_is_beyond_the_whole_budget_stops_nobody(world: World) -> None:
     admit_waiting(world.services)
     states = [records.get_job(job_id).state for job_id in found]
     assert states == ["rejected", "received", "reserved", "reserved", "reserved"]
-    said = records.get_job(found[0]).message or ""
-    assert "uploads" in said
-    assert re.findall(r"\d+(?:\.\d+)?", said) == ["27", "0.03"], "the token's limit is private"
+    message = records.get_job(found[0]).message or ""
+    assert "uploads" in message
+    assert re.findall(r"\d+(?:\.\d+)?", message) == ["27", "0.03"], "the token's limit is private"
 
 
-def test_the_order_of_locks_is_that_of_their_names() -> None:
+def test_budgets_are_locked_in_name_order() -> None:
     keys = [str(key) for key in applicable_budgets("acme", UUID(int=1), "uploads")]
     assert (keys, len(keys)) == (sorted(keys), 8)
     assert applicable_budgets("acme", UUID(int=1), None) == [
@@ -251,6 +253,6 @@ def test_a_tokens_name_is_read_back_from_its_budget(name: str) -> None:
     assert parse_budget_key(str(key)) == key
 
 
-def test_a_budget_of_no_token_is_refused() -> None:
+def test_token_budget_without_a_name_is_rejected() -> None:
     with pytest.raises(OrderRefused, match="token:NAME"):
         parse_budget_key("token:")

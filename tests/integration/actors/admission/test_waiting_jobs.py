@@ -1,4 +1,4 @@
-"""What becomes of who waits in line for money: a price that changes, a result that is there by now, a wrong count."""
+"""Jobs waiting for budget: price changes, results that become reusable, and invalid page counts."""
 
 from __future__ import annotations
 
@@ -38,17 +38,17 @@ def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
         assert ledger_check.find_ledger_inconsistencies() == []
 
 
-def order(world: World, text: str, **said: Any) -> Job:
+def submit(world: World, text: str, **fields: Any) -> Job:
     """A document of one page."""
     path = world.folder / f"{random_uuid()}.txt"
     path.write_text(text)
-    job = world.order_file(path, options={"page_ranges": {"max_pages": 1}}, **said)
+    job = world.submit_file(path, options={"page_ranges": {"max_pages": 1}}, **fields)
     world.drain()
     return records.get_job(job.job_id)
 
 
 def limit(world: World, key: BudgetKey, amount: int) -> None:
-    """Set a budget, and let who waits be looked at."""
+    """Set a budget and recheck deferred jobs."""
     zone = world.services.settings.budget_timezone
     budgets.set_budget(key, Millicredits(amount), who="test", now=world.now(), zone=zone)
     queue.wake_deferred(world.now())
@@ -57,27 +57,27 @@ def limit(world: World, key: BudgetKey, amount: int) -> None:
 
 
 @pytest.mark.parametrize("is_first", [True, False], ids=["first in line", "behind one who waits on"])
-def test_who_waits_for_money_gets_a_copy_when_another_has_paid_for_the_same(world: World, is_first: bool) -> None:
+def test_deferred_job_reuses_a_result_paid_for_by_another_job(world: World, is_first: bool) -> None:
     poor, rich = uuid4(), uuid4()
     key = BudgetKey(Scope.USER, Period.DAY, str(poor))
     limit(world, key, CREDITS)
-    world.run_until(order(world, "first", user_id=poor))
-    others = [] if is_first else [order(world, "another", user_id=poor)]
-    waiting = order(world, "the same", user_id=poor)
+    world.run_until(submit(world, "first", user_id=poor))
+    others = [] if is_first else [submit(world, "another", user_id=poor)]
+    waiting = submit(world, "the same", user_id=poor)
     assert waiting.state == JobState.DEFERRED
-    assert world.run_until(order(world, "the same", user_id=rich)).provenance == Provenance.REAL
+    assert world.run_until(submit(world, "the same", user_id=rich)).provenance == Provenance.REAL
     limit(world, key, CREDITS)
     ended = world.run_until(waiting)
     assert (ended.state, ended.provenance, ended.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
     assert all(records.get_job(job.job_id).state == JobState.DEFERRED for job in others)
 
 
-def test_who_waits_behind_others_is_told_what_he_needs_at_the_price_of_the_day(world: World) -> None:
+def test_deferred_jobs_report_their_cost_at_the_current_price(world: World) -> None:
     month = BudgetKey(Scope.GLOBAL, Period.MONTH)
     limit(world, month, 2 * CREDITS)
-    world.run_until(order(world, "first"))
-    world.run_until(order(world, "second"))
-    waiting = [order(world, "third"), order(world, "fourth")]
+    world.run_until(submit(world, "first"))
+    world.run_until(submit(world, "second"))
+    waiting = [submit(world, "third"), submit(world, "fourth")]
     assert {job.estimate for job in waiting} == {3000}
     world.ahead += timedelta(days=1)
     limit(world, month, 2 * CREDITS + 1000)
@@ -87,11 +87,11 @@ def test_who_waits_behind_others_is_told_what_he_needs_at_the_price_of_the_day(w
         assert re.findall(r"\d+", found.message)[:3] == ["1", "7", "4"]
 
 
-def test_a_result_that_is_there_is_copied_though_the_work_costs_more_than_a_day_allows_now(world: World) -> None:
-    world.run_until(order(world, "dear"))
+def test_existing_result_is_reused_even_if_parsing_would_exceed_the_budget(world: World) -> None:
+    world.run_until(submit(world, "dear"))
     limit(world, GLOBAL_DAY, CREDITS - 1)
-    assert order(world, "another").reason == "over_a_whole_window"
-    ended = world.run_until(order(world, "dear"))
+    assert submit(world, "another").reason == "over_a_whole_window"
+    ended = world.run_until(submit(world, "dear"))
     assert (ended.state, ended.provenance, ended.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
 
 
@@ -102,13 +102,13 @@ def test_a_result_that_is_there_is_copied_though_the_work_costs_more_than_a_day_
         ("a.pdf", None, {"page_ranges": {"target_pages": "7-9"}}, "no_such_pages"),
     ],
 )
-def test_what_can_not_be_priced_fails_before_anything_is_sent(
+def test_job_that_cannot_be_priced_fails_before_anything_is_sent(
     world: World, name: str, content: bytes | None, options: dict[str, Any], reason: str
 ) -> None:
     if content is None:
-        job = world.order_sample(options=options)
+        job = world.submit_sample(options=options)
     else:
         (world.folder / name).write_bytes(content)
-        job = world.order_file(world.folder / name, options=options)
+        job = world.submit_file(world.folder / name, options=options)
     ended = world.run_until(job)
     assert (ended.state, ended.reason, world.stats()["requests"]) == (JobState.FAILED, reason, 0)

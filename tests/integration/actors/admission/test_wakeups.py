@@ -1,4 +1,4 @@
-"""Whoever waits goes as soon as he can: nobody is forgotten where money or a place comes free at an odd moment."""
+"""No wakeup is lost when budget or capacity is released during admission."""
 
 from __future__ import annotations
 
@@ -41,11 +41,11 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
         yield made
 
 
-def admitted_of(world: World, count: int) -> list[Job]:
-    """So many documents of a page, of which those that may go are admitted, and none is sent."""
+def enqueue_and_admit(world: World, count: int) -> list[Job]:
+    """Queue `count` one-page jobs and run admission, without sending any."""
     made = []
     for _ in range(count):
-        job, due_at = world.order_sample(), world.now() + LEASE
+        job, due_at = world.submit_sample(), world.now() + LEASE
         price = Millicredits(3000)
         assert arrange.enqueue(job, pages=1, pages_guessed=False, estimate=price, work_key=None, due_at=due_at)
         made.append(job)
@@ -58,15 +58,15 @@ def is_due(world: World, job: Job) -> bool:
     return due_at is not None and due_at <= world.now()
 
 
-def test_who_is_woken_while_he_is_refused_stays_due(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The round has refused him; before that is written down, the budget is raised."""
+def test_job_woken_while_being_refused_stays_due(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The budget is raised after the pass refuses the job but before that is recorded."""
 
-    def interrupted(services: Context, **said: Any) -> AdmissionPass:
-        done = admit_waiting(services, **said)
+    def interrupted(services: Context, **kwargs: Any) -> AdmissionPass:
+        done = admit_waiting(services, **kwargs)
         queue.wake_deferred(services.clock())
         return done
 
-    _, late = admitted_of(world, 2)
+    _, late = enqueue_and_admit(world, 2)
     assert late.state == JobState.DEFERRED
     check_budget(world.services, get_snapshot(late.job_id))
     assert not is_due(world, late)
@@ -75,29 +75,29 @@ def test_who_is_woken_while_he_is_refused_stays_due(world: World, monkeypatch: p
     assert is_due(world, late)
 
 
-def test_what_was_never_made_makes_way(world: World) -> None:
-    first, late = admitted_of(world, 2)
+def test_never_made_attempt_wakes_deferred_jobs(world: World) -> None:
+    first, late = enqueue_and_admit(world, 2)
     assert not is_due(world, late)
     unsent = Attempt.get(Attempt.job == first.job_id)
     assert arrange.never_made(unsent, AttemptState.OPEN, why="it was not sent", now=world.now())
     assert is_due(world, late)
 
 
-def test_many_who_send_at_once_let_the_next_ones_in(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """None of them sees that half are sent: when the first one looks, all are."""
+def test_sending_all_jobs_at_once_admits_the_next_ones(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """No worker sees the halfway point: all jobs are sent before the first one checks."""
     monkeypatch.setattr(admission_step, "MAX_UNSENT", 4)
     limit(GLOBAL_DAY, None)
-    first, *_ = admitted_of(world, 6)
+    first, *_ = enqueue_and_admit(world, 6)
     assert Attempt.select().count() == 4
     Attempt.update(state=AttemptState.SUBMITTING).execute()
     admit_after(world.services, first)
     assert Attempt.select().count() == 6
 
 
-def test_whom_a_raised_budget_lets_in_later_is_not_forgotten(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """They were deferred, and wait only because so many are on their way: when those are sent, they go."""
+def test_deferred_jobs_are_admitted_when_send_capacity_frees_up(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """After the budget is raised, the jobs wait only for the unsent backlog to drain."""
     monkeypatch.setattr(admission_step, "MAX_UNSENT", 4)
-    first, *_ = admitted_of(world, 6)
+    first, *_ = enqueue_and_admit(world, 6)
     assert Attempt.select().count() == 1
     limit(GLOBAL_DAY, None)
     queue.wake_deferred(world.now())

@@ -1,4 +1,4 @@
-"""The provider's list against what is on record, where the two tell different stories at the same moment."""
+"""Reconciliation when the provider's job list and the database disagree."""
 
 from __future__ import annotations
 
@@ -24,25 +24,25 @@ from models.jobs import records
 from models.jobs.schedule import wake_all
 from models.recovery.checkpoint import SCAN_INTERVAL, read_restored
 from models.tables import Attempt, Drift
-from tests.support.orphan_jobs import letters, look, made_there, request_scan, restore, search, states
-from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, answering, nothing, once
+from tests.support.orphan_jobs import create_orphan, letters, look, request_scan, restore, search, states
+from tests.support.provider.proxy import FILES, PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.world import KEY, World
 
 
-def look_at_all(world: World, seconds: float = 30) -> list[str]:
-    """The clock finds them due; answers whom it nudged, and whom that one nudged."""
+def run_due_polls(world: World, seconds: float = 30) -> list[str]:
+    """Run a scheduler sweep. Return the actors enqueued by it and by its first message."""
     world.ahead += timedelta(seconds=seconds)
     sweep(world.services)
-    nudged = [message.actor_name for message in world.queue]
+    enqueued = [message.actor_name for message in world.queue]
     world.handle(world.queue.popleft())
-    nudged += [message.actor_name for message in world.queue]
+    enqueued += [message.actor_name for message in world.queue]
     world.drain()
-    return nudged
+    return enqueued
 
 
 @contextmanager
 def using(world: World, base_url: str | None, key: str = KEY) -> Iterator[None]:
-    """For a while another client is used, or none."""
+    """Temporarily use another provider client, or none."""
     right = world.services
     if base_url is None:
         world.services = replace(right, provider=None)
@@ -54,12 +54,12 @@ def using(world: World, base_url: str | None, key: str = KEY) -> Iterator[None]:
     world.services = right
 
 
-# Jobs that have our mark
+# Jobs tagged with this instance's metadata
 
 
-def test_the_hourly_look_may_find_who_is_in_doubt_before_his_own_search(world: World) -> None:
+def test_hourly_scan_can_resolve_an_in_doubt_job_before_its_own_search(world: World) -> None:
     world.faults(create_answer_lost=1)
-    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
     world.ahead += SCAN_INTERVAL
     sweep(world.services)
@@ -71,23 +71,23 @@ def test_the_hourly_look_may_find_who_is_in_doubt_before_his_own_search(world: W
     assert (world.stats()["jobs_created"], Drift.select().count()) == (1, 0)
 
 
-def test_who_was_found_while_another_ones_stray_was_stopped_is_no_stray(world: World, hands: Hands) -> None:
+def test_job_found_while_an_orphan_is_cancelled_is_not_treated_as_an_orphan(world: World, hands: ProxyHooks) -> None:
     world.faults(create_answer_lost=1, job_stuck=1)
-    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
-    stray = made_there(world, job, **{f"parsegate_{name}": str(uuid4()) for name in ("job", "document", "attempt")})
+    orphan = create_orphan(world, job, **{f"parsegate_{name}": str(uuid4()) for name in ("job", "document", "attempt")})
     world.ahead += SCAN_INTERVAL
     sweep(world.services)
     world.queue.clear()
-    hands.ask = once("POST", f"{PARSE}/{stray.id}/cancel", lambda: search_in_doubt(world.services, job.job_id))
+    hands.ask = once("POST", f"{PARSE}/{orphan.id}/cancel", lambda: search_in_doubt(world.services, job.job_id))
     reconcile(world.services)
-    assert [change.subject for change in list_changes(9, what=ChangeKind.ORPHAN_JOB)] == [stray.id]
+    assert [change.subject for change in list_changes(9, what=ChangeKind.ORPHAN_JOB)] == [orphan.id]
     assert (records.get_job(job.job_id).state, Drift.select().count()) == (JobState.PARSING, 0)
     assert world.stats()["jobs"]["CANCELLED"] == 1
 
 
-def test_what_was_made_for_a_document_that_was_parsed_here_is_stopped_and_billed(world: World, hands: Hands) -> None:
-    """The provider had answered 429, and made it nevertheless."""
+def test_provider_job_for_a_locally_parsed_document_is_cancelled_and_billed(world: World, hands: ProxyHooks) -> None:
+    """The provider returned 429 but created the job anyway."""
 
     def deny(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", PARSE):
@@ -95,7 +95,7 @@ def test_what_was_made_for_a_document_that_was_parsed_here_is_stopped_and_billed
 
     world.faults(job_stuck=1)
     hands.tell = deny
-    job = world.order_sample()
+    job = world.submit_sample()
     world.drain()
     assert records.get_job(job.job_id).state == JobState.RESERVED
     world.mode = Mode.MOCK
@@ -106,15 +106,15 @@ def test_what_was_made_for_a_document_that_was_parsed_here_is_stopped_and_billed
     assert records.get_job(job.job_id).provenance == Provenance.MOCK
 
 
-def test_a_job_whose_mark_is_half_of_one_is_nobodys(world: World) -> None:
+def test_job_with_malformed_metadata_is_an_orphan(world: World) -> None:
     (job,) = letters(world, 1)
-    stray = made_there(world, job, parsegate_attempt="an attempt", parsegate_job="a job")
+    orphan = create_orphan(world, job, parsegate_attempt="an attempt", parsegate_job="a job")
     look(world)
-    assert [change.subject for change in list_changes(9, what=ChangeKind.ORPHAN_JOB)] == [stray.id]
+    assert [change.subject for change in list_changes(9, what=ChangeKind.ORPHAN_JOB)] == [orphan.id]
 
 
-def test_a_restored_copy_waits_for_the_address_where_it_has_paid(world: World) -> None:
-    """The same key at another address may be another account, whose list has nothing of what the copy lacks."""
+def test_restored_database_waits_for_its_original_provider_url(world: World) -> None:
+    """The same key at another URL may be another account, whose list lacks the missing jobs."""
     (paid,) = letters(world, 1)
     world.run_until(paid)
     restore(world)
@@ -126,87 +126,87 @@ def test_a_restored_copy_waits_for_the_address_where_it_has_paid(world: World) -
     search(world)
 
 
-# Many who are asked about with one listing
+# Batch polling
 
 
-def test_a_second_message_to_compare_the_list_asks_nothing(world: World) -> None:
+def test_duplicate_reconcile_message_makes_no_requests(world: World) -> None:
     world.faults(job_stuck=1)
     letters(world)
-    look_at_all(world)
+    run_due_polls(world)
     before = world.stats()["requests"]
     reconcile(world.services)
     assert world.stats()["requests"] == before
 
 
-def test_without_a_key_nobody_is_listed_and_each_is_told_so(world: World) -> None:
-    orders = letters(world)
+def test_without_an_api_key_nothing_is_listed_and_each_job_reports_why(world: World) -> None:
+    submitted = letters(world)
     world.settle_simulator()
     with using(world, None):
-        assert look_at_all(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
-        assert states(orders) == {JobState.PARSING}
-        assert Attempt.get().base_url in str(records.get_job(orders[0].job_id).message)
-    for job in orders:
+        assert run_due_polls(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
+        assert states(submitted) == {JobState.PARSING}
+        assert Attempt.get().base_url in str(records.get_job(submitted[0].job_id).message)
+    for job in submitted:
         assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == BATCH_POLL_THRESHOLD
 
 
-def test_many_in_doubt_are_held_while_another_address_is_used(world: World) -> None:
+def test_in_doubt_jobs_wait_while_another_provider_url_is_used(world: World) -> None:
     """The list there has none of them, and proves nothing."""
     world.faults(create_answer_lost=1)
-    orders = letters(world)
+    submitted = letters(world)
     world.faults(create_answer_lost=0)
     elsewhere = serve(SimulatorSettings(), "127.0.0.1", 0)
     with using(world, elsewhere.base_url):
         for _ in range(5):
             wake_all(world.now())
-            look_at_all(world, 60)
-        assert states(orders) == {JobState.IN_DOUBT}
+            run_due_polls(world, 60)
+        assert states(submitted) == {JobState.IN_DOUBT}
     elsewhere.stop()
-    for job in orders:
+    for job in submitted:
         assert world.run_until(job).state == JobState.COMPLETED
     assert (world.stats()["jobs_created"], Attempt.select().count()) == (BATCH_POLL_THRESHOLD, BATCH_POLL_THRESHOLD)
 
 
-def test_those_that_the_list_does_not_show_yet_are_asked_for_one_by_one(world: World) -> None:
+def test_jobs_not_yet_listed_are_polled_individually(world: World) -> None:
     world.faults(list_lag=1)
-    orders = letters(world)
+    submitted = letters(world)
     world.settle_simulator()
-    assert look_at_all(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
-    assert states(orders) == {JobState.COMPLETED}
+    assert run_due_polls(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
+    assert states(submitted) == {JobState.COMPLETED}
 
 
-def test_a_row_that_can_not_be_read_holds_up_nobody(world: World, hands: Hands) -> None:
-    """It may be another one's, and stay there."""
+def test_unreadable_list_item_does_not_delay_other_jobs(world: World, hands: ProxyHooks) -> None:
+    """The item may belong to another client and stay in the list indefinitely."""
 
     def garble(each: Exchange) -> None:
         if (each.method, each.path) == ("GET", PARSE):
             each.said["items"].append({"id": 7})
 
-    orders = letters(world)
+    submitted = letters(world)
     world.settle_simulator()
     hands.tell = garble
-    assert look_at_all(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
-    assert states(orders) == {JobState.COMPLETED}
+    assert run_due_polls(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
+    assert states(submitted) == {JobState.COMPLETED}
 
 
 @pytest.mark.parametrize(("refusal", "words"), [({}, "API key"), ({"status": 500}, "500")], ids=["is", "may be"])
-def test_many_in_doubt_are_held_while_the_list_is_another_projects(
-    world: World, hands: Hands, refusal: dict[str, Any], words: str
+def test_in_doubt_jobs_wait_while_the_list_belongs_to_another_project(
+    world: World, hands: ProxyHooks, refusal: dict[str, Any], words: str
 ) -> None:
-    """The file that one was for tells whose list it is, if it can be asked for."""
+    """The attempt's uploaded file identifies the project, provided it can be fetched."""
     world.faults(create_500_before=1)
-    orders = letters(world)
+    submitted = letters(world)
     world.faults(create_500_before=0)
     if refusal:
         hands.ask = answering("GET", FILES, **refusal)
     with using(world, world.services.settings.base_url, "llx-another-project"):
         for _ in range(5):
             wake_all(world.now())
-            look_at_all(world, 60)
-    assert states(orders) == {JobState.IN_DOUBT}
-    assert all(words in str(records.get_job(job.job_id).message) for job in orders)
+            run_due_polls(world, 60)
+    assert states(submitted) == {JobState.IN_DOUBT}
+    assert all(words in str(records.get_job(job.job_id).message) for job in submitted)
     assert world.stats()["jobs_created"] == 0
     hands.ask = nothing
-    for job in orders:
+    for job in submitted:
         assert world.run_until(job).state == JobState.COMPLETED
     assert Attempt.select().where(Attempt.state == AttemptState.NEVER_MADE).count() == BATCH_POLL_THRESHOLD

@@ -1,4 +1,4 @@
-"""What nobody expected does not go round for ever: it is counted, and the fifth ends the job, unless it is paid."""
+"""Unexpected errors are counted. The fifth fails the job, unless it may have been billed."""
 
 from __future__ import annotations
 
@@ -42,45 +42,45 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         yield built
 
 
-def ordered(world: World) -> Job:
+def submit_sample(world: World) -> Job:
     path = world.folder / SAMPLE.filename
     path.write_bytes(sample_path(SAMPLE).read_bytes())
-    return world.order_file(path)
+    return world.submit_file(path)
 
 
-def fails(world: World, job: Job) -> Job:
+def crash(world: World, job: Job) -> Job:
     record_crash(world.services, {"job_id": str(job.job_id)}, ERROR)
     return records.get_job(job.job_id)
 
 
 @pytest.mark.parametrize("state", [JobState.RECEIVED, JobState.RESERVED])
 def test_a_job_that_fails_unexpectedly_five_times_fails(world: World, state: JobState) -> None:
-    job = ordered(world)
+    job = submit_sample(world)
     while records.get_job(job.job_id).state != state:
         world.handle(world.queue.popleft())
     waits = []
     for _ in range(MAX_FAILURES - 1):
-        job = fails(world, job)
+        job = crash(world, job)
         assert job.state == state
         assert job.due_at is not None
         waits.append(job.due_at - world.now())
     assert waits[-1] > waits[0] + timedelta(minutes=2)
     assert re.findall(r"LookupError|\d+", job.message) == ["LookupError", "4"]
-    job = fails(world, job)
+    job = crash(world, job)
     assert (job.state, job.reason) == (JobState.FAILED, "internal_error")
     assert "LookupError" in (job.message or "")
     for attempt in Attempt.select().where(Attempt.job == job.job_id):
         assert (attempt.state, attempt.billed) == (AttemptState.NEVER_MADE, 0)
         assert not ledger.open_reservations(attempt.attempt_id)
     assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
-    told = [row.why for row in records.history(job.job_id) if row.before == row.after]
-    assert told == ["LookupError"] * MAX_FAILURES, "the text may hold what is nobody's business"
+    recorded = [row.why for row in records.history(job.job_id) if row.before == row.after]
+    assert recorded == ["LookupError"] * MAX_FAILURES, "the text may hold what is nobody's business"
 
 
-def test_a_look_at_all_that_wait_counts_its_failure_on_the_one_it_was_about(
+def test_crash_while_checking_waiting_jobs_is_counted_on_the_affected_job(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    job = ordered(world)
+    job = submit_sample(world)
     while records.get_job(job.job_id).document.raw_sha256 is None:
         world.handle(world.queue.popleft())
     arrange.enqueue(
@@ -90,7 +90,7 @@ def test_a_look_at_all_that_wait_counts_its_failure_on_the_one_it_was_about(
     Job.update(estimate=1000, due_at=world.now()).execute()
     monkeypatch.setattr(budget_check, "admit_waiting", lambda services: AdmissionPass())
 
-    def fail(*said: object) -> None:
+    def fail(*args: object) -> None:
         raise ERROR
 
     monkeypatch.setattr(budget_check, "review", fail)
@@ -100,17 +100,17 @@ def test_a_look_at_all_that_wait_counts_its_failure_on_the_one_it_was_about(
     assert re.findall(r"LookupError|\d+", records.get_job(job.job_id).message) == ["LookupError", "1"]
 
 
-def test_a_failure_within_an_admission_counts_on_the_one_that_was_to_be_admitted(
+def test_crash_during_admission_is_counted_on_the_job_being_admitted(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """But a lock that can't be had is nobody's failure: the message waits."""
-    job = ordered(world)
+    """A lock timeout is not counted against any job: the message is retried."""
+    job = submit_sample(world)
     arrange.enqueue(
         records.get_job(job.job_id), pages=1, pages_guessed=False, estimate=ZERO, work_key=None, due_at=world.now()
     )
 
     def fail(error: Exception) -> None:
-        def raising(*said: object) -> None:
+        def raising(*args: object) -> None:
             raise error
 
         monkeypatch.setattr(admission_step, "_follows_duplicate", raising)
@@ -124,16 +124,16 @@ def test_a_failure_within_an_admission_counts_on_the_one_that_was_to_be_admitted
         admission_step.admit_waiting(world.services)
 
 
-def test_a_job_that_may_be_paid_for_goes_on_until_it_can_end(world: World) -> None:
-    job = world.run_until(ordered(world), JobState.PARSING)
+def test_possibly_billed_job_is_retried_until_it_finishes(world: World) -> None:
+    job = world.run_until(submit_sample(world), JobState.PARSING)
     waits = []
     for _ in range(MAX_FAILURES + 3):
-        job = fails(world, job)
+        job = crash(world, job)
         assert job.due_at is not None
         waits.append(job.due_at - world.now())
     assert job.state == JobState.PARSING
     assert waits[-1] > timedelta(minutes=25)
-    world.until_completed_there()
+    world.wait_for_provider_completion()
     world.ahead += timedelta(hours=2)
     sweep(world.services)
     job = world.run_until(job)
@@ -141,15 +141,15 @@ def test_a_job_that_may_be_paid_for_goes_on_until_it_can_end(world: World) -> No
     assert world.stats()["jobs_created"] == 1
 
 
-def test_what_is_open_after_the_end_is_asked_ever_later(world: World) -> None:
-    job = world.run_until(ordered(world))
+def test_unsettled_attempt_of_a_finished_job_is_retried_with_backoff(world: World) -> None:
+    job = world.run_until(submit_sample(world))
     attempt = Attempt.select().where(Attempt.job == job.job_id).get()
     Attempt.update(settled_at=None, billed=None, due_at=world.now()).where(
         Attempt.attempt_id == attempt.attempt_id
     ).execute()
     waits = []
     for _ in range(3):
-        assert fails(world, job).state == JobState.COMPLETED
+        assert crash(world, job).state == JobState.COMPLETED
         due_at = attempts.get_attempt(attempt.attempt_id).due_at
         assert due_at is not None
         waits.append(due_at - world.now())
@@ -157,8 +157,8 @@ def test_what_is_open_after_the_end_is_asked_ever_later(world: World) -> None:
     assert waits[0] > timedelta(seconds=25)
 
 
-def test_an_event_that_fails_unexpectedly_is_tried_ever_later_and_given_up_in_the_end(world: World) -> None:
-    job = world.run_until(ordered(world))
+def test_crashing_delivery_backs_off_and_is_eventually_abandoned(world: World) -> None:
+    job = world.run_until(submit_sample(world))
     about = deliveries.EventSubject(job.tenant, job.job_id)
     (delivery_id,) = deliveries.add_deliveries(about, "document.parsed", {"https://a.example": "{}"}, world.now())
     for _ in range(3):
@@ -171,8 +171,8 @@ def test_an_event_that_fails_unexpectedly_is_tried_ever_later_and_given_up_in_th
     assert deliveries.find_open(delivery_id) is None
 
 
-def test_a_deletion_that_fails_unexpectedly_is_tried_ever_later(world: World) -> None:
-    job, waits = world.run_until(ordered(world)), list[timedelta]()
+def test_crashing_deletion_is_retried_with_backoff(world: World) -> None:
+    job, waits = world.run_until(submit_sample(world)), list[timedelta]()
     erasures.open_erasure(job.document_id, who="me", why="w", now=world.now(), instance="i", exchange=True)
     for _ in range(3):
         record_crash(world.services, {"document_id": str(job.document_id)}, ERROR)
@@ -183,11 +183,11 @@ def test_a_deletion_that_fails_unexpectedly_is_tried_ever_later(world: World) ->
     assert timedelta(seconds=25) < waits[0] < waits[-1]
 
 
-def test_a_cost_whose_question_fails_unexpectedly_is_asked_for_later(world: World) -> None:
+def test_crashing_cost_lookup_is_rescheduled(world: World) -> None:
     world.faults(usage_zero=1)
-    job = world.run_until(ordered(world))
+    job = world.run_until(submit_sample(world))
     Drift.update(due_at=world.now()).execute()
-    fails(world, job)
+    crash(world, job)
     due_at = Drift.get().due_at
     assert due_at is not None
     assert due_at > world.now() + timedelta(hours=5)
@@ -202,11 +202,11 @@ def test_a_cost_whose_question_fails_unexpectedly_is_asked_for_later(world: Worl
         {"document_id": str(uuid4()), "source": "file:///srv/a.pdf"},
     ],
 )
-def test_a_failure_of_nothing_that_is_known_changes_nothing(world: World, said: dict[str, str]) -> None:
+def test_crash_for_an_unknown_id_changes_nothing(world: World, said: dict[str, str]) -> None:
     record_crash(world.services, said, ERROR)
 
 
-def test_the_clock_and_the_steps_take_no_count_for_a_step(world: World) -> None:
-    job = fails(world, ordered(world))
+def test_job_completes_normally_after_a_recorded_crash(world: World) -> None:
+    job = crash(world, submit_sample(world))
     world.services.send(Message("check_budget", {"job_id": str(job.job_id)}, "m", 1))
     assert world.run_until(job).state == JobState.COMPLETED

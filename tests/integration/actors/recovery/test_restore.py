@@ -1,4 +1,4 @@
-"""An hour-old copy of the database is put back: what was paid since is found, and nothing is paid twice."""
+"""Restoring an hour-old backup: jobs paid for since are found, and nothing is paid twice."""
 
 from __future__ import annotations
 
@@ -64,21 +64,21 @@ def text_of(document_id: UUID) -> str:
     return f"This is document {document_id} and no other."
 
 
-def order(world: World, document_id: UUID, content: bytes | None = None) -> Job:
-    """What the upload service sends, and sends again."""
+def submit(world: World, document_id: UUID, content: bytes | None = None) -> Job:
+    """Submit a document as the upload service would. Repeatable."""
     path = world.folder / f"{document_id}.txt"
     path.write_bytes(text_of(document_id).encode() if content is None else content)
     return world.submit(Submission.model_validate({"document_id": document_id, "source": path.as_uri()}))
 
 
 def retry(world: World) -> None:
-    """Order the one document again, which failed."""
+    """Retry the most recent job."""
     job = Job.select().order_by(Job.created_at.desc()).first()
     create_retry(job, who="test", token=None, now=world.now(), due_at=world.now())
-    go_on(world)
+    run_to_completion(world)
 
 
-def go_as_far_as(world: World, actor: str) -> None:
+def run_up_to(world: World, actor: str) -> None:
     """Handle all messages but those to `actor`, which get lost."""
     while world.queue:
         message = world.queue.popleft()
@@ -86,8 +86,8 @@ def go_as_far_as(world: World, actor: str) -> None:
             world.handle(message)
 
 
-def go_on(world: World) -> None:
-    """Until every document has ended."""
+def run_to_completion(world: World) -> None:
+    """Run until every job is in a final state."""
     for _ in range(200):
         world.drain()
         if not Job.select().where(Job.state.not_in(list(FINAL))).exists():
@@ -100,26 +100,26 @@ def go_on(world: World) -> None:
     raise AssertionError(unfinished)
 
 
-def orders_in_every_state(world: World) -> list[UUID]:
+def submit_in_every_state(world: World) -> list[UUID]:
     """Two each: completed, in doubt (made, and not made), parsing, about to be paid for, and only just received."""
     ids = [uuid4() for _ in range(12)]
     for document_id in ids[:2]:
-        order(world, document_id)
-    go_on(world)
+        submit(world, document_id)
+    run_to_completion(world)
     for fault, some in {"create_answer_lost": ids[2:4], "create_500_before": ids[4:6]}.items():
         world.faults(**{fault: 1})
         for document_id in some:
-            order(world, document_id)
+            submit(world, document_id)
         world.drain()
         world.faults(**{fault: 0})
     for document_id in ids[6:8]:
-        order(world, document_id)
+        submit(world, document_id)
     world.drain()
     for document_id in ids[8:10]:
-        order(world, document_id)
-    go_as_far_as(world, "start_parse")
+        submit(world, document_id)
+    run_up_to(world, "start_parse")
     for document_id in ids[10:]:
-        order(world, document_id)
+        submit(world, document_id)
     world.queue.clear()
     states = {job.document_id: job.state for job in Job.select()}
     assert [states[document_id] for document_id in ids] == [
@@ -132,8 +132,8 @@ def orders_in_every_state(world: World) -> list[UUID]:
     return ids
 
 
-def put_back(world: World, copy: str) -> None:
-    """Go on with the copy of the database, and with the store as it was then."""
+def restore_backup(world: World, copy: str) -> None:
+    """Switch to the backup of the database and the store."""
     close_connection()
     open_database(copy)
     shutil.rmtree(world.folder / "store")
@@ -146,22 +146,22 @@ def put_back(world: World, copy: str) -> None:
 @pytest.mark.parametrize("kind", KINDS)
 def test_an_older_copy_goes_on_without_paying_twice(kind: str, tmp_path: Path, simulator: RunningSimulator) -> None:
     with state_of(kind, tmp_path) as url, world_of(simulator, tmp_path) as world:
-        known = orders_in_every_state(world)
+        known = submit_in_every_state(world)
         with copy_of(kind, url, tmp_path) as copy:
             shutil.copytree(tmp_path / "store", tmp_path / "store-copy")
             unknown = [uuid4() for _ in range(2)]
             for document_id in unknown:
-                order(world, document_id)
-            go_on(world)
+                submit(world, document_id)
+            run_to_completion(world)
             paid = world.stats()["jobs_created"]
             assert paid == len(known) + len(unknown)
             world.ahead += HOUR
 
-            put_back(world, copy)
+            restore_backup(world, copy)
             assert Document.select().count() == len(known)
             for document_id in (*known, *unknown):
-                order(world, document_id)
-            go_on(world)
+                submit(world, document_id)
+            run_to_completion(world)
 
             assert world.stats()["jobs_created"] == paid
             assert {job.state for job in Job.select()} == {JobState.COMPLETED}
@@ -175,19 +175,19 @@ def test_an_older_copy_goes_on_without_paying_twice(kind: str, tmp_path: Path, s
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("next_step", ["check_budget", "upload_file", "start_parse"])
-def test_a_deletion_reaches_what_was_paid_since(
+def test_deletion_removes_provider_jobs_created_after_the_backup(
     next_step: str, kind: str, tmp_path: Path, simulator: RunningSimulator
 ) -> None:
     """The deletion seems complete before the provider's list shows the job."""
     with state_of(kind, tmp_path) as url, world_of(simulator, tmp_path) as world:
-        provider, document_id = world.services.provider, order(world, uuid4()).document_id
+        provider, document_id = world.services.provider, submit(world, uuid4()).document_id
         assert provider is not None
-        go_as_far_as(world, next_step)
+        run_up_to(world, next_step)
         with copy_of(kind, url, tmp_path) as copy:
             shutil.copytree(tmp_path / "store", tmp_path / "store-copy")
-            go_on(world)
+            run_to_completion(world)
             upload = str(Attempt.get().attempt_id)
-            put_back(world, copy)
+            restore_backup(world, copy)
             open_erasure(document_id, who="test", why="asked", now=world.now(), instance="test", exchange=False)
             world.ahead += HOUR
             sweep(world.services)
@@ -206,23 +206,22 @@ def test_a_deletion_reaches_what_was_paid_since(
 
 
 @contextmanager
-def losing(
+def restored_without_document(
     kind: str, folder: Path, simulator: RunningSimulator, content: bytes | None = None, tries: int = 1
 ) -> Iterator[tuple[World, UUID]]:
-    """A copy of the database that does not know a document which was paid for, after its list was compared.
+    """Yield a restored, reconciled database that has no record of a paid document.
 
-    Args:
-        tries: how often it was ordered, each time after it had failed.
+    The document was attempted `tries` times, each after a failure.
     """
     document_id = uuid4()
     with state_of(kind, folder) as url, world_of(simulator, folder) as world, copy_of(kind, url, folder) as copy:
         (folder / "store").mkdir(exist_ok=True)
         shutil.copytree(folder / "store", folder / "store-copy")
-        order(world, document_id, content)
-        go_on(world)
+        submit(world, document_id, content)
+        run_to_completion(world)
         for _ in range(tries - 1):
             retry(world)
-        put_back(world, copy)
+        restore_backup(world, copy)
         world.ahead += HOUR
         request_scan(world.services)
         world.drain()
@@ -235,38 +234,41 @@ def losing(
 
 @pytest.fixture(params=KINDS)
 def lost(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[tuple[World, UUID]]:
-    with losing(request.param, tmp_path, simulator) as found:
+    with restored_without_document(request.param, tmp_path, simulator) as found:
         yield found
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_the_provider_could_not_read_is_not_sent_to_it_again(
+def test_document_the_provider_could_not_read_is_not_resent(
     kind: str, tmp_path: Path, simulator: RunningSimulator
 ) -> None:
     broken = next(document for document in make_documents(6, tmp_path, 5) if document.failure == "PDF_IS_BROKEN")
-    with losing(kind, tmp_path, simulator, broken.path.read_bytes()) as (world, document_id):
-        order(world, document_id, broken.path.read_bytes())
-        go_on(world)
+    with restored_without_document(kind, tmp_path, simulator, broken.path.read_bytes()) as (world, document_id):
+        submit(world, document_id, broken.path.read_bytes())
+        run_to_completion(world)
         assert (Job.get().state, Job.get().reason) == (JobState.FAILED, "PDF_IS_BROKEN")
         assert world.stats()["jobs_created"] == 1
 
 
-def test_who_tries_again_on_purpose_gets_a_new_try(tmp_path: Path, simulator: RunningSimulator) -> None:
-    """And not how an earlier one ended, of which the copy knows nothing."""
+def test_explicit_retry_creates_a_new_provider_job(tmp_path: Path, simulator: RunningSimulator) -> None:
+    """It must not adopt the outcome of an earlier attempt missing from the backup."""
     broken = next(document for document in make_documents(6, tmp_path, 5) if document.failure == "PDF_IS_BROKEN")
-    with losing("sqlite", tmp_path, simulator, broken.path.read_bytes(), tries=2) as (world, document_id):
-        order(world, document_id, broken.path.read_bytes())
-        go_on(world)
+    with restored_without_document("sqlite", tmp_path, simulator, broken.path.read_bytes(), tries=2) as (
+        world,
+        document_id,
+    ):
+        submit(world, document_id, broken.path.read_bytes())
+        run_to_completion(world)
         assert world.stats()["jobs_created"] == 2
         retry(world)
         assert world.stats()["jobs_created"] == 3
 
 
-def test_who_sends_again_after_the_comparison_gets_what_was_paid_for(lost: tuple[World, UUID]) -> None:
-    """When the provider's list was looked at, nobody waited for it yet."""
+def test_resubmission_after_reconciliation_adopts_the_paid_result(lost: tuple[World, UUID]) -> None:
+    """No job was waiting for the result when the provider's list was scanned."""
     world, document_id = lost
-    order(world, document_id)
-    go_on(world)
+    submit(world, document_id)
+    run_to_completion(world)
     assert (Job.get().state, Job.get().cost) == (JobState.COMPLETED, 3000)
     assert world.stats()["jobs_created"] == 1
 
@@ -275,17 +277,17 @@ def test_another_document_under_the_same_id_gets_its_own_text(lost: tuple[World,
     world, document_id = lost
     path = world.folder / "other.txt"
     path.write_text("Another tenant's text.")
-    said = {"document_id": document_id, "source": path.as_uri(), "tenant": "another"}
-    world.submit(Submission.model_validate(said))
-    go_on(world)
+    payload = {"document_id": document_id, "source": path.as_uri(), "tenant": "another"}
+    world.submit(Submission.model_validate(payload))
+    run_to_completion(world)
     assert "Another tenant's text." in world.services.store.read(Result.get().markdown_path).decode()
     assert world.stats()["jobs_created"] == 2
 
 
 def test_deleting_another_document_under_the_same_id_leaves_the_lost_one(lost: tuple[World, UUID]) -> None:
     world, document_id = lost
-    order(world, document_id, b"Somebody else's text.")
-    go_on(world)
+    submit(world, document_id, b"Somebody else's text.")
+    run_to_completion(world)
     open_erasure(document_id, who="test", why="asked", now=world.now(), instance="test", exchange=False)
     world.ahead += HOUR
     sweep(world.services)
@@ -294,63 +296,65 @@ def test_deleting_another_document_under_the_same_id_leaves_the_lost_one(lost: t
     assert [job.id for job in world.services.provider.client.list_jobs().items] == list(find_orphans(document_id))
 
 
-def test_what_is_gone_at_the_provider_is_paid_again(lost: tuple[World, UUID]) -> None:
+def test_job_deleted_at_the_provider_is_paid_again(lost: tuple[World, UUID]) -> None:
     world, document_id = lost
     assert world.services.provider is not None
     world.services.provider.client.delete_job(*find_orphans(document_id))
-    order(world, document_id)
-    go_on(world)
+    submit(world, document_id)
+    run_to_completion(world)
     assert Job.get().state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 2
 
 
-def test_a_failure_counts_for_nothing_beside_what_was_completed_and_is_gone(
+def test_failed_orphan_is_ignored_when_a_completed_one_was_deleted(
     lost: tuple[World, UUID], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world, document_id = lost
-    ask, [(stray, said)] = LlamaParseClient.get_result, find_orphans(document_id).items()
-    monkeypatch.setattr("actors.recovery.salvage.find_orphans", lambda *_: dict.fromkeys(["a failed one", stray], said))
+    ask, [(orphan, metadata)] = LlamaParseClient.get_result, find_orphans(document_id).items()
+    monkeypatch.setattr(
+        "actors.recovery.salvage.find_orphans", lambda *_: dict.fromkeys(["a failed one", orphan], metadata)
+    )
 
     def get_result(client: LlamaParseClient, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
         if job_id != "a failed one":
             return ask(client, job_id, expand)
-        answer = ask(client, stray, expand)
-        client.delete_job(stray)
+        answer = ask(client, orphan, expand)
+        client.delete_job(orphan)
         return answer.model_copy(update={"job": answer.job.model_copy(update={"status": JobStatus.FAILED})})
 
     monkeypatch.setattr(LlamaParseClient, "get_result", get_result)
-    order(world, document_id)
-    go_on(world)
+    submit(world, document_id)
+    run_to_completion(world)
     assert Job.get().state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 2
 
 
-def test_what_has_no_pages_any_more_is_paid_again(lost: tuple[World, UUID], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_orphan_result_without_pages_is_paid_again(lost: tuple[World, UUID], monkeypatch: pytest.MonkeyPatch) -> None:
     world, document_id = lost
-    ask, [stray] = LlamaParseClient.get_result, find_orphans(document_id)
+    ask, [orphan] = LlamaParseClient.get_result, find_orphans(document_id)
 
     def get_result(client: LlamaParseClient, job_id: str, expand: Sequence[str] = ()) -> ParseResult:
         answer = ask(client, job_id, expand)
-        return answer.model_copy(update={"markdown": None, "text": None}) if job_id == stray else answer
+        return answer.model_copy(update={"markdown": None, "text": None}) if job_id == orphan else answer
 
     monkeypatch.setattr(LlamaParseClient, "get_result", get_result)
-    job = order(world, document_id)
+    job = submit(world, document_id)
     world.drain()
     for _ in range(MAX_FAILED_FETCHES - 1):
         assert world.stats()["jobs_created"] == 1
         start_parse(world.services, get_snapshot(job.job_id))
-    go_on(world)
+    run_to_completion(world)
     assert Job.get().state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 2
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_who_has_restored_nothing_after_all_takes_it_back(kind: str, tmp_path: Path) -> None:
+def test_restore_marker_can_be_removed(kind: str, tmp_path: Path) -> None:
     now = datetime.now(UTC)
     with state_of(kind, tmp_path):
         copy = mark_restored(now)
         assert read_restored() == copy
         assert [unmark_restored(now), unmark_restored(now)] == [True, False]
         assert read_restored() is None
-        undone, said = list_changes(10, what=ChangeKind.RESTORED)
-        assert undone.before == said.after
+        undone, marked = list_changes(10, what=ChangeKind.RESTORED)
+        assert undone.before == marked.after

@@ -1,4 +1,4 @@
-"""What the provider has been paid for already is asked for before a document is paid for once more."""
+"""A result that was already paid for is fetched before paying for the document again."""
 
 from __future__ import annotations
 
@@ -21,20 +21,20 @@ from models.jobs import attempts, records
 from models.jobs.redo import create_retry
 from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Job
-from tests.support.orphan_jobs import letters, look, made_and_never_listed, made_there
-from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing, once
+from tests.support.orphan_jobs import create_orphan, letters, look, made_and_never_listed
+from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.world import KEY, World
 
 
 def until_paid_call(world: World, job: Job) -> Job:
-    """It waits for nothing but its paid call, which nobody makes."""
+    """Advance the job to just before its billable call."""
     world.handle_until("start_parse")
     return records.get_job(job.job_id)
 
 
 def cancelled_too_late(world: World) -> tuple[Job, str]:
-    """A document that is ordered again, and the provider's job of which nobody has taken in the result."""
-    job = world.run_until(world.order_sample(options={"disable_cache": True}), JobState.PARSING)
+    """Return a retried job and the id of the earlier provider job whose result was never ingested."""
+    job = world.run_until(world.submit_sample(options={"disable_cache": True}), JobState.PARSING)
     world.settle_simulator()
     world.cancel(job)
     for _ in range(2):
@@ -49,8 +49,8 @@ def cancelled_too_late(world: World) -> tuple[Job, str]:
 
 
 @pytest.mark.parametrize("is_gone", [False, True])
-def test_of_two_that_are_about_to_pay_one_does_at_most(world: World, hands: Hands, is_gone: bool) -> None:
-    """They ask for an earlier result first, and one is done with it before the other has its answer."""
+def test_at_most_one_of_two_workers_pays(world: World, hands: ProxyHooks, is_gone: bool) -> None:
+    """Both look for an earlier result, and one finishes before the other gets its response."""
     job, paid = cancelled_too_late(world)
     if is_gone:
         assert world.services.provider is not None
@@ -63,7 +63,7 @@ def test_of_two_that_are_about_to_pay_one_does_at_most(world: World, hands: Hand
     assert world.stats()["jobs_created"] == (2 if is_gone else 1)
 
 
-def test_a_result_that_can_not_be_had_is_asked_for_a_while_and_then_paid_for_again(world: World, hands: Hands) -> None:
+def test_unavailable_result_is_retried_and_then_paid_for_again(world: World, hands: ProxyHooks) -> None:
     job, paid = cancelled_too_late(world)
     hands.ask = answering("GET", f"{PARSE}/{paid}", 500)
     for _ in range(MAX_FAILED_FETCHES - 1):
@@ -77,7 +77,9 @@ def test_a_result_that_can_not_be_had_is_asked_for_a_while_and_then_paid_for_aga
 
 
 @pytest.mark.parametrize(("path", "times"), [(PARSE, 1), ("/", 2 * MAX_FAILED_FETCHES)], ids=["once", "an outage"])
-def test_neither_waiting_nor_an_outage_uses_up_the_asking(world: World, hands: Hands, path: str, times: int) -> None:
+def test_waiting_and_outages_do_not_use_up_fetch_retries(
+    world: World, hands: ProxyHooks, path: str, times: int
+) -> None:
     job, _ = cancelled_too_late(world)
     world.ahead += timedelta(hours=1)
     hands.ask = answering("GET", path, 503)
@@ -88,7 +90,7 @@ def test_neither_waiting_nor_an_outage_uses_up_the_asking(world: World, hands: H
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.CACHED, 1)
 
 
-def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_for(world: World, hands: Hands) -> None:
+def test_job_named_by_a_webhook_stays_in_doubt_while_it_cannot_be_fetched(world: World, hands: ProxyHooks) -> None:
     job, event = made_and_never_listed(world, hands)
     hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 503)
     world.handle_event(event)
@@ -100,7 +102,7 @@ def test_a_job_that_an_event_has_named_is_held_on_to_while_it_can_not_be_asked_f
     assert len(attempts.for_job(job.job_id)) == 1
 
 
-def test_a_job_that_an_event_has_named_and_that_is_never_had_holds_nothing_for_ever(world: World, hands: Hands) -> None:
+def test_unfetchable_job_named_by_a_webhook_is_eventually_settled(world: World, hands: ProxyHooks) -> None:
     job, event = made_and_never_listed(world, hands)
     hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 500)
     world.handle_event(event)
@@ -111,8 +113,8 @@ def test_a_job_that_an_event_has_named_and_that_is_never_had_holds_nothing_for_e
 
 
 @pytest.mark.parametrize("whose", ["its own", "a retry's", "a twin's"])
-def test_an_event_about_an_attempt_that_was_given_up_keeps_the_next_from_paying(
-    world: World, hands: Hands, whose: str
+def test_webhook_for_an_abandoned_attempt_prevents_a_second_payment(
+    world: World, hands: ProxyHooks, whose: str
 ) -> None:
     job, event = made_and_never_listed(world, hands)
     world.ahead += timedelta(minutes=20)
@@ -123,13 +125,11 @@ def test_an_event_about_an_attempt_that_was_given_up_keeps_the_next_from_paying(
         job = create_retry(world.cancel(job), who="me", token=None, now=world.now(), due_at=world.now())
     elif whose == "a twin's":
         world.cancel(job)
-        job = world.order_file(world.folder / "0.txt")
+        job = world.submit_file(world.folder / "0.txt")
     assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 1)
 
 
-def test_an_event_about_a_call_that_was_said_to_be_refused_keeps_it_from_being_repeated(
-    world: World, hands: Hands
-) -> None:
+def test_webhook_for_an_apparently_rejected_call_prevents_a_resend(world: World, hands: ProxyHooks) -> None:
     made = list[str]()
 
     def refuse(each: Exchange) -> None:
@@ -145,7 +145,7 @@ def test_an_event_about_a_call_that_was_said_to_be_refused_keeps_it_from_being_r
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
 
 
-def test_an_event_that_names_a_neighbours_job_gives_nobody_its_text(world: World) -> None:
+def test_webhook_naming_another_documents_job_does_not_leak_its_result(world: World) -> None:
     (neighbour,) = letters(world, 1)
     named = attempts.for_job(neighbour.job_id)[0].provider_job_id
     world.faults(create_500_before=1)
@@ -156,7 +156,7 @@ def test_an_event_that_names_a_neighbours_job_gives_nobody_its_text(world: World
     assert set(world.stats()["by_parsegate_job"].values()) == {1}
 
 
-def test_what_was_paid_at_another_address_is_not_asked_for_here(world: World) -> None:
+def test_result_paid_for_at_another_provider_url_is_not_fetched(world: World) -> None:
     job, _ = cancelled_too_late(world)
     right = world.services
     with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, KEY))) as other:
@@ -166,24 +166,24 @@ def test_what_was_paid_at_another_address_is_not_asked_for_here(world: World) ->
     assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)
 
 
-def test_while_an_earlier_job_for_a_document_goes_on_nothing_is_paid(world: World, hands: Hands) -> None:
-    """Nobody knew the document when that was found, and the provider would not stop it."""
-    first, document_id = world.order_sample(), uuid4()
+def test_nothing_is_paid_while_an_orphan_for_the_document_is_running(world: World, hands: ProxyHooks) -> None:
+    """The orphan was found before the document was known, and the provider refused to cancel it."""
+    first, document_id = world.submit_sample(), uuid4()
     world.drain()
     world.faults(job_stuck=1)
     lost = {"parsegate_document": str(document_id), "parsegate_job": str(uuid4()), "parsegate_attempt": str(uuid4())}
-    stray = made_there(world, first, **lost)
-    hands.ask = answering("POST", f"{PARSE}/{stray.id}/cancel", 400)
+    orphan = create_orphan(world, first, **lost)
+    hands.ask = answering("POST", f"{PARSE}/{orphan.id}/cancel", 400)
     look(world)
     world.faults(job_stuck=0)
     world.services = replace(world.services, settings=world.services.settings.model_copy(update={"reuse_seconds": 0}))
-    job = world.order_sample(document_id=document_id)
+    job = world.submit_sample(document_id=document_id)
     world.drain()
     waiting = records.get_job(job.job_id)
     assert (waiting.state, "cancelled" in waiting.message) == (JobState.RESERVED, True)
     assert world.stats()["jobs_created"] == 2
     hands.ask = nothing
     assert world.services.provider is not None
-    world.services.provider.client.cancel_job(stray.id)
+    world.services.provider.client.cancel_job(orphan.id)
     assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3)
-    assert Attempt.select().where(Attempt.provider_job_id == stray.id).count() == 0
+    assert Attempt.select().where(Attempt.provider_job_id == orphan.id).count() == 0

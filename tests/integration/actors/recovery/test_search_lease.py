@@ -1,4 +1,4 @@
-"""A long list is read for those in doubt by one thread at a time: the others go on with documents."""
+"""Only one thread at a time reads a long provider list for in-doubt jobs, so the others keep processing documents."""
 
 from __future__ import annotations
 
@@ -36,12 +36,12 @@ def world(
 
 
 def in_doubt(world: World, count: int) -> list[Job]:
-    """Documents whose jobs were made, and nobody knows that."""
+    """Submit documents whose provider jobs are created but whose responses are lost."""
     world.faults(create_answer_lost=1)
-    orders = letters(world, count)
+    submitted = letters(world, count)
     world.faults(create_answer_lost=0)
-    assert states(orders) == {JobState.IN_DOUBT}
-    return orders
+    assert states(submitted) == {JobState.IN_DOUBT}
+    return submitted
 
 
 def pass_time(world: World, seconds: float) -> None:
@@ -51,7 +51,7 @@ def pass_time(world: World, seconds: float) -> None:
 
 
 def during_first_listing(monkeypatch: pytest.MonkeyPatch, with_each_row: Callable[[], None]) -> list[None]:
-    """Let something happen while the next list is read; answers a list that grows with each listing."""
+    """Run a callback for each row of the next listing. Return a list with one entry per listing."""
     iterate, listings = LlamaParseProvider.iter_jobs, list[None]()
 
     def slowly(provider: LlamaParseProvider, *period: Any) -> Iterator[Any]:
@@ -67,13 +67,13 @@ def during_first_listing(monkeypatch: pytest.MonkeyPatch, with_each_row: Callabl
 
 
 @pytest.mark.parametrize("first", [1, BATCH_POLL_THRESHOLD], ids=["read for one", "read for many"])
-def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
+def test_jobs_falling_into_doubt_during_a_listing_share_the_next_one(
     world: World, monkeypatch: pytest.MonkeyPatch, first: int
 ) -> None:
-    """One after the other, so that each alone would begin a listing; and for longer than a lease."""
+    """They arrive one by one, over more than a lease, so each would otherwise start its own listing."""
     letters(world, 1)
     look(world)  # the hourly comparison, which would find them as well
-    orders, later = in_doubt(world, first), list[Job]()
+    submitted, later = in_doubt(world, first), list[Job]()
     for _ in range(BATCH_POLL_THRESHOLD):
         assert states(letters(world, 1)) == {JobState.PARSING}  # rows that come before the one that is sought
     Job.update(due_at=world.now() + timedelta(hours=1)).where(Job.state == JobState.PARSING).execute()
@@ -85,30 +85,30 @@ def test_who_falls_into_doubt_meanwhile_shares_the_next_listing(
 
     listings = during_first_listing(monkeypatch, one_more)
     pass_time(world, 2)
-    assert (len(listings), states(orders), states(later)) == (1, {JobState.PARSING}, {JobState.IN_DOUBT})
+    assert (len(listings), states(submitted), states(later)) == (1, {JobState.PARSING}, {JobState.IN_DOUBT})
     assert {records.get_job(job.job_id).tries for job in later} == {0}, "waiting is not trying"
     pass_time(world, search.RETRY_INTERVAL_S)
     assert (len(listings), states(later)) == (2, {JobState.PARSING})
 
 
-def test_the_turn_of_a_killed_process_runs_out(world: World) -> None:
-    orders = in_doubt(world, 1)
+def test_lease_of_a_killed_process_expires(world: World) -> None:
+    submitted = in_doubt(world, 1)
     assert SHARED_SEARCH.acquire(world.now())
     pass_time(world, 2)
-    assert states(orders) == {JobState.IN_DOUBT}
+    assert states(submitted) == {JobState.IN_DOUBT}
     pass_time(world, LEASE.total_seconds())
-    assert states(orders) == {JobState.PARSING}
+    assert states(submitted) == {JobState.PARSING}
 
 
-def test_the_only_process_does_not_wait_for_the_turn_of_the_last(world: World) -> None:
-    orders = in_doubt(world, 1)
+def test_single_process_releases_the_shared_lease_on_restart(world: World) -> None:
+    submitted = in_doubt(world, 1)
     assert SHARED_SEARCH.acquire(world.now())
     recover_after_restart(world.services)
     pass_time(world, 2)
-    assert states(orders) == {JobState.PARSING}
+    assert states(submitted) == {JobState.PARSING}
 
 
-def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
+def test_batch_polling_does_not_wait_for_the_search_lease(world: World) -> None:
     world.faults(job_stuck=0)
     silent = letters(world, BATCH_POLL_THRESHOLD)
     world.faults(create_500_before=1)
@@ -120,17 +120,17 @@ def test_silent_jobs_do_not_wait_for_a_turn(world: World) -> None:
     assert {records.get_job(job.job_id).tries for job in doubtful} == {0}, "nobody has looked for them"
 
 
-def test_a_short_list_is_read_by_anybody(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_short_list_is_read_without_a_lease(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "LONG_LIST", 2)
-    orders = in_doubt(world, 1)
+    submitted = in_doubt(world, 1)
     assert SHARED_SEARCH.acquire(world.now())
     pass_time(world, 2)
-    assert states(orders) == {JobState.PARSING}
+    assert states(submitted) == {JobState.PARSING}
 
 
 @pytest.mark.parametrize("taken", [SHARED_SEARCH, UNSHARED_SEARCH], ids=["shared", "unshared"])
-def test_a_cancelled_job_has_a_turn_of_its_own(world: World, taken: Lease) -> None:
-    """It shares no listing, so a dozen of them would leave no turn to those that somebody waits for."""
+def test_cancelled_job_uses_the_unshared_lease(world: World, taken: Lease) -> None:
+    """Cancelled jobs share no listing, so on the shared lease they could starve active jobs."""
     [job] = in_doubt(world, 1)
     cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
     assert taken.acquire(world.now())
@@ -140,7 +140,7 @@ def test_a_cancelled_job_has_a_turn_of_its_own(world: World, taken: Lease) -> No
     assert Attempt.get().state != AttemptState.IN_DOUBT
 
 
-def shares_no_listing(world: World, why: str) -> None:
+def make_unshared_attempt(world: World, why: str) -> None:
     """One attempt in doubt that is searched for alone."""
     [job] = in_doubt(world, 1)
     if why == "cancelled":
@@ -150,8 +150,8 @@ def shares_no_listing(world: World, why: str) -> None:
 
 
 @pytest.mark.parametrize("why", ["cancelled", "another key"])
-def test_who_shares_no_listing_asks_for_its_turn_seldom(world: World, why: str) -> None:
-    shares_no_listing(world, why)
+def test_unshared_search_retries_its_lease_infrequently(world: World, why: str) -> None:
+    make_unshared_attempt(world, why)
     assert UNSHARED_SEARCH.acquire(world.now())
     pass_time(world, 2)
     UNSHARED_SEARCH.release()
@@ -161,28 +161,28 @@ def test_who_shares_no_listing_asks_for_its_turn_seldom(world: World, why: str) 
     assert Attempt.get().state != AttemptState.IN_DOUBT
 
 
-def test_the_only_process_frees_the_second_turn_too(world: World) -> None:
-    shares_no_listing(world, "cancelled")
+def test_single_process_releases_the_unshared_lease_on_restart(world: World) -> None:
+    make_unshared_attempt(world, "cancelled")
     assert UNSHARED_SEARCH.acquire(world.now())
     recover_after_restart(world.services)
     pass_time(world, 2)
     assert Attempt.get().state != AttemptState.IN_DOUBT
 
 
-def test_a_large_group_is_put_off_for_longer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_large_group_is_postponed_for_longer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "JOBS_PER_INTERVAL", 1)
     letters(world, 1)
     look(world)  # the hourly comparison, which would find them as well
-    orders = in_doubt(world, BATCH_POLL_THRESHOLD)
+    submitted = in_doubt(world, BATCH_POLL_THRESHOLD)
     assert SHARED_SEARCH.acquire(world.now())
     soonest = world.now() + timedelta(seconds=2 + BATCH_POLL_THRESHOLD * search.RETRY_INTERVAL_S)
     pass_time(world, 2)
-    assert states(orders) == {JobState.IN_DOUBT}
-    for job in orders:
+    assert states(submitted) == {JobState.IN_DOUBT}
+    for job in submitted:
         assert soonest < (records.get_job(job.job_id).due_at or soonest) < world.now() + LEASE / 2
 
 
-def test_those_who_wait_ask_again_together_and_many_ask_seldom() -> None:
+def test_shared_retries_are_aligned_and_less_frequent_for_large_groups() -> None:
     even = datetime(2026, 11, 24, 12, tzinfo=UTC)
     again = {search.next_shared_retry(even + timedelta(seconds=seconds)) for seconds in (0, 0.1, 1.9)}
     assert again == {even + timedelta(seconds=2)}

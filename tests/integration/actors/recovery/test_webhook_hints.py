@@ -1,4 +1,4 @@
-"""The provider tells once: what its event says counts, whatever becomes of the message and whoever is at work then."""
+"""The provider sends a webhook once, so its job id must be kept even if the message is postponed or lost."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from models.ratelimit.limiter import Granted, Scheduled
 from models.tables import Job
 from tests.support.gateway_harness import worker_threads
 from tests.support.orphan_jobs import letters, made_and_never_listed
-from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing, once
+from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.worker import working
 from tests.support.world import World
 
@@ -37,18 +37,18 @@ def check_paid_once(world: World, job: Job) -> None:
     assert len(attempts.for_job(job.job_id)) == 1
 
 
-def keep(event: EventMessage) -> None:
-    """What is left of an event that was put off."""
+def store_hint(event: EventMessage) -> None:
+    """Record the hint that a postponed webhook leaves behind."""
     apply(event.job_id, Hinted(event.provider_job_id), Environment(datetime.now(UTC)))
 
 
 def with_webhooks(world: World) -> None:
-    """The provider is given a minute to tell before it is asked."""
+    """Enable webhooks, which delays the first poll by a minute."""
     settings = world.services.settings.model_copy(update={"public_url": "https://parsegate.example"})
     world.services = replace(world.services, settings=settings)
 
 
-def check_taken_in_soon(world: World, job: Job) -> None:
+def check_ingested_soon(world: World, job: Job) -> None:
     """Its result is asked for a second later, not at the next poll."""
     assert records.get_job(job.job_id).state == JobState.PARSING
     world.ahead += timedelta(seconds=2)
@@ -57,7 +57,7 @@ def check_taken_in_soon(world: World, job: Job) -> None:
     assert records.get_job(job.job_id).state == JobState.COMPLETED
 
 
-def test_the_limiter_keeps_what_an_event_names_that_it_puts_off(world: World, hands: Hands) -> None:
+def test_hint_is_kept_when_the_limiter_postpones_the_webhook(world: World, hands: ProxyHooks) -> None:
     job, event = made_and_never_listed(world, hands)
     with working(world) as worker:
         searching = worker.services.limiter.acquire(Route.READ, job.job_id, job.job_id)
@@ -68,16 +68,16 @@ def test_the_limiter_keeps_what_an_event_names_that_it_puts_off(world: World, ha
     check_paid_once(world, job)
 
 
-def test_so_does_a_limiter_that_fails(world: World, hands: Hands, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hint_is_kept_when_the_limiter_fails(world: World, hands: ProxyHooks, monkeypatch: pytest.MonkeyPatch) -> None:
     job, event = made_and_never_listed(world, hands)
     with working(world) as worker:
-        monkeypatch.setattr(worker.services.limiter, "acquire", lambda *said: 1 / 0)
+        monkeypatch.setattr(worker.services.limiter, "acquire", lambda *args: 1 / 0)
         worker.handle("ingest_result", job.job_id, provider_job_id=str(event.provider_job_id))
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
     check_paid_once(world, job)
 
 
-def test_embedded_it_is_committed_before_the_answer(world: World, hands: Hands) -> None:
+def test_embedded_publisher_commits_the_hint_before_responding(world: World, hands: ProxyHooks) -> None:
     job, event = made_and_never_listed(world, hands)
     message = Message("ingest_result", event.model_dump(mode="json", exclude_none=True), str(uuid4()), 1)
     with worker_threads() as pool:
@@ -87,29 +87,29 @@ def test_embedded_it_is_committed_before_the_answer(world: World, hands: Hands) 
 
 
 @pytest.mark.parametrize("is_true", [True, False], ids=["alone", "wrong, after the provider's own"])
-def test_a_003_event_may_name_it_too(world: World, hands: Hands, is_true: bool) -> None:
+def test_003_event_can_supply_the_hint(world: World, hands: ProxyHooks, is_true: bool) -> None:
     job, event = made_and_never_listed(world, hands)
     if not is_true:
-        keep(event)
+        store_hint(event)
     named = event.provider_job_id if is_true else "pjb-other"
-    said = {"job_id": job.job_id, "status": "failed", "parse_job_id": named}
-    ingest_003(world.services, Event003Message.model_validate(said))
+    payload = {"job_id": job.job_id, "status": "failed", "parse_job_id": named}
+    ingest_003(world.services, Event003Message.model_validate(payload))
     check_paid_once(world, job)
 
 
-def test_an_attempt_is_not_given_up_whose_job_is_named_during_the_last_listing(world: World, hands: Hands) -> None:
-    """Its money would be free for others, although it is spent."""
+def test_attempt_is_not_abandoned_if_a_hint_arrives_during_the_last_listing(world: World, hands: ProxyHooks) -> None:
+    """Abandoning it would release budget that is already spent."""
     job, event = made_and_never_listed(world, hands)
     world.ahead += PAST_DOUBT
-    hands.ask = once("GET", PARSE, lambda: keep(event))
+    hands.ask = once("GET", PARSE, lambda: store_hint(event))
     search_in_doubt(world.services, job.job_id)
     assert [attempt.state for attempt in attempts.for_job(job.job_id)] == [AttemptState.IN_DOUBT]
     check_paid_once(world, job)
 
 
-def test_nor_one_whose_job_could_not_be_asked_for_because_of_the_pace(world: World, hands: Hands) -> None:
+def test_attempt_is_not_abandoned_if_its_hint_lookup_is_rate_limited(world: World, hands: ProxyHooks) -> None:
     job, event = made_and_never_listed(world, hands)
-    keep(event)
+    store_hint(event)
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds) + PAST_DOUBT
     hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 429)
     search_in_doubt(world.services, job.job_id)
@@ -117,31 +117,31 @@ def test_nor_one_whose_job_could_not_be_asked_for_because_of_the_pace(world: Wor
     check_paid_once(world, job)
 
 
-def test_a_job_that_was_named_is_found_while_the_list_can_not_be_had(world: World, hands: Hands) -> None:
+def test_hinted_job_is_found_while_the_list_is_unavailable(world: World, hands: ProxyHooks) -> None:
     def no_list(each: Exchange) -> None:
         if (each.method, each.path) == ("GET", PARSE):
             each.status, each.said = 400, {"detail": "no"}
 
     job, event = made_and_never_listed(world, hands)
-    keep(event)
+    store_hint(event)
     hands.ask, hands.tell = no_list, nothing
     check_paid_once(world, job)
 
 
-def test_what_an_attempt_cost_that_was_given_up_is_booked_before_the_next_ones_money_is_free(
-    world: World, hands: Hands
+def test_abandoned_attempts_cost_is_booked_before_the_next_reservation_is_released(
+    world: World, hands: ProxyHooks
 ) -> None:
     job, event = made_and_never_listed(world, hands)
     world.ahead += PAST_DOUBT
     search_in_doubt(world.services, job.job_id)
-    keep(event)
+    store_hint(event)
     world.drain()
     ended = records.get_job(job.job_id)
     assert (ended.state, ended.cost) == (JobState.COMPLETED, world.stats()["credits_billed"] * 1000)
     assert ended.cost > 0
 
 
-def test_an_older_answer_does_not_undo_an_event_that_was_put_off_for_it(world: World, hands: Hands) -> None:
+def test_stale_poll_response_does_not_undo_a_postponed_webhook(world: World, hands: ProxyHooks) -> None:
     with_webhooks(world)
     (job,) = letters(world, 1)
     world.settle_simulator()
@@ -154,26 +154,26 @@ def test_an_older_answer_does_not_undo_an_event_that_was_put_off_for_it(world: W
         hands.tell = ends_meanwhile
         worker.handle("ingest_result", job.job_id)
         hands.tell = nothing
-    check_taken_in_soon(world, job)
+    check_ingested_soon(world, job)
 
 
-def test_nor_does_the_paid_calls_answer_undo_one_that_came_before_it(world: World, hands: Hands) -> None:
+def test_create_response_does_not_undo_an_earlier_webhook(world: World, hands: ProxyHooks) -> None:
     with_webhooks(world)
 
     def ends_meanwhile(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", PARSE):
-            keep(EventMessage(job_id=Job.get().job_id, provider_job_id=each.said["id"]))
+            store_hint(EventMessage(job_id=Job.get().job_id, provider_job_id=each.said["id"]))
 
     hands.tell = ends_meanwhile
     (job,) = letters(world, 1)
     world.settle_simulator()
-    check_taken_in_soon(world, job)
+    check_ingested_soon(world, job)
 
 
-def test_what_a_search_finds_completed_waits_for_no_event(world: World) -> None:
+def test_completed_job_found_by_search_does_not_wait_for_a_webhook(world: World) -> None:
     with_webhooks(world)
     world.faults(create_500_after=1)
     (job,) = letters(world, 1)
     world.settle_simulator()
     search_in_doubt(world.services, job.job_id)
-    check_taken_in_soon(world, job)
+    check_ingested_soon(world, job)

@@ -1,4 +1,4 @@
-"""What a signed "003" event does to a job: nothing, unless it is about the very parse that the job waits for."""
+"""A signed "003" event changes a job only if it names the provider job that the job is waiting for."""
 
 from __future__ import annotations
 
@@ -46,12 +46,12 @@ def parsing(world: World) -> Job:
     """A job whose parse is under way at the provider, and stays so."""
     path = world.folder / "letter.pdf"
     path.write_bytes(sample_path(SAMPLES[0]).read_bytes())
-    return world.run_until(world.order_file(path), JobState.PARSING)
+    return world.run_until(world.submit_file(path), JobState.PARSING)
 
 
-def event(world: World, job: Job, *, pages: int = 1, **said: Any) -> Event003Message:
+def event(world: World, job: Job, *, pages: int = 1, **fields: Any) -> Event003Message:
     values: dict[str, Any] = {"status": "parsed", "parse_job_id": Attempt.get().provider_job_id}
-    values |= said
+    values |= fields
     if values["status"] == "parsed":
         parsed = ParsedDocument(tuple(ParsedPage(number + 1, markdown=MARKDOWN) for number in range(pages)))
         values["result_path"] = STAGED_003.format(job_id=job.job_id, event_id=uuid4())
@@ -63,10 +63,10 @@ def staged(world: World) -> list[str]:
     return [str(path) for path in world.folder.rglob("*.003-*")]
 
 
-def test_its_result_is_taken_in_as_it_came_and_the_cost_is_asked_for(world: World) -> None:
+def test_result_is_ingested_unchanged_and_a_cost_lookup_is_scheduled(world: World) -> None:
     job = parsing(world)
-    told = event(world, job)
-    ingest_003(world.services, told)
+    parsed_event = event(world, job)
+    ingest_003(world.services, parsed_event)
     ended = records.get_job(job.job_id)
     assert (ended.state, ended.provenance, ended.truncated) == (JobState.COMPLETED, "real", False)
     assert world.services.store.read(ended.parsed_path or "").decode() == MARKDOWN
@@ -75,22 +75,22 @@ def test_its_result_is_taken_in_as_it_came_and_the_cost_is_asked_for(world: Worl
     attempt = Attempt.get()
     assert (attempt.state, attempt.billed, attempt.due_at is not None) == (AttemptState.COMPLETED, None, True)
     assert staged(world) == []
-    ingest_003(world.services, told)
+    ingest_003(world.services, parsed_event)
     ingest_003(world.services, event(world, job, status="failed", error="late"))
     assert records.get_job(job.job_id).updated_at == ended.updated_at
     assert not RejectedWebhook.select().exists()
 
 
-def test_its_result_is_used_again(world: World) -> None:
+def test_ingested_result_is_reused(world: World) -> None:
     first = parsing(world)
     ingest_003(world.services, event(world, first))
-    again = world.run_until(world.order_file(world.folder / "letter.pdf"))
+    again = world.run_until(world.submit_file(world.folder / "letter.pdf"))
     assert (again.provenance, again.parsed_pages, again.truncated) == (Provenance.CACHED, None, False)
     assert again.parsed_sha256 == sha256(MARKDOWN.encode()).hexdigest()
     assert world.stats()["jobs_created"] == 1
 
 
-def test_a_result_whose_message_was_lost_goes_with_its_document(world: World) -> None:
+def test_staged_result_of_a_lost_message_is_deleted_with_its_document(world: World) -> None:
     job = parsing(world)
     event(world, job)
     assert len(staged(world)) == 1
@@ -99,13 +99,13 @@ def test_a_result_whose_message_was_lost_goes_with_its_document(world: World) ->
     assert staged(world) == []
 
 
-def test_a_result_by_pages_is_judged_as_one(world: World) -> None:
+def test_paged_result_records_its_page_count(world: World) -> None:
     job = parsing(world)
     ingest_003(world.services, event(world, job, pages=2))
     assert records.get_job(job.job_id).parsed_pages == 2
 
 
-def test_a_failure_fails_the_job_and_keeps_the_hold(world: World) -> None:
+def test_failure_event_fails_the_job_and_keeps_the_reservation(world: World) -> None:
     job = parsing(world)
     ingest_003(world.services, event(world, job, status="failed", error="scan too dark"))
     ended = records.get_job(job.job_id)
@@ -115,14 +115,14 @@ def test_a_failure_fails_the_job_and_keeps_the_hold(world: World) -> None:
 
 @pytest.mark.parametrize("parse_job_id", ["pjb-another", None])
 @pytest.mark.parametrize("status", ["parsed", "failed"])
-def test_an_event_of_another_parse_changes_nothing_and_is_kept(
+def test_event_for_another_provider_job_is_recorded_as_rejected(
     world: World, parse_job_id: str | None, status: str
 ) -> None:
     """A replay of an earlier attempt's event, or one that could be: the provider is asked instead."""
     job = parsing(world)
     before = records.get_job(job.job_id)
-    said: dict[str, Any] = {"error": "words of the body", "body_sha256": "0f" * 32}
-    ingest_003(world.services, event(world, job, status=status, parse_job_id=parse_job_id, **said))
+    fields: dict[str, Any] = {"error": "words of the body", "body_sha256": "0f" * 32}
+    ingest_003(world.services, event(world, job, status=status, parse_job_id=parse_job_id, **fields))
     now = records.get_job(job.job_id)
     assert (now.state, now.updated_at) == (JobState.PARSING, before.updated_at)
     assert [message.actor_name for message in world.queue] == ["ingest_result"]
@@ -133,8 +133,8 @@ def test_an_event_of_another_parse_changes_nothing_and_is_kept(
     assert staged(world) == []
 
 
-def test_an_event_about_a_job_that_has_ended_is_late_or_is_kept(world: World) -> None:
-    """One that names no parse could be anybody's."""
+def test_event_for_a_finished_job_is_ignored_or_recorded_as_rejected(world: World) -> None:
+    """An event without a provider job id cannot be attributed, so it is rejected."""
     job = parsing(world)
     ingest_003(world.services, event(world, job))
     ingest_003(world.services, event(world, job))
@@ -144,27 +144,27 @@ def test_an_event_about_a_job_that_has_ended_is_late_or_is_kept(world: World) ->
     assert staged(world) == []
 
 
-def test_progress_only_asks_the_provider(world: World) -> None:
+def test_progress_event_only_triggers_a_poll(world: World) -> None:
     job = parsing(world)
     ingest_003(world.services, event(world, job, status="processing"))
     assert [message.actor_name for message in world.queue] == ["ingest_result"]
     assert records.get_job(job.job_id).state == JobState.PARSING
 
 
-def test_a_job_that_was_not_sent_waits_for_nothing(world: World) -> None:
+def test_event_for_an_unsent_job_is_rejected(world: World) -> None:
     path = world.folder / "letter.pdf"
     path.write_bytes(sample_path(SAMPLES[0]).read_bytes())
-    job = world.order_file(path)
+    job = world.submit_file(path)
     message = Event003Message.model_validate({"job_id": job.job_id, "status": "failed", "parse_job_id": "pjb-1"})
     ingest_003(world.services, message)
     assert records.get_job(job.job_id).state == JobState.RECEIVED
     assert rejected_webhooks.count_rejections() == {"no_such_parse": 1}
 
 
-def test_of_two_results_at_once_the_one_that_is_told_is_the_one_that_is_kept(
+def test_stored_result_matches_the_recorded_one_when_two_events_overlap(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Another signed result of the same parse comes while this one is being taken in, and is faster."""
+    """A second signed result for the same parse overtakes the one being ingested."""
     job = parsing(world)
     first, second = event(world, job, pages=2), event(world, job)
     commit = Writer.commit

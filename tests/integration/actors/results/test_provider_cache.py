@@ -1,4 +1,4 @@
-"""Cache hits of the provider: as the earlier job, or as a new job that costs nothing."""
+"""Provider cache hits, returned either as the earlier job or as a new job with zero cost."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def outcome(job):
 
 
 @pytest.mark.parametrize("world", KINDS, indirect=True)
-def test_our_own_earlier_job_completes_a_second_document_for_nothing(world):
+def test_own_earlier_job_completes_a_second_document_at_no_cost(world):
     world.faults(cache_returns_earlier_job=1, cache_hit_unmarked=1)
     first = world.run_until(submit(world, "a.txt", TEXT))
     second = world.run_until(submit(world, "b.txt", TEXT, tenant="other"), rounds=20)
@@ -85,7 +85,7 @@ def test_our_own_earlier_job_completes_a_second_document_for_nothing(world):
 @pytest.mark.parametrize("creator", CREATORS)
 def test_a_foreign_earlier_job_is_free_and_is_neither_shown_nor_deleted(world, hands, direct, creator):
     earlier = create_directly(direct, CREATORS[creator])
-    world.until_completed_there()
+    world.wait_for_provider_completion()
     answer_with(world, hands, earlier)
     job = world.run_until(submit(world, text=TEXT), rounds=20)
     assert outcome(job) == ("completed", "cached", 0)
@@ -99,7 +99,7 @@ def test_a_foreign_earlier_job_is_free_and_is_neither_shown_nor_deleted(world, h
 @pytest.mark.parametrize("creator", CREATORS)
 def test_an_earlier_job_that_is_still_running_is_awaited(world, hands, direct, creator):
     answer_with(world, hands, create_directly(direct, CREATORS[creator]))
-    world.until_completed_there()
+    world.wait_for_provider_completion()
     hands.tell = report_running
     job = world.run_until(submit(world, text=TEXT), JobState.PARSING, rounds=5)
     advance(world, 3, minutes=1)
@@ -151,7 +151,7 @@ def test_a_provider_that_keeps_answering_with_a_failed_job_fails_the_document_wi
 
 def test_a_webhook_cannot_lend_a_job(world, direct):
     earlier = create_directly(direct, CREATORS["the SDK"])
-    world.until_completed_there()
+    world.wait_for_provider_completion()
     world.faults(create_500_before=1)
     job = world.run_until(submit(world, text=TEXT), JobState.IN_DOUBT)
     world.handle_event(EventMessage(job_id=job.job_id, provider_job_id=earlier))
@@ -212,7 +212,7 @@ def test_a_get_corrects_what_a_create_response_without_metadata_suggested(world,
 
 
 @pytest.mark.parametrize("earlier", ["other options", "not billed yet", "deleted"])
-def test_a_new_job_for_nothing_is_believed_after_the_same_bytes(world, earlier):
+def test_zero_cost_is_accepted_after_parsing_the_same_bytes(world, earlier):
     world.faults(cache_hit_unmarked=1, usage_never=int(earlier == "not billed yet"))
     options = {"version": "latest"} if earlier == "other options" else {}
     first = world.run_until(submit(world, "a.txt", TEXT, options={"page_ranges": {"max_pages": 1}} | options))
@@ -223,7 +223,7 @@ def test_a_new_job_for_nothing_is_believed_after_the_same_bytes(world, earlier):
     assert (outcome(second), Drift.select().count()) == (("completed", "cached", 0), 0)
 
 
-def test_a_new_job_for_nothing_is_not_believed_after_48_hours(world):
+def test_zero_cost_is_not_accepted_after_48_hours(world):
     world.faults(cache_hit_unmarked=1)
     world.run_until(submit(world, "a.txt", TEXT))
     world.ahead += timedelta(hours=49)

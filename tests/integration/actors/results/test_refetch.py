@@ -1,4 +1,4 @@
-"""A result that the store has lost comes back as it was, for nothing; what was deleted does not."""
+"""A lost result is refetched unchanged and at no cost. A deleted one is not."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
 
 
 def files(world: World) -> dict[Path, bytes]:
-    """All that the store has but for raw documents."""
+    """Every stored file except raw documents."""
     found = (world.folder / "store").rglob("*")
     return {path: path.read_bytes() for path in found if path.is_file() and path.parent.name != "raw"}
 
 
 def lost(world: World) -> Job:
-    job = world.run_until(world.order_sample())
+    job = world.run_until(world.submit_sample())
     for path in files(world):
         path.unlink()
     return job
@@ -43,7 +43,7 @@ def lost(world: World) -> Job:
 
 @pytest.mark.parametrize("suffix", [".md", ".json"])
 def test_a_damaged_result_and_its_copy_come_back_as_they_were(world: World, suffix: str) -> None:
-    both = [world.run_until(world.order_sample()) for _ in range(2)]
+    both = [world.run_until(world.submit_sample()) for _ in range(2)]
     assert [job.provenance for job in both] == [Provenance.REAL, Provenance.CACHED]
     before = files(world)
     for path, content in before.items():
@@ -55,18 +55,18 @@ def test_a_damaged_result_and_its_copy_come_back_as_they_were(world: World, suff
     assert (files(world), world.stats()["jobs_created"]) == (before, 1)
 
 
-def test_the_provider_is_not_asked_for_what_is_there_or_was_never_its_own(world: World) -> None:
+def test_intact_mock_unfinished_and_unknown_jobs_are_not_refetched(world: World) -> None:
     world.mode = Mode.MOCK
     mocked = lost(world)
     world.mode = Mode.REAL
-    whole, unfinished = world.run_until(world.order_sample()), world.order_sample()
+    whole, unfinished = world.run_until(world.submit_sample()), world.submit_sample()
     before = world.stats()["requests"]
     for job_id in (mocked.job_id, whole.job_id, unfinished.job_id, uuid4()):
         refetch_result(world.services, job_id)
     assert world.stats()["requests"] == before
 
 
-def test_what_can_not_be_had_now_comes_back_for_the_next_reader(world: World) -> None:
+def test_failed_refetch_succeeds_on_a_later_try(world: World) -> None:
     job = lost(world)
     for is_away in (True, False):
         world.faults(html_error=int(is_away))
@@ -74,27 +74,27 @@ def test_what_can_not_be_had_now_comes_back_for_the_next_reader(world: World) ->
         assert is_intact(world.services.store, job) is not is_away
 
 
-def test_another_result_than_the_one_that_was_told_of_is_not_taken(world: World) -> None:
+def test_refetched_result_with_a_different_hash_is_discarded(world: World) -> None:
     job = lost(world)
     Job.update(parsed_sha256="0" * 64).execute()
     refetch_result(world.services, job.job_id)
     assert files(world) == {}
 
 
-def test_what_is_deleted_while_it_is_fetched_stays_deleted(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_document_deleted_during_a_refetch_stays_deleted(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     job, get_result = lost(world), LlamaParseClient.get_result
 
-    def deleted_meanwhile(*said: Any, **more: Any) -> Any:
+    def deleted_meanwhile(*args: Any, **more: Any) -> Any:
         open_erasure(job.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=False)
-        return get_result(*said, **more)
+        return get_result(*args, **more)
 
     monkeypatch.setattr(LlamaParseClient, "get_result", deleted_meanwhile)
     refetch_result(world.services, job.job_id)
     assert files(world) == {}
 
 
-def test_what_was_taken_over_from_a_cancelled_order_comes_back_too(world: World) -> None:
-    first = world.run_until(world.order_sample(), JobState.PARSING)
+def test_result_adopted_from_a_cancelled_job_can_be_refetched(world: World) -> None:
+    first = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     world.cancel(first)
     sweep(world.services)

@@ -1,4 +1,4 @@
-"""Everything that the provider made is stored before a job is completed, whatever its links do."""
+"""All provider output is stored before a job completes, even if its download links misbehave."""
 
 import json
 import zipfile
@@ -23,7 +23,7 @@ from models.storage.result_archive import open_archive
 from models.storage.results import is_intact, read_markdown
 from models.tables import Job
 from tests.support.database import state_of
-from tests.support.provider.proxy import PARSE, standing_in
+from tests.support.provider.proxy import PARSE, provider_proxy
 from tests.support.system.raw_server import RawServer, reply
 from tests.support.world import KEY, World, world_of
 
@@ -67,7 +67,7 @@ class Site:
         return f"{self.files.url}/{index}?issue={self.links_issued}&signature={SIGNATURE}"
 
     def parse(self, **request):
-        job = self.world.run_until(self.world.order_sample(**request))
+        job = self.world.run_until(self.world.submit_sample(**request))
         assert job.state == JobState.COMPLETED
         return job
 
@@ -99,7 +99,7 @@ def site_of(simulator, folder, **environment):
     site = Site()
     with (
         RawServer(site.serve_file) as site.files,
-        standing_in(simulator.base_url, site.fail, site.enrich) as url,
+        provider_proxy(simulator.base_url, site.fail, site.enrich) as url,
         state_of("sqlite", folder),
         world_of(simulator, folder, LLAMA_CLOUD_BASE_URL=url, **environment) as site.world,
     ):
@@ -170,11 +170,11 @@ def test_a_redirect_from_the_provider_passes_the_guard(simulator, tmp_path):
     redirected = []
     with (
         RawServer(lambda conversation: None) as files,
-        standing_in(simulator.base_url, redirect, link_to_itself) as url,
+        provider_proxy(simulator.base_url, redirect, link_to_itself) as url,
         state_of("sqlite", tmp_path),
         world_of(simulator, tmp_path, LLAMA_CLOUD_BASE_URL=url) as world,
     ):
-        job = world.run_until(world.order_sample())
+        job = world.run_until(world.submit_sample())
         assert (job.state, len(job.warnings), files.connections) == (JobState.COMPLETED, 1, 0)
     assert [KEY in str(headers) for headers in redirected] == [False]
 
@@ -259,8 +259,8 @@ def test_a_copy_of_a_result_without_an_archive_is_completed_from_the_provider(si
 
 
 def test_a_result_taken_over_from_a_cancelled_job_has_its_files(site):
-    first = site.world.run_until(site.world.order_sample(), JobState.PARSING)
-    site.world.until_completed_there()
+    first = site.world.run_until(site.world.submit_sample(), JobState.PARSING)
+    site.world.wait_for_provider_completion()
     site.world.cancel(first)
     site.answers = {"/1": [status(500)] * 4 + [picture()]}
     assert site.stored(site.parse()) == {"a.png": PICTURE, "b.png": PICTURE}
@@ -291,7 +291,7 @@ def test_fast_stores_markdown_if_the_provider_has_it(site, has_markdown):
 @pytest.mark.parametrize(
     ("expansion", "status_code", "warnings"), [("xlsx_content_metadata", 404, 0), ("items", 500, 1)]
 )
-def test_one_part_that_keeps_failing_does_not_cost_the_others(site, expansion, status_code, warnings):
+def test_one_failing_part_does_not_lose_the_others(site, expansion, status_code, warnings):
     site.fails = lambda query: status_code if expansion in query else 0
     job = site.parse()
     with open_archive(site.world.services.store, job) as archive:
@@ -300,7 +300,7 @@ def test_one_part_that_keeps_failing_does_not_cost_the_others(site, expansion, s
 
 
 @pytest.mark.parametrize("failed_calls", [4, 5, 6, 7])
-def test_an_outage_costs_no_part(site, failed_calls):
+def test_outage_loses_no_part(site, failed_calls):
     calls = count()
     site.fails = lambda query: 503 if "text" in query and next(calls) < failed_calls else 0
     job = site.parse()

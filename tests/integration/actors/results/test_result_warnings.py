@@ -1,4 +1,4 @@
-"""An incomplete result says so on every surface."""
+"""Every interface reports that a result is incomplete."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 from models.tables import Job
 from parsegate.cli import cli
 from tests.integration.gateway.dashboard.test_access import visit
-from tests.support.provider.proxy import standing_in
+from tests.support.provider.proxy import provider_proxy
 from tests.support.provider.simulator_control import EFFECTIVE, make_pdf
 from tests.support.serving_site import changing_results, site_of
 from tests.support.waiting import until
@@ -21,7 +21,10 @@ PAGES = ("One.", "Two.", "Three.")
 
 @pytest.fixture
 def site(simulator, hands, tmp_path):
-    with standing_in(simulator.base_url, hands.before, hands.after) as url, site_of(simulator, tmp_path, url) as built:
+    with (
+        provider_proxy(simulator.base_url, hands.before, hands.after) as url,
+        site_of(simulator, tmp_path, url) as built,
+    ):
         yield built
 
 
@@ -52,7 +55,7 @@ def run(site, *arguments):
     ("fault", "truncated", "failed_pages"),
     [(drop_last_page, True, []), (fail_page_two, False, [2]), (break_image_link, False, [])],
 )
-def test_every_surface_says_what_the_result_lacks(site, hands, fault, truncated, failed_pages):
+def test_every_interface_reports_what_the_result_lacks(site, hands, fault, truncated, failed_pages):
     hands.tell = changing_results(fault)
     full_metadata = {f"key{number}": "value" for number in range(16)}
     job_id = site.parse(PAGES, request=EFFECTIVE, user_metadata=full_metadata)

@@ -1,4 +1,4 @@
-"""Documents that are ordered together: all or none, one sum, and one event when the last one has ended."""
+"""Batches: atomic submission, totals, and one event when the last job finishes."""
 
 from __future__ import annotations
 
@@ -48,19 +48,19 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         assert ledger_check.find_ledger_inconsistencies() == []
 
 
-def an_order(world: World, number: int, **said: Any) -> Submission:
+def make_submission(world: World, number: int, **fields: Any) -> Submission:
     path = world.folder / f"{number}.pdf"
     path.write_bytes(sample_path(SAMPLES[0]).read_bytes() + b"%" * number)
-    return Submission.model_validate({"document_id": uuid4(), "source": path.as_uri(), "tenant": "t", **said})
+    return Submission.model_validate({"document_id": uuid4(), "source": path.as_uri(), "tenant": "t", **fields})
 
 
-def a_batch(world: World, count: int, **said: Any) -> BatchSubmission:
-    orders = [an_order(world, number) for number in range(count)]
-    return BatchSubmission(uuid4(), "t", orders, "same", uuid4(), **said)
+def make_batch(world: World, count: int, **fields: Any) -> BatchSubmission:
+    submissions = [make_submission(world, number) for number in range(count)]
+    return BatchSubmission(uuid4(), "t", submissions, "same", uuid4(), **fields)
 
 
-def opened(world: World, order: BatchSubmission) -> Batch:
-    return batches.create_batch(order, who="me", now=world.now())
+def submit_batch(world: World, request: BatchSubmission) -> Batch:
+    return batches.create_batch(request, who="me", now=world.now())
 
 
 def until_all_have_ended(world: World, batch_id: UUID) -> None:
@@ -74,28 +74,28 @@ def until_all_have_ended(world: World, batch_id: UUID) -> None:
     raise AssertionError([job.state for job in batches.list_batch_jobs(batch_id)])
 
 
-def told(batch_id: UUID) -> list[Delivery]:
+def batch_events(batch_id: UUID) -> list[Delivery]:
     return list(Delivery.select().where(Delivery.batch_id == batch_id))
 
 
-def test_one_event_tells_of_the_end_of_all(world: World) -> None:
-    order = a_batch(world, 3, callback_url="https://example.org/batches")
-    batch = opened(world, order)
+def test_one_event_is_published_when_the_whole_batch_finishes(world: World) -> None:
+    request = make_batch(world, 3, callback_url="https://example.org/batches")
+    batch = submit_batch(world, request)
     assert (batch.total, batch.finished_at) == (3, None)
-    until_all_have_ended(world, order.batch_id)
-    assert told(order.batch_id) == [], "nothing before the clock looks"
+    until_all_have_ended(world, request.batch_id)
+    assert batch_events(request.batch_id) == [], "nothing before the clock looks"
     for _ in range(3):
         finish_batches(world.services)
         world.drain()
-    found = told(order.batch_id)
+    found = batch_events(request.batch_id)
     assert sorted(row.target for row in found) == ["events", "https://example.org/batches"]
     assert {row.tenant for row in found} == {"t"}
     (event,) = {row.body for row in found}
-    said = json.loads(event)
-    assert (said["type"], said["subject"]) == ("batch.completed", str(order.batch_id))
-    assert said["data"] == {
-        "batch_id": str(order.batch_id),
-        "correlation_id": str(order.correlation_id),
+    payload = json.loads(event)
+    assert (payload["type"], payload["subject"]) == ("batch.completed", str(request.batch_id))
+    assert payload["data"] == {
+        "batch_id": str(request.batch_id),
+        "correlation_id": str(request.correlation_id),
         "tenant": "t",
         "documents": 3,
         "states": {"completed": 3},
@@ -105,52 +105,52 @@ def test_one_event_tells_of_the_end_of_all(world: World) -> None:
     }
     assert [key for key, _ in world.events].count(EventType.BATCH_COMPLETED) == 1
     assert [key for key, _ in world.events].count(EventType.PARSED) == 3, "each document's own"
-    assert Batch.get_by_id(order.batch_id).finished_at is not None
+    assert Batch.get_by_id(request.batch_id).finished_at is not None
 
 
-def test_all_documents_are_ordered_or_none(world: World) -> None:
-    order = a_batch(world, 2)
-    records.accept_submission(order.submissions[1], who="me", now=world.now(), due_at=world.now())
-    with pytest.raises(OrderConflict, match=str(order.submissions[1].document_id)):
-        opened(world, order)
+def test_batch_submission_is_all_or_nothing(world: World) -> None:
+    request = make_batch(world, 2)
+    records.accept_submission(request.submissions[1], who="me", now=world.now(), due_at=world.now())
+    with pytest.raises(OrderConflict, match=str(request.submissions[1].document_id)):
+        submit_batch(world, request)
     assert (Batch.select().count(), Document.select().count(), Job.select().count()) == (0, 1, 1)
 
 
-def test_who_repeats_it_gets_the_same_batch(world: World) -> None:
-    order = a_batch(world, 2)
-    opened(world, order)
-    assert opened(world, order).batch_id == order.batch_id
+def test_repeated_batch_submission_is_idempotent(world: World) -> None:
+    request = make_batch(world, 2)
+    submit_batch(world, request)
+    assert submit_batch(world, request).batch_id == request.batch_id
     assert Job.select().count() == 2
-    other = BatchSubmission(order.batch_id, "t", [an_order(world, 9)], "another", uuid4())
-    with pytest.raises(OrderConflict, match=str(order.batch_id)):
-        opened(world, other)
-    foreign = BatchSubmission(order.batch_id, "u", order.submissions, "same", uuid4())
-    with pytest.raises(OrderConflict, match=str(order.batch_id)):
-        opened(world, foreign)
+    other = BatchSubmission(request.batch_id, "t", [make_submission(world, 9)], "another", uuid4())
+    with pytest.raises(OrderConflict, match=str(request.batch_id)):
+        submit_batch(world, other)
+    foreign = BatchSubmission(request.batch_id, "u", request.submissions, "same", uuid4())
+    with pytest.raises(OrderConflict, match=str(request.batch_id)):
+        submit_batch(world, foreign)
 
 
-def test_what_is_cancelled_failed_or_rejected_has_ended_too(world: World) -> None:
-    order = a_batch(world, 3)
-    opened(world, order)
+def test_cancelled_failed_and_rejected_jobs_count_as_finished(world: World) -> None:
+    request = make_batch(world, 3)
+    submit_batch(world, request)
     now = world.now()
-    first, second, _ = (job.job_id for job in batches.list_batch_jobs(order.batch_id))
+    first, second, _ = (job.job_id for job in batches.list_batch_jobs(request.batch_id))
     arrange.step(first, JobState.RECEIVED, JobState.REJECTED, who="t", why="t", now=now, due_at=None)
     arrange.step(
         second, JobState.RECEIVED, JobState.FAILED, who="t", why="t", now=now, due_at=None, reason="r", message="m"
     )
-    batches.cancel_batch(order.batch_id, who="me", now=now, instance="i", exchange=False)
+    batches.cancel_batch(request.batch_id, who="me", now=now, instance="i", exchange=False)
     finish_batches(world.services)
-    totals = batches.batch_totals(order.batch_id)
+    totals = batches.batch_totals(request.batch_id)
     assert totals.states == {"cancelled": 1, "failed": 1, "rejected": 1}
-    assert Batch.get_by_id(order.batch_id).finished_at is not None
+    assert Batch.get_by_id(request.batch_id).finished_at is not None
 
 
-def test_those_that_end_at_the_same_moment_hold_nobody_up_and_are_told_of_once(world: World) -> None:
+def test_jobs_finishing_concurrently_publish_one_batch_event(world: World) -> None:
     """Each ends in a transaction that also changes money, as jobs do: attempt and windows after the job."""
     limit(GLOBAL_DAY, 1000)
-    order = a_batch(world, 8)
-    opened(world, order)
-    found = batches.list_batch_jobs(order.batch_id)
+    request = make_batch(world, 8)
+    submit_batch(world, request)
+    found = batches.list_batch_jobs(request.batch_id)
     ready = Barrier(len(found))
 
     def change_money(number: int) -> None:
@@ -174,15 +174,15 @@ def test_those_that_end_at_the_same_moment_hold_nobody_up_and_are_told_of_once(w
     with ThreadPoolExecutor(len(found)) as pool:
         list(pool.map(end, range(len(found)), [job.job_id for job in found]))
     finish_batches(world.services)
-    assert len(told(order.batch_id)) == 1
+    assert len(batch_events(request.batch_id)) == 1
 
 
-def test_the_sum_says_how_much_of_it_is_known(world: World) -> None:
-    order = a_batch(world, 2)
-    opened(world, order)
-    before = batches.batch_totals(order.batch_id)
+def test_batch_totals_report_how_many_jobs_are_priced(world: World) -> None:
+    request = make_batch(world, 2)
+    submit_batch(world, request)
+    before = batches.batch_totals(request.batch_id)
     assert (before.priced, before.estimate, before.cost, before.states) == (0, 0, 0, {"received": 2})
-    until_all_have_ended(world, order.batch_id)
-    after = batches.batch_totals(order.batch_id)
+    until_all_have_ended(world, request.batch_id)
+    after = batches.batch_totals(request.batch_id)
     assert (after.priced, after.pages, after.estimate, after.cost, after.settled) == (2, 2, 6000, 6000, True)
     assert after.open_estimates == []

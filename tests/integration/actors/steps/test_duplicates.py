@@ -1,4 +1,6 @@
-"""The same work is paid once, whatever lies between admission and paid call: hours, restarts, other processes."""
+"""Duplicate work is paid for once, despite delays, restarts or other processes between admission and the
+billable call.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,7 @@ from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
 from models.tables import Job
 from tests.support.database import KINDS, state_of
-from tests.support.orphan_jobs import made_there, restore, search
+from tests.support.orphan_jobs import create_orphan, restore, search
 from tests.support.world import World, world_of
 
 HOURS = timedelta(minutes=130)
@@ -48,72 +50,74 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         assert ledger_check.find_ledger_inconsistencies() == []
 
 
-def check_paid_once(world: World, *twins: Job) -> None:
-    ended = [world.run_until(job) for job in twins]
+def check_paid_once(world: World, *same_work: Job) -> None:
+    ended = [world.run_until(job) for job in same_work]
     assert {job.state for job in ended} == {JobState.COMPLETED}
     assert {job.provenance for job in ended} == {Provenance.REAL, Provenance.CACHED}
     assert world.stats()["jobs_created"] == 1
 
 
-def wait_in_vain(world: World) -> None:
-    """Time passes, the clock sweeps, and all that it asks for is tried."""
+def retry_for_hours(world: World) -> None:
+    """Advance time by `HOURS`, running scheduler sweeps and their messages."""
     for _ in range(26):
         world.ahead += HOURS / 26
         sweep(world.services)
         world.drain()
 
 
-def test_while_uploads_fail_for_hours(world: World) -> None:
+def test_duplicates_are_paid_once_while_uploads_fail_for_hours(world: World) -> None:
     world.faults(upload_500=1)
-    twins = world.order_sample(), world.order_sample()
+    same_work = world.submit_sample(), world.submit_sample()
     world.drain()
-    wait_in_vain(world)
+    retry_for_hours(world)
     world.faults(upload_500=0)
-    check_paid_once(world, *twins)
+    check_paid_once(world, *same_work)
 
 
-def test_who_can_not_be_sent_holds_up_nobody_for_ever(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stuck_leader_does_not_delay_its_duplicate_forever(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """Nothing was paid for the first one: the second one goes after PARSEGATE_STUCK_AFTER_SECONDS."""
-    first, second = world.order_sample(), world.order_sample()
+    first, second = world.submit_sample(), world.submit_sample()
     upload, stuck = LlamaParseClient.upload_file, list[str]()
 
-    def upload_file(client: LlamaParseClient, content: BinaryIO, filename: str, **said: Any) -> Any:
-        stuck.append(str(said["external_file_id"]))
-        if said["external_file_id"] == stuck[0]:
+    def upload_file(client: LlamaParseClient, content: BinaryIO, filename: str, **kwargs: Any) -> Any:
+        stuck.append(str(kwargs["external_file_id"]))
+        if kwargs["external_file_id"] == stuck[0]:
             raise ProviderUnavailable("503")
-        return upload(client, content, filename, **said)
+        return upload(client, content, filename, **kwargs)
 
     monkeypatch.setattr(LlamaParseClient, "upload_file", upload_file)
     world.drain()
-    wait_in_vain(world)
+    retry_for_hours(world)
     assert world.run_until(second).provenance == Provenance.REAL
     monkeypatch.undo()
     check_paid_once(world, first, second)
 
 
-def test_while_the_list_is_away_for_hours(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The first may have been paid: who orders the same again waits until that is known."""
+def test_duplicates_are_paid_once_while_the_list_is_unavailable_for_hours(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The first job may have been billed, so its duplicate waits until that is known."""
 
-    def away(*_: object, **said: object) -> NoReturn:
+    def away(*_: object, **kwargs: object) -> NoReturn:
         raise ProviderUnavailable("503")
 
     world.faults(create_answer_lost=1)
-    first = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    first = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
     monkeypatch.setattr(LlamaParseClient, "list_jobs", away)
-    second = world.order_sample()
+    second = world.submit_sample()
     world.drain()
-    wait_in_vain(world)
+    retry_for_hours(world)
     monkeypatch.undo()
     check_paid_once(world, first, second)
 
 
-def test_after_hours_in_which_nothing_ran(world: World) -> None:
+def test_duplicates_are_paid_once_after_hours_of_downtime(world: World) -> None:
     """The first one's result is there, and the second one is looked at before it."""
-    first = world.run_until(world.order_sample(), JobState.PARSING)
-    second = world.order_sample()
+    first = world.run_until(world.submit_sample(), JobState.PARSING)
+    second = world.submit_sample()
     world.drain()
-    world.until_completed_there()
+    world.wait_for_provider_completion()
     world.ahead += HOURS
     recover_after_restart(world.services)
     sweep(world.services)
@@ -121,23 +125,23 @@ def test_after_hours_in_which_nothing_ran(world: World) -> None:
     check_paid_once(world, second, first)
 
 
-def test_when_a_restored_copy_adopts_the_other_one(world: World) -> None:
+def test_duplicates_are_paid_once_when_one_is_adopted_after_a_restore(world: World) -> None:
     """The copy knows neither as admitted; the first was paid since, and the second is looked at first."""
-    first, second = world.order_sample(), world.order_sample()
+    first, second = world.submit_sample(), world.submit_sample()
     world.queue.clear()
     restore(world)
     check_budget(world.services, get_snapshot(second.job_id))
     check_budget(world.services, get_snapshot(first.job_id))
     world.drain()
-    made_there(world, records.get_job(first.job_id), parsegate_attempt=str(uuid4()))
+    create_orphan(world, records.get_job(first.job_id), parsegate_attempt=str(uuid4()))
     search(world)
     check_paid_once(world, first, second)
 
 
 def mocked(world: World) -> Job:
-    """A document that the local parser stood in for."""
+    """Return a job that was parsed by the local fallback."""
     world.mode = Mode.MOCK
-    job = world.run_until(world.order_sample())
+    job = world.run_until(world.submit_sample())
     world.mode = Mode.REAL
     return job
 
@@ -147,7 +151,7 @@ def redo(world: World, job: Job) -> Job | None:
     return None if made is None else records.get_job(made)
 
 
-def test_what_a_retry_has_done_for_real_is_not_done_again(world: World) -> None:
+def test_document_already_reparsed_by_a_retry_is_not_redone(world: World) -> None:
     job = mocked(world)
     first = redo(world, job)
     assert first is not None
@@ -157,7 +161,7 @@ def test_what_a_retry_has_done_for_real_is_not_done_again(world: World) -> None:
     assert redo(world, job) is None
 
 
-def test_what_may_still_be_paid_for_is_not_done_again(world: World) -> None:
+def test_document_with_a_possibly_billed_attempt_is_not_redone(world: World) -> None:
     job = mocked(world)
     first = redo(world, job)
     assert first is not None
@@ -169,21 +173,21 @@ def test_what_may_still_be_paid_for_is_not_done_again(world: World) -> None:
     assert redo(world, job) is None
 
 
-def test_an_order_by_the_official_sdk_is_the_same_work_as_one_of_our_own_interface(world: World) -> None:
-    """The SDK names the version that is asked for anyway."""
-    first = world.run_until(world.order_sample())
-    second = world.run_until(world.order_sample(options={"version": "latest"}))
+def test_sdk_and_native_submissions_are_recognized_as_duplicates(world: World) -> None:
+    """The SDK explicitly sends the default version."""
+    first = world.run_until(world.submit_sample())
+    second = world.run_until(world.submit_sample(options={"version": "latest"}))
     assert (first.provenance, second.provenance) == (Provenance.REAL, Provenance.CACHED)
     assert (second.reused_from, world.stats()["jobs_created"]) == (first.job_id, 1)
 
 
 @pytest.mark.parametrize("state", [JobState.PARSING, JobState.IN_DOUBT])
-def test_what_a_cancelled_order_has_paid_for_goes_to_the_one_that_waited(world: World, state: JobState) -> None:
-    """The cancel comes too late for the provider, and the second order is looked at before that is known."""
+def test_cancelled_jobs_paid_result_goes_to_its_duplicate(world: World, state: JobState) -> None:
+    """The cancellation reaches the provider too late, and the duplicate is checked before that is known."""
     world.faults(create_answer_lost=int(state is JobState.IN_DOUBT))
-    first = world.run_until(world.order_sample(), state)
+    first = world.run_until(world.submit_sample(), state)
     world.faults(create_answer_lost=0)
-    second = world.order_sample()
+    second = world.submit_sample()
     world.drain()
     world.settle_simulator()
     world.cancel(first)
@@ -194,30 +198,30 @@ def test_what_a_cancelled_order_has_paid_for_goes_to_the_one_that_waited(world: 
 
 
 @pytest.mark.parametrize("fault", ["job_stuck", "create_500_before"])
-def test_who_waited_pays_if_the_cancelled_order_came_to_nothing(world: World, fault: str) -> None:
+def test_duplicate_pays_if_the_cancelled_job_produced_nothing(world: World, fault: str) -> None:
     world.faults(**{fault: 1})
-    first = world.run_until(world.order_sample(), JobState.PARSING, JobState.IN_DOUBT)
+    first = world.run_until(world.submit_sample(), JobState.PARSING, JobState.IN_DOUBT)
     world.faults(**{fault: 0})
-    second = world.order_sample()
+    second = world.submit_sample()
     world.drain()
     world.cancel(first)
     assert world.run_until(second).provenance == Provenance.REAL
 
 
-def test_a_twin_that_is_cancelled_just_before_the_claim_is_not_paid_again(
+def test_duplicate_cancelled_just_before_the_claim_is_not_paid_again(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The first lay reserved for hours, so the second was sent; that is cancelled as the first one goes on."""
-    first = world.order_sample()
+    """The first job stalled for hours, so the second was sent. The second is cancelled as the first resumes."""
+    first = world.submit_sample()
     world.handle_until("start_parse")
     world.ahead += HOURS
-    second, claim = world.order_sample(), send._claim
+    second, claim = world.submit_sample(), send._claim
     world.drain()
     world.settle_simulator()
 
-    def cancel_and_claim(*said: Any) -> bool:
+    def cancel_and_claim(*args: Any) -> bool:
         assert world.cancel(second).state == JobState.CANCELLED
-        return claim(*said)
+        return claim(*args)
 
     with monkeypatch.context() as meanwhile:
         meanwhile.setattr(send, "_claim", cancel_and_claim)
@@ -227,7 +231,7 @@ def test_a_twin_that_is_cancelled_just_before_the_claim_is_not_paid_again(
 
 
 def test_a_leader_that_completes_before_it_is_locked_is_found_as_a_result(world, monkeypatch):
-    leader = world.run_until(world.order_sample(), JobState.PARSING)
+    leader = world.run_until(world.submit_sample(), JobState.PARSING)
     lock = duplicates._LOCK_LEADER.first
 
     def complete_and_lock(job_id):

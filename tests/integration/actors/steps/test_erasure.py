@@ -1,4 +1,4 @@
-"""Deleting documents, at a person's word and by age: here, at the provider, and with the money that is still open."""
+"""Deleting documents on request and by retention: locally, at the provider, and with unsettled costs."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from models.storage.store import staged_path
 from models.tables import Attempt, Delivery, Document, ErasedThing, Erasure, Job, UploadFile
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
-from tests.support.races import and_leave, overtaken, until_it_waits
+from tests.support.races import overtaken, run_and_disconnect, wait_until_blocked
 from tests.support.world import KEY, World, world_of
 
 
@@ -56,14 +56,14 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
         assert ledger_check.find_ledger_inconsistencies() == []
 
 
-def deleted(world: World, job: Job) -> None:
+def request_deletion(world: World, job: Job) -> None:
     erasures.open_erasure(
         job.document_id, who="me", why="asked for", now=world.now(), instance="test-instance", exchange=True
     )
     world.queue.append(Message.for_actor("erase_document", world.now(), document_id=job.document_id))
 
 
-def goes_on(world: World, seconds: int = 5) -> None:
+def run_for(world: World, seconds: int = 5) -> None:
     for _ in range(seconds):
         world.drain()
         world.ahead += timedelta(seconds=1)
@@ -86,14 +86,14 @@ def stored(world: World) -> list[Path]:
 
 
 def test_everything_of_a_document_is_removed_and_recorded(world: World) -> None:
-    job = world.run_until(world.order_sample(callback_url="https://example.org/hook"))
+    job = world.run_until(world.submit_sample(callback_url="https://example.org/hook"))
     attempt = Attempt.get(Attempt.job == job.job_id)
     assert job.state == JobState.COMPLETED
     assert len(stored(world)) == 4
     delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target != "events")
     mark_delivered(delivery.delivery_id, world.now())
-    deleted(world, job)
-    goes_on(world)
+    request_deletion(world, job)
+    run_for(world)
     document, base = job.document, world.simulator.base_url
     assert removed(job) == {
         ("raw_file", document.raw_path): "removed",
@@ -116,13 +116,13 @@ def test_everything_of_a_document_is_removed_and_recorded(world: World) -> None:
 
 
 def upload_again(world: World, attempt: Attempt) -> None:
-    """As a process does that ends before it has put the answer on record."""
+    """Upload a file without recording it, as a crashed process would."""
     assert world.services.provider is not None
     world.services.provider.client.upload_file(BytesIO(b"%PDF-"), "a.pdf", external_file_id=str(attempt.attempt_id))
 
 
-def test_what_a_process_left_behind_that_ended_on_its_way_is_removed(world: World) -> None:
-    job = world.run_until(world.order_sample())
+def test_files_left_by_a_crashed_process_are_removed(world: World) -> None:
+    job = world.run_until(world.submit_sample())
     attempt = Attempt.get(Attempt.job == job.job_id)
     for _ in range(2):
         upload_again(world, attempt)
@@ -130,17 +130,17 @@ def test_what_a_process_left_behind_that_ended_on_its_way_is_removed(world: Worl
     other = staged_path(uuid4())
     world.services.store.write_bytes(other, b"another document's")
     assert world.stats()["files"] == 3
-    deleted(world, job)
-    goes_on(world)
+    request_deletion(world, job)
+    run_for(world)
     assert erasure_of(job).finished_at is not None
     assert {how for (_, place), how in removed(job).items() if "external_file_id" in place} == {"removed"}
     assert world.stats()["files"] == 0
     assert [path.name for path in stored(world)] == [other.rpartition("/")[2]]
 
 
-def test_a_list_that_shows_everybodys_files_costs_nobody_else_a_file(world: World) -> None:
+def test_unfiltered_file_list_does_not_delete_other_documents_files(world: World) -> None:
     """A server that does not know the filter answers with all there are."""
-    job, other = (world.run_until(world.order_sample()) for _ in range(2))
+    job, other = (world.run_until(world.submit_sample()) for _ in range(2))
     upload_again(world, Attempt.get(Attempt.job == job.job_id))
     provider = world.services.provider
     assert provider is not None
@@ -150,8 +150,8 @@ def test_a_list_that_shows_everybodys_files_costs_nobody_else_a_file(world: Worl
         return FilePage.model_validate(answer.raise_for_status().json())
 
     provider.client.list_files = unfiltered  # type: ignore[method-assign]
-    deleted(world, job)
-    goes_on(world)
+    request_deletion(world, job)
+    run_for(world)
     assert erasure_of(job).finished_at is not None
     assert {how for (_, place), how in removed(job).items() if "external_file_id" in place} == {"given_up"}
     kept = Attempt.get(Attempt.job == other.job_id)
@@ -160,41 +160,41 @@ def test_a_list_that_shows_everybodys_files_costs_nobody_else_a_file(world: Worl
 
 def test_an_upload_that_may_be_under_way_is_waited_for(world: World) -> None:
     world.faults(upload_500=1)
-    job = world.order_sample()
+    job = world.submit_sample()
     world.drain()
     attempt = Attempt.get(Attempt.job == job.job_id)
     assert (attempt.state, attempt.file_id, attempt.base_url) == ("open", None, world.simulator.base_url)
-    deleted(world, job)
-    goes_on(world)
+    request_deletion(world, job)
+    run_for(world)
     assert "upload" in str(erasure_of(job).last_error)
     world.faults(upload_500=0)
     upload_again(world, attempt)
     world.ahead += MAX_UPLOAD_DURATION
-    goes_on(world)
+    run_for(world)
     assert erasure_of(job).finished_at is not None, erasure_of(job).last_error
     assert world.stats()["files"] == 0
 
 
-def test_asked_twice_it_is_one_and_the_document_is_never_ordered_again(world: World) -> None:
-    job = world.run_until(world.order_sample())
-    deleted(world, job)
+def test_deletion_is_idempotent_and_prevents_resubmission(world: World) -> None:
+    job = world.run_until(world.submit_sample())
+    request_deletion(world, job)
     first = erasure_of(job).asked_at
     world.ahead += timedelta(seconds=9)
-    deleted(world, job)
+    request_deletion(world, job)
     assert erasure_of(job).asked_at == first
     with pytest.raises(OrderConflict, match="deleted"):
-        world.order_sample(document_id=str(job.document_id))
+        world.submit_sample(document_id=str(job.document_id))
     assert redo.create_redo(job, who="me", now=world.now(), due_at=world.now()) is None
 
 
 def test_a_job_under_way_is_cancelled_and_kept_at_the_provider_until_it_is_settled(world: World) -> None:
     world.faults(usage_never=1)
-    job = world.run_until(world.order_sample(), JobState.PARSING)
-    deleted(world, job)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
+    request_deletion(world, job)
     assert records.get_job(job.job_id).state == JobState.CANCELLED
     attempt = Attempt.get(Attempt.job == job.job_id)
     for _ in range(20):
-        goes_on(world, 1)
+        run_for(world, 1)
         if Attempt.get_by_id(attempt.attempt_id).settled_at is None:
             assert (
                 ResourceKind.PROVIDER_JOB,
@@ -203,58 +203,58 @@ def test_a_job_under_way_is_cancelled_and_kept_at_the_provider_until_it_is_settl
     assert "cost" in erasure_of(job).last_error
     for _ in range(2):  # what the provider never tells is assumed after a day
         world.ahead += timedelta(days=1)
-        goes_on(world)
+        run_for(world)
     assert erasure_of(job).finished_at is not None, erasure_of(job).last_error
     assert world.stats()["jobs_deleted"] == 1
 
 
 def test_an_upload_that_ends_after_the_deletion_is_removed_too(world: World) -> None:
-    job = world.order_sample()
+    job = world.submit_sample()
     provider = world.services.provider
     assert provider is not None
     upload = provider.client.upload_file
 
-    def slow(*given: Any, **said: Any) -> Any:
-        answer = upload(*given, **said)
-        deleted(world, job)
-        goes_on(world)
+    def slow(*given: Any, **kwargs: Any) -> Any:
+        answer = upload(*given, **kwargs)
+        request_deletion(world, job)
+        run_for(world)
         assert "upload" in str(erasure_of(job).last_error)
         return answer
 
     provider.client.upload_file = slow  # type: ignore[method-assign]
     world.drain()
-    goes_on(world)
+    run_for(world)
     assert ("provider_file", Removal.REMOVED) in {(what, how) for (what, _), how in removed(job).items()}
     assert world.stats()["files"] == 0
     assert erasure_of(job).finished_at is not None
 
 
-def test_a_fetch_and_a_deletion_at_the_same_moment_do_not_wait_for_each_other(world: World) -> None:
-    job = world.order_sample()
+def test_concurrent_fetch_and_deletion_do_not_deadlock(world: World) -> None:
+    job = world.submit_sample()
     Document.update(raw_sha256=None, raw_bytes=None).execute()
     Job.update(state=JobState.RECEIVED, finished_at=None, due_at=world.now()).execute()
     move, deleting = world.services.store.move, list[Future[object]]()
 
     def meanwhile(source: str, target: str) -> None:
-        deleting.append(pool.submit(and_leave, lambda: deleted(world, job)))
-        until_it_waits(deleting[0])
+        deleting.append(pool.submit(run_and_disconnect, lambda: request_deletion(world, job)))
+        wait_until_blocked(deleting[0])
         move(source, target)
 
     world.services.store.move = meanwhile  # type: ignore[method-assign]
     with ThreadPoolExecutor(1) as pool:
         fetch_source(world.services, get_snapshot(job.job_id))
         deleting[0].result()
-    goes_on(world)
+    run_for(world)
     assert stored(world) == []
     assert erasure_of(job).finished_at is not None
 
 
 def test_bytes_that_are_fetched_after_the_deletion_are_not_kept(world: World) -> None:
-    job = world.order_sample()
+    job = world.submit_sample()
     Document.update(raw_sha256=None, raw_bytes=None).execute()
     stale = records.get_job(job.job_id)
-    deleted(world, job)
-    goes_on(world)
+    request_deletion(world, job)
+    run_for(world)
     assert stored(world) == []
     Job.update(state=JobState.RECEIVED, finished_at=None, due_at=world.now()).execute()  # as the fetcher has seen it
     Document.update(source=stale.document.source).execute()
@@ -262,22 +262,22 @@ def test_bytes_that_are_fetched_after_the_deletion_are_not_kept(world: World) ->
     assert stored(world) == []
 
 
-def test_what_the_provider_can_not_remove_yet_is_tried_again_and_given_up_in_the_end(world: World) -> None:
-    job = world.run_until(world.order_sample())
+def test_failed_provider_deletion_is_retried_and_eventually_abandoned(world: World) -> None:
+    job = world.run_until(world.submit_sample())
     world.simulator.stop()
-    deleted(world, job)
-    goes_on(world)
+    request_deletion(world, job)
+    run_for(world)
     assert erasure_of(job).finished_at is None
     assert world.simulator.base_url in str(erasure_of(job).last_error)
     world.ahead += timedelta(days=31)
-    goes_on(world)
+    run_for(world)
     outcomes = {what: how for (what, _), how in removed(job).items()}
     assert (outcomes["provider_job"], outcomes["provider_file"]) == ("given_up", "given_up")
     assert erasure_of(job).finished_at is not None
 
 
-def test_what_is_gone_already_is_recorded_as_absent(world: World) -> None:
-    job = world.run_until(world.order_sample())
+def test_already_missing_resources_are_recorded_as_absent(world: World) -> None:
+    job = world.run_until(world.submit_sample())
     attempt = Attempt.get(Attempt.job == job.job_id)
     provider = world.services.provider
     assert provider is not None
@@ -286,29 +286,29 @@ def test_what_is_gone_already_is_recorded_as_absent(world: World) -> None:
     provider.client.delete_job(attempt.provider_job_id)
     provider.client.delete_file(attempt.file_id)
     world.services.store.delete(job.document.raw_path)
-    deleted(world, job)
-    goes_on(world)
+    request_deletion(world, job)
+    run_for(world)
     assert sorted(removed(job).values()) == [*["absent"] * 4, *["removed"] * 4]
 
 
-def test_no_more_are_removed_at_once_than_can_be_asked_about(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """And all in the end."""
+def test_retention_limits_the_number_of_open_deletions(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """All expired documents are still deleted eventually."""
     monkeypatch.setattr(retention, "BATCH", 2)
-    old = [world.run_until(world.order_sample()) for _ in range(3)]
+    old = [world.run_until(world.submit_sample()) for _ in range(3)]
     world.ahead += timedelta(days=4)
     assert apply_retention(world.services)
     assert apply_retention(world.services), "one is left, and has no room"
     assert sum(erasures.get_erasure(job.document_id) is not None for job in old) == 2
-    goes_on(world)
+    run_for(world)
     assert apply_retention(world.services)
     assert not apply_retention(world.services)
     assert all(erasures.get_erasure(job.document_id) is not None for job in old)
 
 
 def test_documents_are_kept_as_long_as_the_setting_says(world: World) -> None:
-    job, young = world.run_until(world.order_sample()), None
+    job, young = world.run_until(world.submit_sample()), None
     world.ahead += timedelta(days=2)
-    young = world.run_until(world.order_sample())
+    young = world.run_until(world.submit_sample())
     now = world.now()
     file = UploadFile(
         file_id=uuid4(),
@@ -322,26 +322,26 @@ def test_documents_are_kept_as_long_as_the_setting_says(world: World) -> None:
     )
     files.add_file(file, lambda: None)
     world.services.store.write_bytes(file.path, b"x")
-    (told,) = add_deliveries(EventSubject(), "service.degraded", {"events": "{}"}, world.now())
-    mark_delivered(told, world.now())
+    (delivery_id,) = add_deliveries(EventSubject(), "service.degraded", {"events": "{}"}, world.now())
+    mark_delivered(delivery_id, world.now())
     apply_retention(world.services)
     assert erasures.get_erasure(job.document_id) is None, "not old enough"
     world.ahead += timedelta(days=1, seconds=5)
     apply_retention(world.services)
-    goes_on(world)
+    run_for(world)
     assert erasure_of(job).finished_at is not None
     assert (erasure_of(job).asked_by, "3" in erasure_of(job).why) == ("retention", True)
     assert (erasures.get_erasure(young.document_id), UploadFile.select().count()) == (None, 1)
     world.ahead += timedelta(days=2)
     apply_retention(world.services)
-    goes_on(world)
+    run_for(world)
     assert erasure_of(young).finished_at is not None
     assert UploadFile.select().count() == 0
     assert stored(world) == []
     assert Delivery.select().where(Delivery.job.is_null()).count() == 0
 
 
-def test_a_file_that_can_not_be_removed_keeps_nobody_elses(world: World) -> None:
+def test_one_unremovable_file_does_not_prevent_removing_others(world: World) -> None:
     for number in range(3):
         at = world.now() - timedelta(days=9 - number)
         path = f"files/uploads/{number}"
@@ -358,15 +358,17 @@ def test_a_file_that_can_not_be_removed_keeps_nobody_elses(world: World) -> None
 
 
 def test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended(world: World) -> None:
-    """On PostgreSQL the deletion waits for whoever holds the job; on SQLite one of the two comes first as a whole."""
-    job = world.order_sample()
-    overtaken(lambda: deleted(world, job), lambda: arrange.fail(job, OrderRefused("no"), who="t", now=world.now()))
+    """On PostgreSQL the deletion waits for the job's row lock. On SQLite the transactions are serialized."""
+    job = world.submit_sample()
+    overtaken(
+        lambda: request_deletion(world, job), lambda: arrange.fail(job, OrderRefused("no"), who="t", now=world.now())
+    )
     assert records.get_job(job.job_id).state == JobState.FAILED
     assert erasures.get_erasure(job.document_id) is not None
 
 
-def test_what_comes_while_the_last_thing_is_removed_is_removed_too(world: World) -> None:
-    job = world.order_sample()
+def test_upload_recorded_during_the_last_removal_is_removed_too(world: World) -> None:
+    job = world.submit_sample()
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     cancel_job(job.job_id, who="me", now=world.now(), instance="i", exchange=False)
@@ -384,15 +386,15 @@ def test_what_comes_while_the_last_thing_is_removed_is_removed_too(world: World)
             erasures.reopen_erasure(job.document_id, world.now())
 
     provider.client.delete_file = late  # type: ignore[method-assign]
-    deleted(world, job)
-    goes_on(world)
+    request_deletion(world, job)
+    run_for(world)
     assert erasure_of(job).finished_at is not None
     assert erasures.remaining_at_provider(job.document_id) == []
     assert removed(job)["provider_file", f"{provider.base_url}/api/v1/beta/files/dfl-late"] == "absent"
 
 
-def test_a_document_that_was_ordered_again_is_as_young_as_its_last_job(world: World) -> None:
-    job = cancel_job(world.order_sample().job_id, who="me", now=world.now(), instance="i", exchange=False)
+def test_retention_counts_from_the_documents_latest_job(world: World) -> None:
+    job = cancel_job(world.submit_sample().job_id, who="me", now=world.now(), instance="i", exchange=False)
     world.ahead += timedelta(days=2)
     again = redo.create_retry(records.get_job(job.job_id), who="me", token=None, now=world.now(), due_at=world.now())
     world.ahead += timedelta(days=2)

@@ -1,4 +1,4 @@
-"""Deleting at a provider that refuses, forgets and lists as it likes: all goes in the end, or is named as given up."""
+"""Deletion at an unreliable provider: every resource is eventually removed or recorded as given up."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ from llamaparse.client import LlamaParseClient
 from models.service_tables import Pace
 from models.storage import erasures
 from models.tables import Attempt, Job
-from tests.support.orphan_jobs import look, made_there
-from tests.support.provider.proxy import FILES, PARSE, Exchange, Hands, answering, nothing, once
+from tests.support.orphan_jobs import create_orphan, look
+from tests.support.provider.proxy import FILES, PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.worker import working
 from tests.support.world import KEY, World
 
 
 def parsed(world: World) -> Job:
     """A document that has ended, and of which the provider has a job and a file."""
-    return world.run_until(world.order_sample())
+    return world.run_until(world.submit_sample())
 
 
 def delete(world: World, job: Job) -> None:
@@ -41,7 +41,7 @@ def try_again(world: World) -> None:
 
 
 def waits_for(job: Job) -> str:
-    """Why something is left; empty if nothing is."""
+    """Return why the deletion is unfinished, or an empty string if it is done."""
     erasure = erasures.get_erasure(job.document_id)
     assert erasure is not None
     assert (erasure.finished_at is None) == (erasure.last_error is not None)
@@ -49,13 +49,13 @@ def waits_for(job: Job) -> str:
 
 
 def outcomes(job: Job) -> dict[str, str]:
-    """How it went for what was at the provider, by the last part of its place."""
+    """Return the outcome for each provider resource, keyed by the last segment of its URL."""
     things = erasures.list_removals(job.document_id)
     return {thing.place.rpartition("/")[2]: thing.outcome for thing in things if thing.what.startswith("provider")}
 
 
 @pytest.mark.parametrize(("method", "path"), [("DELETE", PARSE), ("DELETE", FILES), ("GET", FILES)])
-def test_what_the_provider_refuses_to_remove_is_tried_again(world: World, hands: Hands, method: str, path: str) -> None:
+def test_deletion_rejected_by_the_provider_is_retried(world: World, hands: ProxyHooks, method: str, path: str) -> None:
     job = parsed(world)
     hands.ask = answering(method, path, 400, "not while it is in use")
     delete(world, job)
@@ -67,8 +67,8 @@ def test_what_the_provider_refuses_to_remove_is_tried_again(world: World, hands:
 
 
 @pytest.mark.parametrize("status", [404, 405, 422])
-def test_where_uploads_can_not_be_looked_for_the_deletion_ends_and_says_so(
-    world: World, hands: Hands, status: int
+def test_deletion_finishes_and_records_when_uploads_cannot_be_listed(
+    world: World, hands: ProxyHooks, status: int
 ) -> None:
     """A server that speaks the provider's API may have no such list."""
     job = parsed(world)
@@ -79,8 +79,8 @@ def test_where_uploads_can_not_be_looked_for_the_deletion_ends_and_says_so(
     assert sorted(outcomes(job).values()) == ["given_up", "removed", "removed"]
 
 
-def test_a_list_that_shows_what_was_deleted_proves_nothing(world: World, hands: Hands) -> None:
-    """It may be a while behind."""
+def test_deletion_waits_while_the_list_still_shows_a_deleted_file(world: World, hands: ProxyHooks) -> None:
+    """The list may be stale."""
     job, ours = parsed(world), str(Attempt.get().attempt_id)
 
     def behind(each: Exchange) -> None:
@@ -96,10 +96,10 @@ def test_a_list_that_shows_what_was_deleted_proves_nothing(world: World, hands: 
 
 
 @pytest.mark.parametrize(("status", "is_done"), [(404, True), (400, False)])
-def test_an_upload_that_is_gone_when_it_is_to_be_removed_holds_up_no_other_one(
-    world: World, hands: Hands, status: int, is_done: bool
+def test_already_deleted_upload_does_not_prevent_removing_others(
+    world: World, hands: ProxyHooks, status: int, is_done: bool
 ) -> None:
-    """Somebody else may have removed it since the list was made; what is refused is tried again."""
+    """The upload may have been removed since it was listed. A rejected deletion is retried."""
     job, ours = parsed(world), str(Attempt.get().attempt_id)
     assert world.services.provider is not None
     world.services.provider.client.upload_file(BytesIO(b"%PDF-"), "a.pdf", external_file_id=ours)
@@ -119,7 +119,7 @@ def test_an_upload_that_is_gone_when_it_is_to_be_removed_holds_up_no_other_one(
     assert (waits_for(job), world.stats()["files"]) == ("", 0)
 
 
-def test_what_lies_at_another_address_waits_for_it_and_is_given_up_in_the_end(world: World) -> None:
+def test_deletion_at_another_provider_url_waits_and_is_eventually_abandoned(world: World) -> None:
     job, right = parsed(world), world.services
     with closing(LlamaParseProvider(LlamaParseClient(world.simulator.base_url, KEY))) as other:
         world.services = replace(right, provider=other)
@@ -132,10 +132,10 @@ def test_what_lies_at_another_address_waits_for_it_and_is_given_up_in_the_end(wo
     assert (waits_for(job), set(outcomes(job).values())) == ("", {"given_up"})
 
 
-def test_a_second_job_that_is_found_while_the_last_thing_is_removed_is_removed_too(world: World, hands: Hands) -> None:
-    """The list may be compared at any moment; what it cost is asked for first."""
+def test_surplus_job_found_during_the_last_removal_is_removed_too(world: World, hands: ProxyHooks) -> None:
+    """Reconciliation can run at any time. The surplus job is settled before it is deleted."""
     job = parsed(world)
-    made_there(world, job, parsegate_attempt=str(Attempt.get().attempt_id))
+    create_orphan(world, job, parsegate_attempt=str(Attempt.get().attempt_id))
     world.settle_simulator()
     hands.ask = once("GET", FILES, lambda: look(world))
     delete(world, job)
@@ -147,7 +147,7 @@ def test_a_second_job_that_is_found_while_the_last_thing_is_removed_is_removed_t
     assert (waits_for(job), world.stats()["jobs_deleted"]) == ("", 2)
 
 
-def test_a_message_about_a_deletion_that_is_done_or_was_never_asked_for_takes_no_slot(world: World) -> None:
+def test_finished_or_unknown_deletion_takes_no_permit(world: World) -> None:
     job, other = parsed(world), parsed(world)
     delete(world, job)
     before = world.stats()["requests"]

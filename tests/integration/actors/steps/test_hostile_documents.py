@@ -1,4 +1,4 @@
-"""What a hostile document, or a slow source, does to a process: its own job fails or waits, and nothing else."""
+"""A hostile document or a slow source affects only its own job."""
 
 from __future__ import annotations
 
@@ -59,18 +59,18 @@ def test_a_document_that_eats_memory_fails_and_the_next_is_parsed(world: World) 
     hostile, note = world.folder / "forms.pdf", world.folder / "note.txt"
     hostile.write_bytes(nested_forms())
     note.write_text("A note.")
-    failed = world.run_until(world.order_file(hostile))
+    failed = world.run_until(world.submit_file(hostile))
     assert (failed.state, failed.reason) == (JobState.FAILED, "DOCUMENT_TOO_LARGE")
-    assert world.run_until(world.order_file(note)).state == JobState.COMPLETED
+    assert world.run_until(world.submit_file(note)).state == JobState.COMPLETED
 
 
-def test_who_finds_every_parser_busy_waits_without_a_try(world: World) -> None:
+def test_waiting_for_a_busy_parser_pool_does_not_count_as_a_try(world: World) -> None:
     """To be counted, and to be parsed."""
     pool = with_pool(world, ParserPool(max_children=1, wait_s=0))
     note = world.folder / "note.txt"
     note.write_text("A note.")
     with pool._borrow_child():
-        job = world.order_file(note)
+        job = world.submit_file(note)
         world.drain()
         waiting = records.get_job(job.job_id)
         assert (waiting.state, waiting.tries) == (JobState.RECEIVED, 0)
@@ -91,12 +91,16 @@ def test_slow_sources_leave_half_of_the_threads_to_others(world: World) -> None:
 
     services = world.services
     with RawServer(slow) as server, ThreadPoolExecutor(4) as threads:
-        orders = [order_of(f"{server.url}/{number}.txt") for number in range(5)]
-        orders[0] = orders[0].model_copy(update={"tenant": "another"})  # one of four places is never for the same one
+        submissions = [submission_for(f"{server.url}/{number}.txt") for number in range(5)]
+        submissions[0] = submissions[0].model_copy(
+            update={"tenant": "another"}
+        )  # one tenant never gets all four permits
         try:
-            fetching = [threads.submit(closing(submit_document), services, order) for order in orders[:4]]
+            fetching = [
+                threads.submit(closing(submit_document), services, submission) for submission in submissions[:4]
+            ]
             assert all(asked.acquire(timeout=30) for _ in range(4))
-            fifth = world.submit(orders[4])
+            fifth = world.submit(submissions[4])
             waiting = records.get_job(fifth.job_id)
             assert (waiting.state, waiting.tries) == (JobState.RECEIVED, 0)
             assert waiting.message
@@ -111,29 +115,31 @@ def test_slow_sources_leave_half_of_the_threads_to_others(world: World) -> None:
 
 
 def test_slow_receivers_leave_most_threads_to_others(world: World) -> None:
-    """A callback that finds no place is due again without a try, and called when one has ended."""
-    places = world.services.bulkheads.callbacks
+    """A callback without a permit is rescheduled without counting a try, and runs when one is released."""
+    bulkhead = world.services.bulkheads.callbacks
     note = world.folder / "note.txt"
     note.write_text("A note.")
-    assert all(places.try_acquire(uuid4(), tenant) for tenant in ("another", "another", "third"))
+    assert all(bulkhead.try_acquire(uuid4(), tenant) for tenant in ("another", "another", "third"))
     with RawServer(answering(reply(200, ""))) as server:
-        world.run_until(world.order_file(note, callback_url=server.url))
+        world.run_until(world.submit_file(note, callback_url=server.url))
         world.drain()
         (delivery,) = Delivery.select().where(Delivery.target == server.url)
         assert (delivery.tries, delivery.due_at is not None, server.connections) == (0, True, 0)
-        assert places.release("another") == delivery.delivery_id
+        assert bulkhead.release("another") == delivery.delivery_id
         notify(world.services, delivery.delivery_id)
         (delivery,) = Delivery.select().where(Delivery.target == server.url)
         assert (delivery.due_at, server.connections) == (None, 1)
 
 
-def test_strangers_get_a_share_of_the_threads_that_there_are() -> None:
+def test_bulkhead_sizes_scale_with_the_number_of_threads() -> None:
     """Half for sources, one more than a quarter for callbacks, and never none."""
     for threads, sources, callbacks in ((16, 8, 5), (8, 4, 3), (4, 2, 1), (3, 1, 1), (1, 1, 1)):
-        strangers = Bulkheads()
-        strangers.resize(threads)
-        for places, most in ((strangers.sources, sources), (strangers.callbacks, callbacks)):
-            assert [places.try_acquire(uuid4(), str(number)) for number in range(most + 1)] == [True] * most + [False]
+        bulkheads = Bulkheads()
+        bulkheads.resize(threads)
+        for bulkhead, limit in ((bulkheads.sources, sources), (bulkheads.callbacks, callbacks)):
+            assert [bulkhead.try_acquire(uuid4(), str(number)) for number in range(limit + 1)] == [True] * limit + [
+                False
+            ]
 
 
 def test_one_tenants_slow_receivers_do_not_take_every_callback() -> None:
@@ -142,64 +148,64 @@ def test_one_tenants_slow_receivers_do_not_take_every_callback() -> None:
     assert callbacks.try_acquire(uuid4(), "other")
 
 
-def test_one_tenants_slow_servers_leave_a_place_to_others() -> None:
-    """Whoever has the fewest calls is called first."""
-    places, late, other = Bulkhead(4), uuid4(), uuid4()
-    assert [places.try_acquire(uuid4(), "busy") for _ in range(3)] == [True] * 3
-    assert not places.try_acquire(late, "busy")
-    assert places.try_acquire(uuid4(), "small")
-    assert not places.try_acquire(other, "third")
-    assert [places.release("busy"), places.release("busy"), places.release("small")] == [other, late, None]
+def test_one_tenants_slow_servers_leave_a_permit_for_others() -> None:
+    """The tenant with the fewest active calls is woken first."""
+    bulkhead, late, other = Bulkhead(4), uuid4(), uuid4()
+    assert [bulkhead.try_acquire(uuid4(), "busy") for _ in range(3)] == [True] * 3
+    assert not bulkhead.try_acquire(late, "busy")
+    assert bulkhead.try_acquire(uuid4(), "small")
+    assert not bulkhead.try_acquire(other, "third")
+    assert [bulkhead.release("busy"), bulkhead.release("busy"), bulkhead.release("small")] == [other, late, None]
 
 
-def test_who_looks_again_elsewhere_is_not_called_here() -> None:
+def test_expired_bulkhead_waiter_is_not_woken() -> None:
     now = 0.0
-    places, gone, waits = Bulkhead(1, lambda: now), uuid4(), uuid4()
-    assert places.try_acquire(uuid4(), "one")
-    assert not places.try_acquire(gone, "one")
+    bulkhead, gone, waits = Bulkhead(1, lambda: now), uuid4(), uuid4()
+    assert bulkhead.try_acquire(uuid4(), "one")
+    assert not bulkhead.try_acquire(gone, "one")
     now = RETRY_S + 1
-    assert not places.try_acquire(waits, "one")
-    assert [places.release("one"), places.release("one")] == [waits, None]
+    assert not bulkhead.try_acquire(waits, "one")
+    assert [bulkhead.release("one"), bulkhead.release("one")] == [waits, None]
 
 
 def resolving(world: World, allowed: Sequence[str], names: Mapping[str, str]) -> None:
-    """Let the world's client for strangers' URLs find these names at these addresses."""
+    """Make the client for user-supplied URLs resolve these names to these addresses."""
     world.services.http.close()
     client = guarded_client(allowed, timeout=httpx.Timeout(5.0), resolve=lambda host, port: [names[host]])
     world.services = replace(world.services, http=client)
 
 
-def test_a_name_that_leads_to_a_private_place_is_not_connected_to(world: World) -> None:
+def test_hostname_resolving_to_a_private_address_is_rejected(world: World) -> None:
     """Neither for a document nor for a callback; the same name at an allowed address is."""
     note = world.folder / "note.txt"
     note.write_text("A note.")
     with RawServer(answering(reply(200, "A note."))) as server:
         url = f"http://innocent.example:{server.port}/a.txt"
         resolving(world, [], {"innocent.example": "127.0.0.1"})
-        failed = world.run_until(world.submit(order_of(url)))
+        failed = world.run_until(world.submit(submission_for(url)))
         assert (failed.state, "PARSEGATE_PRIVATE_HOSTS" in str(failed.message)) == (JobState.FAILED, True)
-        assert world.run_until(world.order_file(note, callback_url=url)).state == JobState.COMPLETED
+        assert world.run_until(world.submit_file(note, callback_url=url)).state == JobState.COMPLETED
         world.drain()
         (delivery,) = Delivery.select().where(Delivery.target == url)
         assert "PARSEGATE_PRIVATE_HOSTS" in str(delivery.last_error)
         assert server.connections == 0
         resolving(world, ["127.0.0.1"], {"innocent.example": "127.0.0.1"})
-        assert world.run_until(world.submit(order_of(url))).state == JobState.COMPLETED
+        assert world.run_until(world.submit(submission_for(url))).state == JobState.COMPLETED
         assert server.connections == 1
 
 
-def test_a_redirect_to_a_private_place_is_not_followed(world: World) -> None:
-    """From an allowed host to another one that is not: the document fails, and nobody was asked there."""
+def test_redirect_to_a_private_address_is_not_followed(world: World) -> None:
+    """The document fails and the disallowed host receives no connection."""
     with RawServer(answering(reply(200, "A secret."))) as secret:
         redirect = reply(302, "", headers={"Location": f"http://inner.example:{secret.port}/"})
         with RawServer(answering(redirect)) as server:
             names = {"outer.example": "127.0.0.1", "inner.example": "127.0.0.1"}
             resolving(world, ["outer.example"], names)
-            failed = world.run_until(world.submit(order_of(f"http://outer.example:{server.port}/a.txt")))
+            failed = world.run_until(world.submit(submission_for(f"http://outer.example:{server.port}/a.txt")))
         assert (failed.state, server.connections, secret.connections) == (JobState.FAILED, 1, 0)
 
 
-def order_of(source: str) -> Submission:
+def submission_for(source: str) -> Submission:
     return Submission.model_validate({"document_id": random_uuid(), "source": source})
 
 

@@ -1,4 +1,4 @@
-"""Events on their way to the exchange and to receivers: each is told, and by one of those that are about to."""
+"""Each event is published to the exchange exactly once, even with duplicate messages or outages."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from models.tables import Delivery, Job
 from tests.support.world import World
 
 
-def untold(world: World) -> Delivery:
-    """An event for the exchange that nobody has told yet: its sender hears of a job that was cancelled."""
-    job = world.order_sample()
+def pending_event(world: World) -> Delivery:
+    """Create an unpublished exchange event by cancelling a job."""
+    job = world.submit_sample()
     world.queue.clear()
     cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
     found: Delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target == EVENTS)
@@ -29,35 +29,33 @@ def untold(world: World) -> Delivery:
     return found
 
 
-def told(world: World) -> Counter[str]:
+def published(world: World) -> Counter[str]:
     return Counter(routing_key for routing_key, _ in world.events)
 
 
-def test_a_message_that_comes_twice_tells_once(world: World) -> None:
-    event = untold(world)
+def test_duplicate_message_publishes_the_event_once(world: World) -> None:
+    event = pending_event(world)
     for _ in range(2):
         notify(world.services, event.delivery_id)
-    assert told(world) == {"document.failed": 1}
+    assert published(world) == {"document.failed": 1}
 
 
-def test_what_another_has_told_while_a_transaction_was_open_is_not_told_again(world: World) -> None:
-    event = untold(world)
+def test_event_delivered_before_the_commit_is_not_published_again(world: World) -> None:
+    event = pending_event(world)
     with transaction():
         notify_after_commit(world.services, event.delivery_id)
         mark_delivered(event.delivery_id, world.now())
-    assert not told(world)
+    assert not published(world)
 
 
 @pytest.mark.parametrize("is_gone", [True, False], ids=["without a broker", "the broker is away"])
-def test_an_event_for_the_exchange_waits_for_it_for_days_and_is_told_within_a_minute(
-    world: World, is_gone: bool
-) -> None:
-    """It is our own: who is away for long is not given up, as a receiver would be."""
+def test_exchange_event_survives_days_of_outage_and_is_published_within_a_minute(world: World, is_gone: bool) -> None:
+    """Unlike a callback, delivery to the exchange is not abandoned after a long outage."""
 
     def refuse(routing_key: str, body: str, *, event_id: str, headers: Mapping[str, str]) -> None:
         raise StoreUnavailable("RabbitMQ is away")
 
-    event, right = untold(world), world.services
+    event, right = pending_event(world), world.services
     world.services = replace(right, emit=None if is_gone else refuse)
     for _ in range(20):
         world.ahead += timedelta(hours=12)
@@ -71,4 +69,4 @@ def test_an_event_for_the_exchange_waits_for_it_for_days_and_is_told_within_a_mi
     world.ahead += timedelta(seconds=MAX_EXCHANGE_WAIT_S)
     sweep(world.services)
     world.drain()
-    assert told(world) == {"document.failed": 1}
+    assert published(world) == {"document.failed": 1}

@@ -1,4 +1,4 @@
-"""Failed jobs and refusals: what they cost, what they say, and what they stop."""
+"""Failed provider jobs and rejected requests: their cost, their error messages and their effect on circuit breakers."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_an_assumed_cost_of_a_failure_is_corrected_when_usage_arrives(world, han
         ("PDF_IS_BROKEN: the cross-reference table ends early", "PDF_IS_BROKEN"),
     ],
 )
-def test_a_failed_job_keeps_the_providers_words(world, hands, error_message, reason):
+def test_failed_job_keeps_the_providers_error_message(world, hands, error_message, reason):
     hands.tell = failing(error_message, 0)
     job = world.run_until(submit(world))
     assert (job.state, job.reason, job.message) == (JobState.FAILED, reason, error_message)

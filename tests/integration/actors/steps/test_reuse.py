@@ -1,4 +1,4 @@
-"""The same bytes with the same options are paid once: whoever orders them again gets a copy."""
+"""The same bytes with the same options are paid for once. Later submissions get a copy of the result."""
 
 from __future__ import annotations
 
@@ -36,27 +36,27 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
         yield made
 
 
-def order(world: World, name: str = "letter.pdf", **said: Any) -> Job:
+def submit(world: World, name: str = "letter.pdf", **fields: Any) -> Job:
     path = world.folder / name
     if not path.exists():
         path.write_bytes(sample_path(LETTER).read_bytes())
-    return world.order_file(path, **said)
+    return world.submit_file(path, **fields)
 
 
 def text_of(world: World, job: Job) -> str:
     return world.services.store.read(records.get_job(job.job_id).parsed_path or "").decode()
 
 
-def made(world: World) -> int:
+def jobs_created(world: World) -> int:
     return int(world.stats()["jobs_created"])
 
 
-def test_it_is_paid_once_and_each_owns_its_copy(world: World) -> None:
-    first = world.run_until(order(world))
-    again = world.run_until(order(world))
+def test_duplicate_is_paid_once_and_gets_its_own_copy(world: World) -> None:
+    first = world.run_until(submit(world))
+    again = world.run_until(submit(world))
     assert (again.state, again.provenance, again.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
     assert (again.pages, again.parsed_pages, again.truncated) == (first.pages, first.parsed_pages, first.truncated)
-    assert made(world) == 1
+    assert jobs_created(world) == 1
     assert again.parsed_sha256 == first.parsed_sha256
     assert again.parsed_path != first.parsed_path
     stored = json.loads(world.services.store.read(Result.get_by_id(again.job_id).pages_path))
@@ -79,34 +79,34 @@ def test_it_is_paid_once_and_each_owns_its_copy(world: World) -> None:
     ],
     ids=str,
 )
-def test_other_work_is_paid(world: World, other: dict[str, Any]) -> None:
-    world.run_until(order(world))
-    again = world.run_until(order(world, **other))
-    assert again.provenance != Provenance.CACHED or again.cost > 0 or made(world) == 2
-    assert made(world) == 2
+def test_different_work_is_paid_separately(world: World, other: dict[str, Any]) -> None:
+    world.run_until(submit(world))
+    again = world.run_until(submit(world, **other))
+    assert again.provenance != Provenance.CACHED or again.cost > 0 or jobs_created(world) == 2
+    assert jobs_created(world) == 2
 
 
-def test_a_copy_is_as_old_as_what_it_is_a_copy_of(world: World) -> None:
-    world.run_until(order(world))
+def test_copy_expires_with_its_original(world: World) -> None:
+    world.run_until(submit(world))
     world.ahead += timedelta(hours=30)
-    assert world.run_until(order(world)).provenance == Provenance.CACHED
+    assert world.run_until(submit(world)).provenance == Provenance.CACHED
     world.ahead += timedelta(hours=30)
-    assert world.run_until(order(world)).reused_from is None
-    assert made(world) == 2
+    assert world.run_until(submit(world)).reused_from is None
+    assert jobs_created(world) == 2
 
 
-def test_twins_wait_for_the_first(world: World) -> None:
-    twins = [order(world) for _ in range(4)]
+def test_duplicates_wait_for_the_leader(world: World) -> None:
+    duplicates = [submit(world) for _ in range(4)]
     world.drain()
-    waiting = [job for job in map(reloaded, twins) if job.twin_of is not None]
-    (leader,) = [job for job in map(reloaded, twins) if job.twin_of is None]
+    waiting = [job for job in map(reloaded, duplicates) if job.twin_of is not None]
+    (leader,) = [job for job in map(reloaded, duplicates) if job.twin_of is None]
     assert len(waiting) == 3
     assert {(job.twin_of, job.turn) for job in waiting} == {(leader.job_id, None)}
     assert all(str(leader.job_id) in (job.message or "") for job in waiting)
-    ended = [world.run_until(job) for job in twins]
+    ended = [world.run_until(job) for job in duplicates]
     assert sorted(job.provenance or "" for job in ended) == ["cached"] * 3 + ["real"]
     assert sum(job.cost for job in ended) == 3000
-    assert made(world) == 1
+    assert jobs_created(world) == 1
     assert len({text_of(world, job) for job in ended}) == 1
 
 
@@ -116,100 +116,100 @@ def reloaded(job: Job) -> Job:
 
 def test_if_the_first_fails_the_next_takes_over(world: World) -> None:
     world.faults(job_fails=1.0)
-    twins = [order(world) for _ in range(3)]
+    duplicates = [submit(world) for _ in range(3)]
     world.drain()
-    (leader,) = [job for job in map(reloaded, twins) if job.twin_of is None]
+    (leader,) = [job for job in map(reloaded, duplicates) if job.twin_of is None]
     assert world.run_until(leader).state == JobState.FAILED
     world.faults(job_fails=0.0)
-    ended = {job.job_id: world.run_until(job) for job in twins}
+    ended = {job.job_id: world.run_until(job) for job in duplicates}
     assert sorted(job.provenance or "" for job in ended.values()) == ["", "cached", "real"]
-    assert made(world) == 2
+    assert jobs_created(world) == 2
 
 
-def test_if_the_first_is_deferred_nobody_waits_for_it(world: World) -> None:
-    twins = [order(world) for _ in range(3)]
+def test_duplicates_stop_waiting_for_a_deferred_leader(world: World) -> None:
+    duplicates = [submit(world) for _ in range(3)]
     world.drain()
-    (leader,) = [job for job in map(reloaded, twins) if job.twin_of is None]
+    (leader,) = [job for job in map(reloaded, duplicates) if job.twin_of is None]
     now = world.now()
     assert arrange.step(
         leader.job_id, JobState(leader.state), JobState.DEFERRED, who="test", why="test", now=now, due_at=now
     )
-    assert {reloaded(job).twin_of for job in twins} == {None}
-    assert all((reloaded(job).due_at or now) <= world.now() for job in twins)
+    assert {reloaded(job).twin_of for job in duplicates} == {None}
+    assert all((reloaded(job).due_at or now) <= world.now() for job in duplicates)
 
 
 @pytest.mark.parametrize("end", [JobState.REJECTED, JobState.CANCELLED])
 def test_if_the_first_is_rejected_or_cancelled_the_next_takes_over(world: World, end: JobState) -> None:
-    twins = [order(world) for _ in range(3)]
+    duplicates = [submit(world) for _ in range(3)]
     while not Job.select().where(Job.state == JobState.RESERVED).exists():
         world.handle(world.queue.popleft())
-    (leader,) = [job for job in map(reloaded, twins) if job.state == JobState.RESERVED]
+    (leader,) = [job for job in map(reloaded, duplicates) if job.state == JobState.RESERVED]
     now, attempt = world.now(), attempts.active_attempt(leader.job_id)
     assert attempt is not None
     with transaction():
         assert arrange.never_made(attempt, AttemptState.OPEN, why="test", now=now)
-        # The state machine's own step: who cancels and rejects is not what is judged.
+        # Apply the transition directly: its cause is not under test.
         assert arrange.step(leader.job_id, JobState.RESERVED, end, who="test", why="test", now=now, due_at=None)
-    ended = [world.run_until(job) for job in twins if job.job_id != leader.job_id]
+    ended = [world.run_until(job) for job in duplicates if job.job_id != leader.job_id]
     assert sorted(job.provenance or "" for job in ended) == ["cached", "real"]
-    assert made(world) == 1
+    assert jobs_created(world) == 1
 
 
-def test_a_twin_whose_leader_was_forgotten_is_looked_at_again(world: World) -> None:
-    """Nobody waits for ever: whatever was lost, it is due by itself."""
-    first = order(world)
+def test_duplicate_with_a_lost_leader_link_is_rechecked(world: World) -> None:
+    """A duplicate has its own due time, so it never waits forever."""
+    first = submit(world)
     world.drain()
-    second = order(world)
+    second = submit(world)
     world.drain()
     assert reloaded(second).twin_of == first.job_id
     Job.update(twin_of=None).where(Job.job_id == second.job_id).execute()
     for job in (first, second):
         assert world.run_until(job).state == JobState.COMPLETED
-    assert made(world) == 1
+    assert jobs_created(world) == 1
 
 
 def test_a_result_that_is_gone_is_paid_for(world: World) -> None:
-    first = world.run_until(order(world))
+    first = world.run_until(submit(world))
     world.services.store.delete(Result.get_by_id(first.job_id).pages_path)
-    again = world.run_until(order(world))
+    again = world.run_until(submit(world))
     assert (again.state, again.reused_from, reloaded(first).work_key) == (JobState.COMPLETED, None, None)
-    assert world.run_until(order(world)).reused_from == again.job_id
+    assert world.run_until(submit(world)).reused_from == again.job_id
     assert LETTER.snippet in text_of(world, again)
-    assert made(world) == 2
+    assert jobs_created(world) == 2
 
 
 def test_a_result_that_was_changed_is_paid_for(world: World) -> None:
-    first = world.run_until(order(world))
+    first = world.run_until(submit(world))
     stored = json.loads(world.services.store.read(Result.get_by_id(first.job_id).pages_path))
     stored["pages"][0]["markdown"] = stored["pages"][0]["text"] = "Something else."
     world.services.store.write_bytes(Result.get_by_id(first.job_id).pages_path, json.dumps(stored).encode())
-    again = world.run_until(order(world))
-    assert (again.state, again.reused_from, made(world)) == (JobState.COMPLETED, None, 2)
+    again = world.run_until(submit(world))
+    assert (again.state, again.reused_from, jobs_created(world)) == (JobState.COMPLETED, None, 2)
     assert LETTER.snippet in text_of(world, again)
 
 
 def test_a_deleted_documents_result_is_not_used(world: World) -> None:
-    first = world.run_until(order(world))
+    first = world.run_until(submit(world))
     Document.update(deleted_at=world.now()).where(Document.document_id == first.document_id).execute()
-    assert world.run_until(order(world)).reused_from is None
-    assert made(world) == 2
+    assert world.run_until(submit(world)).reused_from is None
+    assert jobs_created(world) == 2
 
 
 def test_a_document_that_is_deleted_before_its_copy_was_made_is_parsed_again(world: World) -> None:
-    first = world.run_until(order(world))
-    again = order(world)
+    first = world.run_until(submit(world))
+    again = submit(world)
     while reloaded(again).reused_from is None:
         world.handle(world.queue.popleft())
     open_erasure(first.document_id, who="me", why="w", now=world.now(), instance="i", exchange=True)
     ended = world.run_until(again)
-    assert (ended.state, ended.reused_from, made(world)) == (JobState.COMPLETED, None, 2)
+    assert (ended.state, ended.reused_from, jobs_created(world)) == (JobState.COMPLETED, None, 2)
     assert LETTER.snippet in text_of(world, again)
 
 
-def test_a_copy_that_was_begun_is_finished(world: World) -> None:
+def test_interrupted_copy_is_finished(world: World) -> None:
     """The process ended between taking the job and storing its copy."""
-    world.run_until(order(world))
-    job = order(world)
+    world.run_until(submit(world))
+    job = submit(world)
     while reloaded(job).state != JobState.RESERVED:
         world.handle(world.queue.popleft())
     world.queue.clear()
@@ -217,53 +217,55 @@ def test_a_copy_that_was_begun_is_finished(world: World) -> None:
     arrange.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="test", now=now, due_at=now)
     sweep(world.services)
     assert world.run_until(job).provenance == Provenance.CACHED
-    assert made(world) == 1
+    assert jobs_created(world) == 1
 
 
-def test_what_the_local_parser_made_is_not_used_for_real(world: World) -> None:
+def test_mock_results_are_not_reused_for_real_jobs(world: World) -> None:
     world.mode = Mode.MOCK
-    assert world.run_until(order(world)).provenance == Provenance.MOCK
+    assert world.run_until(submit(world)).provenance == Provenance.MOCK
     world.mode = Mode.REAL
-    assert world.run_until(order(world)).provenance == Provenance.REAL
+    assert world.run_until(submit(world)).provenance == Provenance.REAL
     world.mode = Mode.MOCK
-    assert world.run_until(order(world)).provenance == Provenance.MOCK
+    assert world.run_until(submit(world)).provenance == Provenance.MOCK
 
 
 def test_a_copy_needs_no_budget(simulator: RunningSimulator, tmp_path: Path) -> None:
     day: dict[str, Any] = {"PARSEGATE_DAILY_BUDGET_USD": "0.00375", "PARSEGATE_BUDGET_TIMEZONE": noon_zone()}
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, **day) as world:
-        assert world.run_until(order(world)).cost == 3000
+        assert world.run_until(submit(world)).cost == 3000
         other = world.folder / "other.txt"
         other.write_text("Another document.")
-        assert world.run_until(world.order_file(other, tier="fast"), JobState.DEFERRED).state == JobState.DEFERRED
-        assert world.run_until(order(world)).provenance == Provenance.CACHED
+        assert world.run_until(world.submit_file(other, tier="fast"), JobState.DEFERRED).state == JobState.DEFERRED
+        assert world.run_until(submit(world)).provenance == Provenance.CACHED
 
 
 @pytest.mark.parametrize(
     ("name", "value", "paid"),
     [("PARSEGATE_REUSE_SECONDS", "0", 2), ("PARSEGATE_REUSE_ACROSS_TENANTS", "true", 1)],
 )
-def test_it_can_be_switched(simulator: RunningSimulator, tmp_path: Path, name: str, value: str, paid: int) -> None:
+def test_reuse_settings_disable_it_or_extend_it_across_tenants(
+    simulator: RunningSimulator, tmp_path: Path, name: str, value: str, paid: int
+) -> None:
     changed: dict[str, Any] = {name: value}
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, **changed) as world:
-        world.run_until(order(world, tenant="one"))
-        world.run_until(order(world, tenant="two"))
-        assert made(world) == paid
+        world.run_until(submit(world, tenant="one"))
+        world.run_until(submit(world, tenant="two"))
+        assert jobs_created(world) == paid
 
 
-def test_who_waits_for_another_tenants_job_is_not_told_which(simulator: RunningSimulator, tmp_path: Path) -> None:
+def test_duplicate_does_not_reveal_another_tenants_job_id(simulator: RunningSimulator, tmp_path: Path) -> None:
     with (
         state_of("sqlite", tmp_path),
         world_of(simulator, tmp_path, PARSEGATE_REUSE_ACROSS_TENANTS="true") as world,
     ):
-        twins = [order(world, tenant=tenant) for tenant in ("one", "two")]
+        duplicates = [submit(world, tenant=tenant) for tenant in ("one", "two")]
         world.drain()
-        (waiting,) = [job for job in map(reloaded, twins) if job.twin_of is not None]
+        (waiting,) = [job for job in map(reloaded, duplicates) if job.twin_of is not None]
         assert waiting.message
     assert str(waiting.twin_of) not in waiting.message
 
 
-def test_the_work_is_bytes_type_tier_options_and_tenant() -> None:
+def test_work_key_depends_on_bytes_type_tier_options_and_tenant() -> None:
     options = {"a": 1, "b": {"c": [1]}}
     key = work_key("ff", "a.PDF", "fast", options, base_url="p", tenant="t")
     assert key == work_key("ff", "b.pdf", "fast", {"b": {"c": [1]}, "a": 1}, base_url="p", tenant="t")
@@ -280,13 +282,13 @@ def test_the_work_is_bytes_type_tier_options_and_tenant() -> None:
     assert work_key("ff", "a.pdf", "fast", {"disable_cache": True}, base_url="p", tenant="t") is None
 
 
-def test_what_a_mock_order_does_is_not_waited_for(world: World) -> None:
-    """A real order keeps its hold: the local parser's result is of no use to it."""
-    real = order(world)
+def test_real_job_does_not_wait_for_a_mock_duplicate(world: World) -> None:
+    """The real job keeps its reservation because it cannot use the local parser's result."""
+    real = submit(world)
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
     start = world.queue.popleft()
-    order(world, mode="mock")
+    submit(world, mode="mock")
     while world.queue[0].actor_name != "upload_file":
         world.handle(world.queue.popleft())
     world.handle(start)
@@ -294,17 +296,17 @@ def test_what_a_mock_order_does_is_not_waited_for(world: World) -> None:
     world.drain()
 
 
-def test_a_copy_moves_nobodys_turn(simulator: RunningSimulator, tmp_path: Path) -> None:
-    """Whoever orders what is there already goes past the queue, and leaves it as it was."""
+def test_reuse_does_not_change_queue_positions(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """A submission with a reusable result bypasses the queue."""
     day: dict[str, Any] = {"PARSEGATE_DAILY_BUDGET_USD": "0.00375", "PARSEGATE_BUDGET_TIMEZONE": noon_zone()}
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, **day) as world:
-        world.run_until(order(world, tenant="many"))
+        world.run_until(submit(world, tenant="many"))
         for number in range(5):
             path = world.folder / f"{number}.txt"
             path.write_text(f"Number {number}")
-            world.run_until(world.order_file(path, tier="fast", tenant="many"), JobState.DEFERRED)
-        assert world.run_until(order(world, tenant="many")).provenance == Provenance.CACHED
+            world.run_until(world.submit_file(path, tier="fast", tenant="many"), JobState.DEFERRED)
+        assert world.run_until(submit(world, tenant="many")).provenance == Provenance.CACHED
         path = world.folder / "one.txt"
         path.write_text("The only one.")
-        one = world.run_until(world.order_file(path, tier="fast", tenant="one"), JobState.DEFERRED)
+        one = world.run_until(world.submit_file(path, tier="fast", tenant="one"), JobState.DEFERRED)
         assert queue_position(reloaded(one)) <= 1

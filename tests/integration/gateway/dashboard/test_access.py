@@ -1,4 +1,4 @@
-"""The dashboard over HTTP: who gets in and for how long, what each answer says for safety, and what a form does."""
+"""The dashboard over HTTP: login, session lifetime, security headers and forms."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ HOSTILE: Final = "<script>alert(1)</script>\"'>{{ 7919 * 7927 }}<img src=x onerr
 
 
 class Clocks:
-    """Times of a gateway that a test moves on."""
+    """Wall and monotonic clocks that a test can advance."""
 
     def __init__(self) -> None:
         self.now, self.seconds, self.is_away = host_now(), 1_000_000.0, False
@@ -78,7 +78,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path, clocks: Clocks) -> I
 
 
 class Visitor:
-    """A browser's part of it: cookies, the header that says where a form was, and the form's key."""
+    """A browser stand-in that handles cookies, the Origin header and the form key."""
 
     def __init__(self, gateway: Gateway) -> None:
         self.url = gateway.url
@@ -97,7 +97,7 @@ class Visitor:
 
 
 def visit(gateway: Gateway) -> Iterator[Visitor]:
-    """Somebody with a browser of his own."""
+    """Yield a visitor with a separate cookie jar."""
     made = Visitor(gateway)
     with made.http:
         yield made
@@ -125,17 +125,17 @@ def notice_of(page: str) -> str:
     return unescape(notice)
 
 
-def is_in(visitor: Visitor) -> bool:
+def is_logged_in(visitor: Visitor) -> bool:
     return visitor.http.get("/dashboard").status_code == 200
 
 
-def test_a_token_opens_a_session_that_does_not_hold_it(gateway: Gateway, visitor: Visitor) -> None:
+def test_login_opens_a_session_without_exposing_the_token(gateway: Gateway, visitor: Visitor) -> None:
     token = gateway.token(Scope.READ)
     answer = visitor.log_in(token, "/dashboard?explained=1")
     assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard?explained=1")
     assert token not in answer.headers["set-cookie"]
     assert "Secure" not in answer.headers["set-cookie"]
-    assert is_in(visitor)
+    assert is_logged_in(visitor)
     page = visitor.http.get("/dashboard")
     assert token not in page.text
     assert page.headers["content-security-policy"] == CSP
@@ -143,7 +143,7 @@ def test_a_token_opens_a_session_that_does_not_hold_it(gateway: Gateway, visitor
     assert page.headers["content-type"] == "text/html; charset=utf-8"
 
 
-def test_without_a_session_everybody_is_sent_to_log_in(gateway: Gateway, visitor: Visitor) -> None:
+def test_request_without_a_session_is_redirected_to_login(gateway: Gateway, visitor: Visitor) -> None:
     answer = visitor.http.get("/dashboard/drifts/3")
     assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard/login?next=/dashboard/drifts/3")
     part = {"HX-Request": "true", "HX-Current-URL": f"{gateway.url}/dashboard"}
@@ -160,42 +160,42 @@ def test_a_session_opens_the_dashboard_and_nothing_else(gateway: Gateway, visito
     assert httpx.get(f"{gateway.url}/v1/budget", headers=cookie).status_code == 401
 
 
-def test_a_session_ends_with_its_token(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+def test_session_ends_when_its_token_is_revoked(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
     visitor.log_in(create_token("reader", Scope.READ, now=clocks.now))
-    assert is_in(visitor)
+    assert is_logged_in(visitor)
     revoke_token("reader", clocks.now)
     clocks.pass_by(timedelta(seconds=CACHE_S))
     assert CACHE_S < 5
-    assert not is_in(visitor)
+    assert not is_logged_in(visitor)
 
 
-def test_a_session_ends_when_its_token_does(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+def test_session_ends_when_its_token_expires(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
     token = create_token("guest", Scope.READ, now=clocks.now, expires_at=clocks.now + timedelta(hours=1))
     visitor.log_in(token)
     clocks.pass_by(timedelta(minutes=59))
-    assert is_in(visitor)
+    assert is_logged_in(visitor)
     clocks.pass_by(timedelta(minutes=2))
-    assert not is_in(visitor)
+    assert not is_logged_in(visitor)
 
 
 def test_a_session_ends_after_twelve_hours(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
     visitor.log_in(gateway.token(Scope.READ))
     clocks.pass_by(timedelta(hours=11, minutes=59))
-    assert is_in(visitor)
+    assert is_logged_in(visitor)
     clocks.pass_by(timedelta(minutes=1))
-    assert not is_in(visitor)
+    assert not is_logged_in(visitor)
 
 
-def test_log_out_ends_it_in_this_browser(gateway: Gateway, visitor: Visitor) -> None:
+def test_logout_ends_the_session_in_this_browser(gateway: Gateway, visitor: Visitor) -> None:
     visitor.log_in(gateway.token(Scope.READ))
     answer = visitor.post("/dashboard/logout", {"form_key": visitor.form_key()})
     assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard/login")
     assert re.search("expires=Thu, 01 Jan 1970.*; path=/dashboard;", answer.headers["set-cookie"], re.IGNORECASE)
     assert COOKIE not in visitor.http.cookies
-    assert not is_in(visitor)
+    assert not is_logged_in(visitor)
 
 
-def test_a_refused_token_is_told_nothing_about_why(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+def test_rejected_login_does_not_reveal_the_reason(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
     ended = create_token("ended", Scope.ADMIN, now=clocks.now, expires_at=clocks.now + timedelta(seconds=1))
     revoked = create_token("revoked", Scope.ADMIN, now=clocks.now)
     revoke_token("revoked", clocks.now)
@@ -209,7 +209,7 @@ def test_a_refused_token_is_told_nothing_about_why(gateway: Gateway, visitor: Vi
     assert revoked not in answers[2].text
 
 
-def test_too_many_failed_log_ins_wait(gateway: Gateway, visitor: Visitor, other: Visitor, clocks: Clocks) -> None:
+def test_failed_logins_are_rate_limited(gateway: Gateway, visitor: Visitor, other: Visitor, clocks: Clocks) -> None:
     token = gateway.token(Scope.READ)
     other.log_in(token)
     clocks.seconds = 6_000_000.0
@@ -219,12 +219,12 @@ def test_too_many_failed_log_ins_wait(gateway: Gateway, visitor: Visitor, other:
         answer = visitor.log_in(attempt)
         assert (answer.status_code, answer.headers["retry-after"]) == (429, "60")
         assert answer.headers["content-type"].startswith("text/html")
-    assert is_in(other), "who is in already is not touched"
+    assert is_logged_in(other), "who is in already is not touched"
     clocks.pass_by(timedelta(seconds=60))
     assert visitor.log_in(token).status_code == 303
 
 
-def test_every_form_wants_its_session_and_its_own_pages(
+def test_every_form_requires_its_form_key_and_the_same_origin(
     gateway: Gateway, visitor: Visitor, other: Visitor, tmp_path: Path
 ) -> None:
     """A page that is added later is tried here too."""
@@ -263,7 +263,7 @@ def table(folder: Path) -> dict[str, Resource]:
         return dict(routes(dependencies))
 
 
-def test_errors_are_pages(gateway: Gateway, visitor: Visitor) -> None:
+def test_errors_are_rendered_as_html(gateway: Gateway, visitor: Visitor) -> None:
     visitor.log_in(gateway.token(Scope.READ))
     missing = visitor.http.get("/dashboard/drifts/99")
     assert (missing.status_code, "99" in detail_of(missing)) == (404, True)
@@ -282,7 +282,7 @@ def test_errors_are_pages(gateway: Gateway, visitor: Visitor) -> None:
     assert httpx.get(f"{gateway.url}/nowhere").headers["content-type"] == "application/problem+json"
 
 
-def test_a_database_that_is_away_is_a_page_too(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+def test_database_outage_is_rendered_as_an_html_503(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
     visitor.log_in(gateway.token(Scope.READ))
     clocks.is_away = True
     for answer in (visitor.http.get("/dashboard"), visitor.log_in("pg_nobody")):
@@ -292,28 +292,28 @@ def test_a_database_that_is_away_is_a_page_too(gateway: Gateway, visitor: Visito
         assert "secret-host" not in answer.text
 
 
-def test_right_log_ins_are_not_limited(gateway: Gateway, visitor: Visitor) -> None:
+def test_successful_logins_are_not_rate_limited(gateway: Gateway, visitor: Visitor) -> None:
     token = gateway.token(Scope.READ)
     assert {visitor.log_in(token).status_code for _ in range(FailedLogins.MAX_FAILURES + 2)} == {303}
 
 
-def test_many_wrong_ones_at_once_are_limited_too(gateway: Gateway, visitor: Visitor) -> None:
-    """They are counted before they are looked at."""
+def test_parallel_failed_logins_are_rate_limited(gateway: Gateway, visitor: Visitor) -> None:
+    """Each attempt is counted before its token is verified."""
     with ThreadPoolExecutor(16) as pool:
         answers = list(pool.map(lambda _: visitor.log_in("pg_nobody").status_code, range(40)))
     assert answers.count(403) == FailedLogins.MAX_FAILURES
     assert answers.count(429) == 40 - FailedLogins.MAX_FAILURES
 
 
-def test_bodies_that_are_held_back_pass_no_limit(gateway: Gateway) -> None:
-    most, host = FailedLogins.MAX_FAILURES + 5, gateway.url.removeprefix("http://")
+def test_delayed_request_bodies_do_not_bypass_the_login_limit(gateway: Gateway) -> None:
+    total, host = FailedLogins.MAX_FAILURES + 5, gateway.url.removeprefix("http://")
     body = b"token=pg_nobody&next=/dashboard"
     head = (
         f"POST /dashboard/login HTTP/1.1\r\nHost: {host}\r\nOrigin: {gateway.url}\r\nConnection: close\r\n"
         f"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {len(body)}\r\n\r\n"
     ).encode()
     with ExitStack() as open_ones:
-        held = [open_ones.enter_context(socket.create_connection(_place(host), timeout=30)) for _ in range(most)]
+        held = [open_ones.enter_context(socket.create_connection(_address(host), timeout=30)) for _ in range(total)]
         for each in held:
             each.sendall(head + body[:-1])
         for each in held:
@@ -323,14 +323,14 @@ def test_bodies_that_are_held_back_pass_no_limit(gateway: Gateway) -> None:
     assert answers.count(b"429") == 5
 
 
-def _place(host: str) -> tuple[str, int]:
+def _address(host: str) -> tuple[str, int]:
     name, _, port = host.partition(":")
     return name, int(port)
 
 
 @pytest.mark.parametrize("path", ["/dashboard/login", "//dashboard/login", "///dashboard/login"])
 @pytest.mark.parametrize("origin", ["https://evil.example", "null", "http://["])
-def test_another_site_logs_nobody_in_whatever_the_path(gateway: Gateway, path: str, origin: str) -> None:
+def test_cross_origin_login_is_rejected_on_every_path_variant(gateway: Gateway, path: str, origin: str) -> None:
     """Falcon routes them all alike."""
     token = gateway.token(Scope.READ)
     with httpx.Client(timeout=30) as http:
@@ -338,14 +338,14 @@ def test_another_site_logs_nobody_in_whatever_the_path(gateway: Gateway, path: s
     assert (answer.status_code, "set-cookie" in answer.headers) == (403, False)
 
 
-def test_an_odd_page_that_a_part_was_asked_for_from_leads_to_log_in(gateway: Gateway) -> None:
+def test_htmx_request_with_a_malformed_current_url_redirects_to_login(gateway: Gateway) -> None:
     with httpx.Client(timeout=30) as http:
         asked = {"HX-Request": "true", "HX-Current-URL": "http://["}
         answer = http.get(f"{gateway.url}/dashboard/money", headers=asked)
     assert (answer.status_code, answer.headers["hx-redirect"]) == (204, "/dashboard/login")
 
 
-def test_files_are_named_by_their_content(gateway: Gateway, visitor: Visitor) -> None:
+def test_static_file_urls_contain_a_content_hash(gateway: Gateway, visitor: Visitor) -> None:
     page = visitor.http.get("/dashboard/login").text
     visitor.log_in(gateway.token(Scope.READ))
     page += visitor.http.get("/dashboard").text
@@ -378,13 +378,13 @@ def drift_of(attempt: Attempt) -> int:
 
 
 def test_an_admin_explains_a_drift(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
-    """With the same effect as over the interface for programs: on the money, the drift and the audit log."""
+    """The form has the same effect as the API on the ledger, the drift and the audit log."""
     drift_id = drift_of(assumed())
     visitor.log_in(create_token("operator", Scope.ADMIN, now=clocks.now))
     page = visitor.http.get("/dashboard").text
     assert f'href="/dashboard/drifts/{drift_id}"' in page
-    said = {"form_key": visitor.form_key(), "explanation": " free of charge ", "billed_credits": "0"}
-    answer = visitor.post(f"/dashboard/drifts/{drift_id}", said)
+    form = {"form_key": visitor.form_key(), "explanation": " free of charge ", "billed_credits": "0"}
+    answer = visitor.post(f"/dashboard/drifts/{drift_id}", form)
     assert (answer.status_code, answer.headers["location"]) == (303, f"/dashboard?explained={drift_id}#drifts")
     found = drifts.get_drift(drift_id)
     assert (found.explanation, found.explained_by, found.attempt.billed) == ("free of charge", "operator", 0)
@@ -412,7 +412,7 @@ def test_an_admin_explains_a_drift(gateway: Gateway, visitor: Visitor, clocks: C
         ({"explanation": "x", "billed_credits": "1e-999999"}, "billed_credits"),
     ],
 )
-def test_a_form_that_is_not_right_comes_back_as_it_was(
+def test_invalid_form_is_returned_with_its_values(
     gateway: Gateway, visitor: Visitor, fields: dict[str, str], named: str
 ) -> None:
     drift_id = drift_of(assumed())
@@ -424,7 +424,7 @@ def test_a_form_that_is_not_right_comes_back_as_it_was(
     assert drifts.get_drift(drift_id).explained_at is None
 
 
-def test_others_see_their_own_drifts_without_the_form(gateway: Gateway, visitor: Visitor) -> None:
+def test_non_admins_see_their_own_drifts_without_the_form(gateway: Gateway, visitor: Visitor) -> None:
     mine, foreign = drift_of(assumed()), drift_of(assumed("other"))
     visitor.log_in(gateway.token(Scope.SUBMIT))
     page = visitor.http.get("/dashboard").text
@@ -436,14 +436,14 @@ def test_others_see_their_own_drifts_without_the_form(gateway: Gateway, visitor:
     assert visitor.http.get(f"/dashboard/drifts/{foreign}").status_code == 404
 
 
-def test_what_users_wrote_is_text_and_nothing_else(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
+def test_user_input_is_escaped(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
     drift_id = drift_of(assumed(HOSTILE))
     visitor.log_in(create_token(HOSTILE.replace("/", ""), Scope.ADMIN, now=clocks.now))
-    said = {"form_key": visitor.form_key(), "explanation": HOSTILE, "billed_credits": HOSTILE}
-    back = visitor.post(f"/dashboard/drifts/{drift_id}", said)
+    form = {"form_key": visitor.form_key(), "explanation": HOSTILE, "billed_credits": HOSTILE}
+    back = visitor.post(f"/dashboard/drifts/{drift_id}", form)
     assert back.status_code == 422
     pages = [back.text, visitor.http.get("/dashboard").text]
-    visitor.post(f"/dashboard/drifts/{drift_id}", said | {"billed_credits": ""})
+    visitor.post(f"/dashboard/drifts/{drift_id}", form | {"billed_credits": ""})
     pages.append(visitor.http.get(f"/dashboard/drifts/{drift_id}").text)
     assert drifts.get_drift(drift_id).explanation == HOSTILE
     for page in pages:
@@ -453,7 +453,7 @@ def test_what_users_wrote_is_text_and_nothing_else(gateway: Gateway, visitor: Vi
         assert str(7919 * 7927) not in page
 
 
-def test_no_page_has_anything_inline(gateway: Gateway, visitor: Visitor) -> None:
+def test_no_page_has_inline_scripts_or_styles(gateway: Gateway, visitor: Visitor) -> None:
     """The policy would block it; a page that needs it would be broken."""
     assumed()
     pages = [visitor.http.get("/dashboard/login").text]

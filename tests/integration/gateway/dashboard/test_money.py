@@ -1,4 +1,4 @@
-"""The figures of the page about money: exactly what the books say, on both databases, for whoever may see it."""
+"""The dashboard's spending figures match the ledger and respect each viewer's scope, on both databases."""
 
 from __future__ import annotations
 
@@ -197,7 +197,7 @@ def test_a_day_on_which_the_clocks_change_has_its_own_hours(
     assert len(shown) == {"03": 23, "10": 25}[f"{moment:%m}"]
 
 
-def test_hours_of_days_that_are_odd() -> None:
+def test_hour_boundaries_in_unusual_time_zones() -> None:
     """Midnight is skipped in Cairo; on Lord Howe the clocks change by half an hour."""
 
     def lengths(zone: str, moment: str) -> list[timedelta]:
@@ -275,10 +275,10 @@ def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
 
 @pytest.mark.usefixtures("daily")
 def test_a_drift_says_what_is_known() -> None:
-    told = drifted(NOON - 2 * HOUR, DriftKind.OVER_RESERVATION, 40, 45, "acme")
+    reported = drifted(NOON - 2 * HOUR, DriftKind.OVER_RESERVATION, 40, 45, "acme")
     never = drifted(NOON - 30 * HOUR, DriftKind.NEVER_TOLD, 8, None)
     second, first = seen().drifts
-    assert (first.job_id, second.job_id) == (told.job_id, never.job_id)
+    assert (first.job_id, second.job_id) == (reported.job_id, never.job_id)
     assert first.kind == KIND_LABELS[DriftKind.OVER_RESERVATION]
     assert (first.priced.credits, first.tenant) == ("40 credits", "acme")
     assert first.billed is not None

@@ -1,4 +1,4 @@
-"""The dashboard's forms and lists about documents and the service: what is sent there is done, or its fault is said."""
+"""Dashboard job and service pages: each form either applies its change or shows an error."""
 
 from __future__ import annotations
 
@@ -54,12 +54,12 @@ def visitor(gateway: Gateway) -> Iterator[Visitor]:
     yield from visit(gateway)
 
 
-def order(visitor: Visitor, content: bytes = b"A letter", **fields: str) -> httpx.Response:
+def submit_form(visitor: Visitor, content: bytes = b"A letter", **fields: str) -> httpx.Response:
     """Fill in the form of the page, and send it."""
     page = visitor.http.get(JOBS).text
     hidden = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]+)"', page[page.index('id="order"') :]))
-    said: Mapping[str, Any] = {"files": {"file": ("letter.txt", content)}, "headers": {"Origin": visitor.url}}
-    return visitor.http.post(JOBS, data=hidden | {"tier": "fast"} | fields, **said)
+    request_args: Mapping[str, Any] = {"files": {"file": ("letter.txt", content)}, "headers": {"Origin": visitor.url}}
+    return visitor.http.post(JOBS, data=hidden | {"tier": "fast"} | fields, **request_args)
 
 
 def shown(page: str) -> list[str]:
@@ -67,12 +67,10 @@ def shown(page: str) -> list[str]:
     return re.findall(r'<tr id="job-([^"]+)">', page)
 
 
-def test_a_file_is_ordered_once_however_often_its_form_is_sent(
-    gateway: Gateway, visitor: Visitor, publisher: RecordingPublisher
-) -> None:
+def test_resubmitted_form_creates_one_job(gateway: Gateway, visitor: Visitor, publisher: RecordingPublisher) -> None:
     visitor.log_in(gateway.token(Scope.SUBMIT))
     document_id = str(uuid4())
-    first, again = (order(visitor, document_id=document_id) for _ in range(2))
+    first, again = (submit_form(visitor, document_id=document_id) for _ in range(2))
     (job,) = Job.select()
     assert {answer.headers["location"] for answer in (first, again)} == {f"{JOBS}/{job.job_id}?done=ordered"}
     assert (str(job.document_id), job.tier, job.document.filename) == (document_id, "fast", "letter.txt")
@@ -80,13 +78,13 @@ def test_a_file_is_ordered_once_however_often_its_form_is_sent(
     assert notice_of(visitor.http.get(first.headers["location"]).text) == NOTICES["ordered"]
 
 
-def test_why_a_file_is_not_taken_is_said_on_the_page(gateway: Gateway, visitor: Visitor) -> None:
+def test_page_shows_why_an_upload_was_rejected(gateway: Gateway, visitor: Visitor) -> None:
     visitor.log_in(gateway.token(Scope.SUBMIT))
     taken = str(uuid4())
-    order(visitor, document_id=taken)
+    submit_form(visitor, document_id=taken)
     for answer, words in (
-        (order(visitor, b""), "empty"),
-        (order(visitor, document_id=taken, tier="agentic"), taken),
+        (submit_form(visitor, b""), "empty"),
+        (submit_form(visitor, document_id=taken, tier="agentic"), taken),
     ):
         assert answer.status_code == 422
         assert words in detail_of(answer)
@@ -115,7 +113,7 @@ def test_every_job_is_on_one_page_of_the_list(gateway: Gateway, visitor: Visitor
     [({}, ""), ({"pages": 7}, "7"), ({"pages": 7, "pages_guessed": True}, "at most 7"),
      ({"pages": 7, "pages_guessed": True, "parsed_pages": 3}, "3")],
 )  # fmt: skip
-def test_a_job_has_the_pages_that_are_known(
+def test_job_list_shows_best_known_page_count(
     gateway: Gateway, visitor: Visitor, known: dict[str, Any], words: str
 ) -> None:
     job = a_job(host_now())
@@ -125,9 +123,7 @@ def test_a_job_has_the_pages_that_are_known(
     assert f'data-label="Pages">{words}</td>' in visitor.http.get(JOBS).text
 
 
-def test_a_job_is_cancelled_and_ordered_again(
-    gateway: Gateway, visitor: Visitor, publisher: RecordingPublisher
-) -> None:
+def test_job_can_be_cancelled_and_retried(gateway: Gateway, visitor: Visitor, publisher: RecordingPublisher) -> None:
     job, foreign = a_job(host_now()), a_job(host_now(), tenant="other")
     visitor.log_in(gateway.token(Scope.SUBMIT))
     key = {"form_key": visitor.form_key()}
@@ -168,7 +164,7 @@ def test_an_admin_switches_the_mode_and_sets_a_limit(gateway: Gateway, visitor: 
     ],
     ids=str,
 )
-def test_what_the_service_can_not_be_set_to_is_said_and_changes_nothing(
+def test_invalid_service_setting_shows_error_and_changes_nothing(
     gateway: Gateway, visitor: Visitor, fields: dict[str, str], words: str
 ) -> None:
     visitor.log_in(gateway.token(Scope.ADMIN))
@@ -188,15 +184,15 @@ def test_a_forged_webhook_is_on_the_page_at_once(gateway: Gateway, visitor: Visi
     assert "<dt>signature wrong</dt><dd>1</dd>" in page
 
 
-def test_a_dead_letter_is_sent_again_or_dropped_and_nothing_else(gateway: Gateway, visitor: Visitor) -> None:
+def test_dead_letter_form_accepts_only_replay_and_drop(gateway: Gateway, visitor: Visitor) -> None:
     visitor.log_in(gateway.token(Scope.ADMIN))
-    said = {"form_key": visitor.form_key(), "letter": "submit-1", "do": "burn"}
-    answer = visitor.post("/dashboard/dead-letters", said)
+    form = {"form_key": visitor.form_key(), "letter": "submit-1", "do": "burn"}
+    answer = visitor.post("/dashboard/dead-letters", form)
     assert (answer.status_code, "replay" in detail_of(answer)) == (422, True)
-    assert "RabbitMQ" in detail_of(visitor.post("/dashboard/dead-letters", said | {"do": "drop"}))
+    assert "RabbitMQ" in detail_of(visitor.post("/dashboard/dead-letters", form | {"do": "drop"}))
 
 
-def test_the_money_page_asks_for_its_figures_alone(gateway: Gateway, visitor: Visitor) -> None:
+def test_money_fragment_has_figures_without_navigation(gateway: Gateway, visitor: Visitor) -> None:
     visitor.log_in(gateway.token(Scope.READ))
     hold(7)
     part = visitor.http.get("/dashboard/money").text

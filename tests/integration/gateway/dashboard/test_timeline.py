@@ -1,4 +1,4 @@
-"""A job's story on the dashboard: whatever happened to it is there, and by whose doing."""
+"""The dashboard's job timeline lists every event and its source."""
 
 from __future__ import annotations
 
@@ -28,18 +28,20 @@ from tests.support.money import a_job
 from tests.support.world import world_of
 
 
-def test_it_has_steps_calls_money_events_and_webhooks(simulator: RunningSimulator, tmp_path: Path) -> None:
+def test_timeline_has_steps_calls_ledger_entries_events_and_webhooks(
+    simulator: RunningSimulator, tmp_path: Path
+) -> None:
     with (
         state_of("sqlite", tmp_path),
         world_of(
             simulator, tmp_path, PARSEGATE_PUBLIC_URL=simulator.base_url, PARSEGATE_POLL_AFTER_SECONDS="600"
         ) as world,
     ):
-        job = world.run_until(world.order_sample(), JobState.PARSING)
+        job = world.run_until(world.submit_sample(), JobState.PARSING)
         # A worker's middleware does so around each call.
-        slot = world.services.limiter.acquire(Route.CREATE, uuid4(), job.job_id)
-        assert isinstance(slot, Granted)
-        world.services.limiter.finish(slot.permit_id, Outcome.OK)
+        permit = world.services.limiter.acquire(Route.CREATE, uuid4(), job.job_id)
+        assert isinstance(permit, Granted)
+        world.services.limiter.finish(permit.permit_id, Outcome.OK)
         world.settle_simulator()
         world.handle_event(EventMessage(job_id=job.job_id, event_id="evt-7", event_type="parse.success"))
         record_rejections(
@@ -47,10 +49,10 @@ def test_it_has_steps_calls_money_events_and_webhooks(simulator: RunningSimulato
         )
         world.drain()
         writer = Formatter.at(world.now(), world.services.settings)
-        story = load_timeline(job.job_id, writer, is_admin=True)
-        told = [(moment.kind, moment.description, moment.who) for moment in story]
+        timeline = load_timeline(job.job_id, writer, is_admin=True)
+        entries = [(moment.kind, moment.description, moment.who) for moment in timeline]
         others = load_timeline(job.job_id, writer, is_admin=False)
-    assert [moment.at for moment in story] == sorted(moment.at for moment in story)
+    assert [moment.at for moment in timeline] == sorted(moment.at for moment in timeline)
     for kind, words, who in (
         ("step", "Received:", "submit message"),
         ("money", f"3 credits ($0.00375) {ENTRY_LABELS['reserve']} {GLOBAL_DAY.description}", None),
@@ -60,40 +62,38 @@ def test_it_has_steps_calls_money_events_and_webhooks(simulator: RunningSimulato
         ("event", "document.parsed", None),
         ("webhook", "bad_signature", None),
     ):
-        assert any(one[0] == kind and words in one[1] and one[2] == who for one in told), (kind, words, told)
+        assert any(one[0] == kind and words in one[1] and one[2] == who for one in entries), (kind, words, entries)
     assert {moment.kind for moment in others} == {"step", "call", "money", "event"}
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_webhook_that_told_what_was_known_is_there_once(
-    simulator: RunningSimulator, tmp_path: Path, kind: str
-) -> None:
+def test_redundant_webhook_appears_once(simulator: RunningSimulator, tmp_path: Path, kind: str) -> None:
     with state_of(kind, tmp_path), world_of(simulator, tmp_path) as world:
-        job = world.run_until(world.order_sample())
-        said = {"event_type": "parse.success", "provider_job_id": Attempt.get().provider_job_id}
-        event = EventMessage.model_validate({"job_id": job.job_id, "body_sha256": "0f" * 32, **said})
+        job = world.run_until(world.submit_sample())
+        fields = {"event_type": "parse.success", "provider_job_id": Attempt.get().provider_job_id}
+        event = EventMessage.model_validate({"job_id": job.job_id, "body_sha256": "0f" * 32, **fields})
         for _ in range(2):
             world.handle_event(event)
-        story = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
-    assert [moment.kind for moment in story if "parse.success" in moment.description] == ["event"]
+        timeline = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
+    assert [moment.kind for moment in timeline if "parse.success" in moment.description] == ["event"]
 
 
-def test_it_says_what_has_no_answer_yet_and_who_was_told(tmp_path: Path) -> None:
+def test_timeline_shows_pending_calls_and_delivery_outcomes(tmp_path: Path) -> None:
     now, settings = host_now(), settings_of()
     with state_of("sqlite", tmp_path):
         job = a_job(now)
         RateLimiter(configured_limits(settings), server_now).acquire(Route.CREATE, uuid4(), job.job_id)
         targets = (deliveries.EVENTS, "https://deaf.example/hook?token=hush", "https://slow.example/hook")
-        told, deaf, _ = deliveries.add_deliveries(
+        delivered, failed, _ = deliveries.add_deliveries(
             deliveries.EventSubject(job.tenant, job.job_id), "document.failed", dict.fromkeys(targets, "{}"), now
         )
-        deliveries.mark_delivered(told, now)
-        deliveries.mark_failed(deaf, "answered 500", now=now, due_at=None)
-        story = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False)
-    (call,) = [moment.description for moment in story if moment.kind == "call"]
+        deliveries.mark_delivered(delivered, now)
+        deliveries.mark_failed(failed, "answered 500", now=now, due_at=None)
+        timeline = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False)
+    (call,) = [moment.description for moment in timeline if moment.kind == "call"]
     assert call.startswith(CALL_LABELS[Route.CREATE])
     assert not re.search(r"\d|\bok\b", call), "no outcome or duration before the response"
-    events = {moment.description for moment in story if "document.failed" in moment.description}
+    events = {moment.description for moment in timeline if "document.failed" in moment.description}
     # One line when an event is queued, and a second when it is delivered or given up.
     lines = {"RabbitMQ": 2, "https://deaf.example/hook?...": 2, "https://slow.example/hook": 1, "answered 500": 1}
     assert {value: sum(value in line for line in events) for value in lines} == lines

@@ -1,4 +1,4 @@
-"""LlamaCloud's own interface when the budget is exhausted: 402 as the provider says it, or a job that waits."""
+"""The LlamaCloud API with an exhausted budget: a provider-style 402, or a deferred job."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def pdf(tmp_path: Path, pages: int) -> Path:
     return make_pdf(tmp_path / f"{pages}.pdf", ["some words"] * pages)
 
 
-def test_what_does_not_fit_is_402_under_reject(tmp_path: Path) -> None:
+def test_over_budget_job_is_402_under_reject_policy(tmp_path: Path) -> None:
     with opened(tmp_path, "reject") as (gateway, sdk):
         file = sdk.files.create(file=pdf(tmp_path, 2), purpose="parse").id
         with pytest.raises(llama_cloud.APIStatusError) as refused:
@@ -59,7 +59,7 @@ def test_what_does_not_fit_is_402_under_reject(tmp_path: Path) -> None:
         assert sdk.parsing.create(tier="cost_effective", version="latest", file_id=file, extra_body=only_one).id
 
 
-def test_a_url_is_402_once_there_is_no_room_for_a_page(tmp_path: Path) -> None:
+def test_url_job_is_402_when_budget_cannot_cover_one_page(tmp_path: Path) -> None:
     with opened(tmp_path, "reject") as (_, sdk):
         url = "https://example.org/a.pdf"
         assert sdk.parsing.create(tier="cost_effective", version="latest", source_url=url).status == "PENDING"
@@ -70,7 +70,7 @@ def test_a_url_is_402_once_there_is_no_room_for_a_page(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("is_done", [True, False])
-def test_what_gets_a_copy_needs_no_room(tmp_path: Path, is_done: bool) -> None:
+def test_duplicate_job_needs_no_budget(tmp_path: Path, is_done: bool) -> None:
     with opened(tmp_path, "reject") as (gateway, sdk):
         file = sdk.files.create(file=pdf(tmp_path, 1), purpose="parse").id
         first = sdk.parsing.create(tier="cost_effective", version="latest", file_id=file)
@@ -104,13 +104,13 @@ def test_a_job_that_waits_for_its_budget_is_pending(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("policy", "mode"), [("defer", "real"), ("mock", "real"), ("reject", "mock")])
-def test_otherwise_it_waits_or_costs_nothing(tmp_path: Path, policy: str, mode: str) -> None:
+def test_over_budget_job_is_accepted_when_deferred_or_mocked(tmp_path: Path, policy: str, mode: str) -> None:
     with opened(tmp_path, policy, mode) as (_, sdk):
         file = sdk.files.create(file=pdf(tmp_path, 9), purpose="parse").id
         assert sdk.parsing.create(tier="cost_effective", version="latest", file_id=file).status == "PENDING"
 
 
-def test_a_repeat_is_answered_with_the_job_that_it_made(tmp_path: Path) -> None:
+def test_sdk_retry_returns_original_job_despite_exhausted_budget(tmp_path: Path) -> None:
     with opened(tmp_path, "reject") as (_, sdk):
         file = sdk.files.create(file=pdf(tmp_path, 1), purpose="parse").id
         first = sdk.parsing.create(tier="cost_effective", version="latest", file_id=file)
@@ -121,7 +121,7 @@ def test_a_repeat_is_answered_with_the_job_that_it_made(tmp_path: Path) -> None:
         assert json.loads(again.to_json())["id"] == first.id
 
 
-def test_a_repeat_whose_first_call_was_lost_is_402_too(tmp_path: Path) -> None:
+def test_sdk_retry_of_lost_request_is_402_when_over_budget(tmp_path: Path) -> None:
     with opened(tmp_path, "reject") as (_, sdk):
         file = sdk.files.create(file=pdf(tmp_path, 2), purpose="parse").id
         headers = {"x-stainless-retry-count": "1"}

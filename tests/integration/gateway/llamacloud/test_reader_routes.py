@@ -21,7 +21,7 @@ from models.tables import Job
 from tests.support.database import state_of
 from tests.support.decoy import SECOND_LOOPBACK, decoy_server
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
-from tests.support.provider.proxy import PARSE, standing_in
+from tests.support.provider.proxy import PARSE, provider_proxy
 from tests.support.provider.simulator_control import Receiver, make_pdf
 from tests.support.world import SECRET_KEY, World, world_of
 
@@ -84,7 +84,7 @@ def reader(simulator, receiver, pdf, tmp_path):
 
     allowed = {"PARSEGATE_PRIVATE_HOSTS": "127.0.0.1"}
     with (
-        standing_in(simulator.base_url, tell=override) as url,
+        provider_proxy(simulator.base_url, tell=override) as url,
         state_of("sqlite", tmp_path),
         world_of(simulator, tmp_path, LLAMA_CLOUD_BASE_URL=url, **allowed) as world,
         running_gateway(

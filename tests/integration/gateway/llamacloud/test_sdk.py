@@ -1,7 +1,7 @@
-"""LlamaCloud's own interface, judged by the official SDK, unchanged: the cases by which the simulator is judged too.
+"""The LlamaCloud API, tested with the unmodified official SDK.
 
-Behind it is an embedded Parsegate in real mode, whose provider is the simulator. What is left out is about the
-simulator's own knobs.
+Parsegate runs in real mode with the simulator as its provider. The simulator's SDK tests run here too, except those for
+simulator-only settings.
 """
 
 from __future__ import annotations
@@ -30,20 +30,20 @@ from models.db.database import close_connection, open_database
 from tests.conftest import fresh_database, fresh_vhost
 from tests.integration.llamaparse.simulator.test_sdk import (  # noqa: F401 - pytest runs them here
     test_a_file_is_uploaded_found_linked_and_deleted,
-    test_content_metadata_leads_to_the_content,
-    test_delete_forgets_a_finished_job_but_not_its_bill,
-    test_expand_gives_what_is_asked_for_and_nothing_else,
+    test_content_metadata_links_to_the_content,
+    test_delete_removes_a_finished_job_but_keeps_its_charge,
+    test_expand_returns_only_the_requested_fields,
     test_fast_has_no_markdown,
     test_files_are_listed_by_filter_and_page,
     test_impossible_page_ranges_are_refused,
     test_only_the_pages_asked_for_are_parsed_and_billed,
-    test_pages_of_the_list_stay_whole_while_jobs_are_added,
+    test_pagination_is_stable_while_jobs_are_added,
     test_parse_by_file_id_gives_the_documents_own_text,
     test_parse_by_source_url,
     test_parse_by_upload_in_one_call,
+    test_sdk_parse_helper_uploads_and_polls,
     test_the_async_client,
     test_the_list_filters_pages_and_carries_user_metadata,
-    test_the_sdks_own_one_call_way_through,
     test_user_metadata_is_limited,
 )
 from tests.support.decoy import SECOND_LOOPBACK, decoy_server
@@ -55,7 +55,7 @@ pytest_plugins = ["tests.support.provider.simulator_fixtures"]
 
 @dataclass(frozen=True)
 class Running:
-    """Where it is, what it runs with, and how its commands are run."""
+    """A running Parsegate: its URL, simulator, settings and working directory."""
 
     url: str
     simulator: RunningSimulator
@@ -104,7 +104,7 @@ def sdk(provider: Provider) -> Iterator[LlamaCloud]:
         yield client
 
 
-def test_a_job_is_parsegates_own(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+def test_sdk_job_is_visible_in_native_api(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     job = parse(sdk, upload(sdk, pdf))
     done = finished(sdk, job, ["usage", "job_metadata"])
     shown = httpx.get(
@@ -130,9 +130,9 @@ def test_llamaindexs_reader_loads_documents(provider: Provider, pdf: Path) -> No
     usual = {"from_python_package": "true", "language": "en", "save_images": "true", "line_level_bounding_box": "false"}
     with httpx.Client(base_url=provider.base_url, headers=headers, timeout=30) as reader:
 
-        def start(**said: str) -> httpx.Response:
+        def start(**options: str) -> httpx.Response:
             content = {"file": (pdf.name, pdf.read_bytes(), "application/pdf")}
-            return reader.post("/api/parsing/upload", files=content, data=usual | said)
+            return reader.post("/api/parsing/upload", files=content, data=usual | options)
 
         def ended(job: str) -> str | None:
             status = reader.get(f"/api/parsing/job/{job}").json()["status"]
@@ -158,8 +158,8 @@ def test_llamaindexs_reader_loads_documents(provider: Provider, pdf: Path) -> No
             assert start(**refused).status_code == 422
 
 
-def test_a_moment_without_an_offset_is_utc(sdk: LlamaCloud, pdf: Path) -> None:
-    """As a program says it that calls `datetime.utcnow()`, or writes a moment with `str`."""
+def test_timestamp_without_offset_is_utc(sdk: LlamaCloud, pdf: Path) -> None:
+    """Clients send these when they use `datetime.utcnow()` or format a timestamp with `str`."""
     job = parse(sdk, upload(sdk, pdf))
     now = datetime.now(UTC).replace(tzinfo=None)
     for end in (now + timedelta(hours=1), "2099-01-01 00:00"):
@@ -179,11 +179,11 @@ def test_every_version_that_is_listed_can_be_asked_for(sdk: LlamaCloud, pdf: Pat
 def test_a_call_that_the_sdk_repeats_makes_one_job(provider: Provider, pdf: Path) -> None:
     headers = {"Authorization": f"Bearer {provider.key}"}
     with provider.sdk() as sdk, httpx.Client(base_url=provider.base_url, headers=headers) as http:
-        said = {"tier": "fast", "version": "latest", "file_id": upload(sdk, pdf)}
+        body = {"tier": "fast", "version": "latest", "file_id": upload(sdk, pdf)}
 
         def create(repeats: int, path: str = "/api/v2/parse", **changes: Any) -> str:
             headers = {"x-stainless-retry-count": str(repeats)}
-            return str(http.post(path, json=said | changes, headers=headers).raise_for_status().json()["id"])
+            return str(http.post(path, json=body | changes, headers=headers).raise_for_status().json()["id"])
 
         first = create(0)
         assert [create(1), create(2)] == [first, first]
@@ -209,8 +209,8 @@ def hook(receiver: Receiver, path: str = "/hook", **options: Any) -> dict[str, A
     return {"webhook_url": receiver.url + path, "webhook_signing_secret": "the caller's own", **options}
 
 
-def told(receiver: Receiver, count: int) -> list[Received]:
-    """So many events, once they have come, and no more."""
+def wait_for_events(receiver: Receiver, count: int) -> list[Received]:
+    """Wait for `count` events and check that there are no more."""
     until(lambda: len(receiver.received) >= count, f"{count} events")
     assert len(receiver.received) == count
     return list(receiver.received)
@@ -224,7 +224,7 @@ def test_a_webhook_is_posted_as_llamacloud_posts_it(
     if output_format is not None:
         options["webhook_output_format"] = output_format
     job = parse(sdk, upload(sdk, pdf), webhook_configurations=[hook(receiver, **options)])
-    (received,) = told(receiver, 1)
+    (received,) = wait_for_events(receiver, 1)
     assert isinstance(json.loads(received.body), str) is is_string
     event = received.event()
     assert (event["event_type"], event["data"]) == ("parse.success", {"id": job, "job_id": job})
@@ -236,19 +236,19 @@ def test_a_webhook_is_posted_as_llamacloud_posts_it(
     assert (received.headers["x-ours"], received.headers["x-n"]) == ("kept", "3")
 
 
-def test_a_webhook_without_a_secret_is_not_signed_and_none_is_smuggled_in(
+def test_webhook_without_secret_is_unsigned_and_reserved_headers_cannot_be_set(
     sdk: LlamaCloud, receiver: Receiver, pdf: Path
 ) -> None:
     headers = {"X-Webhook-Event-Type": "forged", "User-Agent": "forged", "LC-Signature": "sha256=forged"}
     wanted = {"webhook_url": receiver.url, "webhook_events": ["parse.success"], "webhook_headers": headers}
     parse(sdk, upload(sdk, pdf), webhook_configurations=[wanted])
-    (received,) = told(receiver, 1)
+    (received,) = wait_for_events(receiver, 1)
     assert "lc-signature" not in received.headers
     assert received.headers["x-webhook-event-type"] == "parse.success"
     assert received.headers["user-agent"] == "llamaindex-webhook-service/1.0"
 
 
-def test_each_webhook_hears_what_it_wants_once_and_again_until_it_listens(
+def test_each_webhook_gets_subscribed_events_once_and_failures_are_retried(
     sdk: LlamaCloud, receiver: Receiver, pdf: Path
 ) -> None:
     receiver.statuses[:] = [500]
@@ -258,7 +258,7 @@ def test_each_webhook_hears_what_it_wants_once_and_again_until_it_listens(
         hook(receiver, "/end", webhook_events=["parse.success", "parse.error"]),
     ]
     sdk.parsing.create(upload_file=pdf, tier="fast", version="latest", webhook_configurations=wanted)
-    received = told(receiver, 8)
+    received = wait_for_events(receiver, 8)
     types = Counter((one.path, one.event()["event_type"]) for one in received)
     first = received[0].event()["event_type"]
     assert types - Counter({("/all", first): 1}) == Counter(
@@ -280,10 +280,10 @@ def test_cancelled_and_failed_jobs_have_events_of_their_own(
     broken = tmp_path / "broken.pdf"
     broken.write_bytes(b"%PDF-1.4 broken")
     parse(sdk, upload(sdk, broken), webhook_configurations=wanted)
-    told(receiver, 1)
+    wait_for_events(receiver, 1)
     provider.faults(job_stuck=1)
     sdk.parsing.cancel(parse(sdk, upload(sdk, pdf), webhook_configurations=wanted))
-    assert [one.event()["event_type"] for one in told(receiver, 2)] == ["parse.error", "parse.cancelled"]
+    assert [one.event()["event_type"] for one in wait_for_events(receiver, 2)] == ["parse.error", "parse.cancelled"]
     provider.faults(job_stuck=0)
 
 
@@ -294,10 +294,10 @@ def test_a_job_that_is_tried_again_keeps_its_webhooks_and_metadata(
     broken.write_bytes(b"%PDF-1.4 broken once more")
     wanted = [hook(receiver, webhook_events=["parse.error"])]
     job = parse(sdk, upload(sdk, broken), webhook_configurations=wanted, user_metadata={"policy": "7"})
-    told(receiver, 1)
+    wait_for_events(receiver, 1)
     url, token = f"{provider.base_url}/v1/documents/{job}/retry", {"Authorization": f"Bearer {provider.key}"}
     again = httpx.post(url, headers=token).raise_for_status().json()["job_id"]
-    assert told(receiver, 2)[1].event()["data"]["job_id"] == again != job
+    assert wait_for_events(receiver, 2)[1].event()["data"]["job_id"] == again != job
     metadata = sdk.parsing.get(again).job.user_metadata
     assert metadata is not None
     assert metadata["policy"] == "7"
@@ -317,7 +317,7 @@ def test_a_job_that_is_tried_again_keeps_its_webhooks_and_metadata(
     ],
     ids=str,
 )
-def test_a_webhook_that_can_t_be_is_refused(sdk: LlamaCloud, receiver: Receiver, pdf: Path, wanted: Any) -> None:
+def test_invalid_webhook_configuration_is_rejected(sdk: LlamaCloud, receiver: Receiver, pdf: Path, wanted: Any) -> None:
     with pytest.raises(llama_cloud.UnprocessableEntityError):
         parse(sdk, upload(sdk, pdf), webhook_configurations=[{"webhook_url": receiver.url, **wanted}])
     assert list(sdk.parsing.list()) == []
@@ -331,7 +331,9 @@ def test_a_private_webhook_url_is_refused(sdk: LlamaCloud, pdf: Path) -> None:
     assert list(sdk.parsing.list()) == []
 
 
-def test_what_a_caller_gave_is_sealed(running: Running, sdk: LlamaCloud, receiver: Receiver, pdf: Path) -> None:
+def test_webhook_secrets_and_headers_are_not_stored_in_plaintext(
+    running: Running, sdk: LlamaCloud, receiver: Receiver, pdf: Path
+) -> None:
     secret, header = f"secret-{uuid4()}", f"header-{uuid4()}"
     wanted = [hook(receiver, webhook_signing_secret=secret, webhook_headers={"Authorization": header})]
     finished(sdk, parse(sdk, upload(sdk, pdf), webhook_configurations=wanted))
@@ -342,7 +344,7 @@ def test_what_a_caller_gave_is_sealed(running: Running, sdk: LlamaCloud, receive
     assert header.encode() not in kept
 
 
-def test_cancel_stops_what_has_not_ended(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+def test_cancel_stops_only_unfinished_jobs(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     provider.faults(job_stuck=1)
     job = parse(sdk, upload(sdk, pdf), disable_cache=True)
     assert sdk.parsing.cancel(job).status == "CANCELLED"
@@ -353,7 +355,7 @@ def test_cancel_stops_what_has_not_ended(sdk: LlamaCloud, provider: Provider, pd
     provider.faults(job_stuck=0)
 
 
-def test_only_what_has_ended_is_deleted(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+def test_only_finished_jobs_can_be_deleted(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     provider.faults(job_stuck=1)
     job = parse(sdk, upload(sdk, pdf), disable_cache=True)
     with pytest.raises(llama_cloud.BadRequestError, match="terminal state"):
@@ -374,7 +376,7 @@ def test_only_what_has_ended_is_deleted(sdk: LlamaCloud, provider: Provider, pdf
         ({"tier": "platinum"}, "platinum"),
     ],
 )
-def test_what_can_t_be_priced_is_refused_plainly(
+def test_unpriceable_request_is_rejected_with_reason(
     sdk: LlamaCloud, provider: Provider, pdf: Path, order: dict[str, Any], words: str
 ) -> None:
     with pytest.raises(llama_cloud.UnprocessableEntityError, match=words):
@@ -425,20 +427,20 @@ def test_tenants_do_not_see_each_other(sdk: LlamaCloud, provider: Provider, runn
         "/api/v1/beta/files?external_file_id=%00",
     ],
 )
-def test_odd_parameters_are_refused(provider: Provider, path: str) -> None:
+def test_invalid_query_parameters_are_rejected(provider: Provider, path: str) -> None:
     answer = httpx.get(provider.base_url + path[:6000], headers={"Authorization": f"Bearer {provider.key}"})
     assert answer.status_code == 422, answer.text
 
 
 @pytest.mark.parametrize("seconds", ["00000000199999999", "9" * 40, "0", "x", str(8 * 24 * 3600)])
-def test_a_link_has_an_end(sdk: LlamaCloud, provider: Provider, pdf: Path, seconds: str) -> None:
+def test_invalid_link_expiry_is_rejected(sdk: LlamaCloud, provider: Provider, pdf: Path, seconds: str) -> None:
     path = f"/api/v1/beta/files/{upload(sdk, pdf)}/content?expires_at_seconds={seconds}"
     answer = httpx.get(provider.base_url + path, headers={"Authorization": f"Bearer {provider.key}"})
     assert answer.status_code == 422
 
 
 @pytest.mark.parametrize("body", ["[]", "null", "7", '"x"', '{"tier": 7}', '{"tier": "fast", "version": "latest"}'])
-def test_odd_bodies_are_refused(provider: Provider, body: str) -> None:
+def test_invalid_bodies_are_rejected(provider: Provider, body: str) -> None:
     headers = {"Authorization": f"Bearer {provider.key}", "Content-Type": "application/json"}
     for path in ("/api/v2/parse", "/api/v1/beta/files/query"):
         answer = httpx.post(provider.base_url + path, content=body, headers=headers)
@@ -456,7 +458,7 @@ def test_a_refused_upload_leaves_nothing(running: Running, provider: Provider) -
     assert set(running.folder.rglob("uploads/*")) == before
 
 
-def test_a_page_goes_on_though_its_last_file_was_deleted(sdk: LlamaCloud, tmp_path: Path) -> None:
+def test_pagination_continues_after_cursor_file_is_deleted(sdk: LlamaCloud, tmp_path: Path) -> None:
     ids = []
     for name in ("b.txt", "a.txt", "c.txt"):
         (tmp_path / name).write_text(name)
@@ -469,7 +471,7 @@ def test_a_page_goes_on_though_its_last_file_was_deleted(sdk: LlamaCloud, tmp_pa
         ids = [one for one in ids if one != gone]
 
 
-def test_a_document_outlives_the_file_that_it_was_made_of(sdk: LlamaCloud, pdf: Path) -> None:
+def test_job_completes_after_its_source_file_is_deleted(sdk: LlamaCloud, pdf: Path) -> None:
     file = upload(sdk, pdf)
     job = parse(sdk, file, disable_cache=True)
     sdk.files.delete(file)

@@ -1,4 +1,4 @@
-"""LlamaCloud's own interface for calls that the official SDK never makes, and for results with something in them."""
+"""The LlamaCloud API with requests the official SDK never sends, and with structured results."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.support.races import overtaken
 
 CREATE: Final = "/api/v2/parse"
 FAST: Final = {"tier": "fast", "version": "latest"}
-NOBODYS: Final = UUID(int=7)
+UNKNOWN_ID: Final = UUID(int=7)
 PAGE: Final = """# Claims
 
 | Name | Sum |
@@ -53,9 +53,9 @@ def uploaded(gateway: Gateway, name: str = "a.txt") -> str:
     return str(answer.raise_for_status().json()["id"])
 
 
-def created(gateway: Gateway, **said: Any) -> str:
-    order = {**FAST, "file_id": uploaded(gateway), **said}
-    return str(gateway.http.post(CREATE, json=order).raise_for_status().json()["id"])
+def created(gateway: Gateway, **fields: Any) -> str:
+    body = {**FAST, "file_id": uploaded(gateway), **fields}
+    return str(gateway.http.post(CREATE, json=body).raise_for_status().json()["id"])
 
 
 def refusal(answer: httpx.Response, status: int = 422) -> str:
@@ -63,8 +63,8 @@ def refusal(answer: httpx.Response, status: int = 422) -> str:
     return str(answer.json()["detail"])
 
 
-def hook(**said: object) -> dict[str, object]:
-    return {"webhook_configurations": [{"webhook_url": "https://example.org", **said}]}
+def hook(**fields: object) -> dict[str, object]:
+    return {"webhook_configurations": [{"webhook_url": "https://example.org", **fields}]}
 
 
 @pytest.mark.parametrize(
@@ -79,12 +79,12 @@ def hook(**said: object) -> dict[str, object]:
     ],
     ids=str,
 )
-def test_an_order_says_what_is_wrong_with_it(gateway: Gateway, said: dict[str, Any], named: str) -> None:
+def test_invalid_parse_request_names_the_problem(gateway: Gateway, said: dict[str, Any], named: str) -> None:
     assert named in refusal(gateway.http.post(CREATE, json={**FAST, "file_id": uploaded(gateway), **said}))
     assert Job.select().count() == 0
 
 
-def test_options_that_say_nothing_have_no_price(gateway: Gateway) -> None:
+def test_empty_options_are_dropped(gateway: Gateway) -> None:
     """The SDK has a member for options of the tier `fast`, and there are none yet."""
     assert get_job(UUID(created(gateway, fast_options={}))).options == {"version": "latest"}
 
@@ -94,10 +94,10 @@ def test_options_that_say_nothing_have_no_price(gateway: Gateway) -> None:
     [
         (None, "configuration"),
         ("{", "JSON"),
-        (json.dumps({**FAST, "file_id": str(NOBODYS)}), "file_id"),
+        (json.dumps({**FAST, "file_id": str(UNKNOWN_ID)}), "file_id"),
     ],
 )
-def test_an_upload_comes_with_one_order(gateway: Gateway, configuration: str | None, named: str) -> None:
+def test_upload_requires_valid_configuration(gateway: Gateway, configuration: str | None, named: str) -> None:
     form = {} if configuration is None else {"configuration": configuration}
     answer = gateway.http.post(f"{CREATE}/upload", data=form, files={"file": ("a.txt", b"Some words")})
     assert named in refusal(answer)
@@ -109,13 +109,13 @@ def test_an_upload_comes_with_one_order(gateway: Gateway, configuration: str | N
     [({"purpose": "fun"}, "purpose"), ({"purpose": "parse", "external_file_id": "x" * 5000}, "external_file_id")],
     ids=["purpose", "external_file_id"],
 )
-def test_a_file_that_is_described_wrongly_is_not_kept(gateway: Gateway, form: dict[str, str], named: str) -> None:
+def test_file_with_invalid_metadata_is_not_stored(gateway: Gateway, form: dict[str, str], named: str) -> None:
     assert named in refusal(gateway.http.post(FILES, data=form, files={"file": ("a.txt", b"Some words")}))
     assert gateway.files() == set()
 
 
 def test_files_are_found_by_their_ids(gateway: Gateway) -> None:
-    """What is no id of ours finds nothing, and hides nothing."""
+    """Malformed ids match nothing and do not affect the valid ones."""
     first, _ = uploaded(gateway, "a.txt"), uploaded(gateway, "b.txt")
     answer = gateway.http.post(f"{FILES}/query", json={"filter": {"file_ids": [first, "file-7", "x" * 36]}})
     assert [file["id"] for file in answer.raise_for_status().json()["items"]] == [first]
@@ -132,11 +132,11 @@ def test_files_are_found_by_their_ids(gateway: Gateway) -> None:
     ],
     ids=str,
 )
-def test_a_query_says_what_is_wrong_with_it(gateway: Gateway, said: dict[str, Any], named: str) -> None:
+def test_invalid_file_query_names_the_field(gateway: Gateway, said: dict[str, Any], named: str) -> None:
     assert named in refusal(gateway.http.post(f"{FILES}/query", json=said))
 
 
-def test_a_page_belongs_to_the_order_of_its_list(gateway: Gateway) -> None:
+def test_page_token_is_tied_to_its_sort_order(gateway: Gateway) -> None:
     for name in ("a.txt", "b.txt"):
         uploaded(gateway, name)
     by_name = {"order_by": "name", "page_size": "1"}
@@ -166,7 +166,7 @@ def test_a_result_has_its_headings_tables_and_broken_pages(gateway: Gateway) -> 
     assert found["text_full"] == "Claims"
 
 
-def test_the_reader_is_told_that_a_job_has_no_result(gateway: Gateway) -> None:
+def test_reader_gets_400_for_job_without_result(gateway: Gateway) -> None:
     job_id = created(gateway)
     path = f"/api/parsing/job/{job_id}/result/text"
     assert "PENDING" in refusal(gateway.http.get(path), 400)
@@ -175,8 +175,8 @@ def test_the_reader_is_told_that_a_job_has_no_result(gateway: Gateway) -> None:
 
 
 @pytest.mark.parametrize("kind", ["postgresql"])
-def test_a_job_that_ends_as_it_is_cancelled_has_ended(gateway: Gateway) -> None:
-    """400, as for one that had ended before: the SDK repeats what is answered with 409."""
+def test_cancelling_job_that_just_finished_is_400(gateway: Gateway) -> None:
+    """The response is 400, as for any finished job, because the SDK retries a 409."""
     job = get_job(UUID(created(gateway)))
     answer = overtaken(
         lambda: gateway.http.post(f"{CREATE}/{job.job_id}/cancel"),
@@ -191,7 +191,7 @@ def test_without_a_secret_key_there_are_no_links(gateway: Gateway) -> None:
 
 
 @pytest.mark.parametrize("gateway", [Settings()], indirect=True)
-def test_what_a_person_must_mend_is_not_tried_again(gateway: Gateway) -> None:
+def test_configuration_error_is_marked_not_retryable(gateway: Gateway) -> None:
     """A webhook can't be kept without a secret key. The header is what the official SDK goes by."""
     answer = gateway.http.post(CREATE, json={**FAST, "file_id": uploaded(gateway), **hook()})
     assert answer.status_code == 500
@@ -199,16 +199,16 @@ def test_what_a_person_must_mend_is_not_tried_again(gateway: Gateway) -> None:
     assert answer.headers["x-should-retry"] == "false"
 
 
-@pytest.mark.parametrize("about", ["file-7", "x" * 36, str(NOBODYS)])
-def test_a_link_that_was_not_made_here_is_refused_alike(gateway: Gateway, about: str) -> None:
+@pytest.mark.parametrize("about", ["file-7", "x" * 36, str(UNKNOWN_ID)])
+def test_forged_and_unsigned_links_get_the_same_403(gateway: Gateway, about: str) -> None:
     """Whether there is such a file or not."""
     guessed = {"ends": "99999999999", "signature": "0" * 64}
     answer = httpx.get(f"{gateway.url}/downloads/file/{about}", params=guessed)
-    unsigned = httpx.get(f"{gateway.url}/downloads/file/{NOBODYS}")
+    unsigned = httpx.get(f"{gateway.url}/downloads/file/{UNKNOWN_ID}")
     assert refusal(answer, 403) == refusal(unsigned, 403)
 
 
-def test_a_link_ends_with_its_file(gateway: Gateway) -> None:
+def test_link_is_404_after_its_file_is_deleted(gateway: Gateway) -> None:
     file = uploaded(gateway)
     link = gateway.http.get(f"{FILES}/{file}/content").json()["url"]
     assert httpx.get(link).content == b"Some words"

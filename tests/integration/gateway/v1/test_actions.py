@@ -1,4 +1,4 @@
-"""``POST .../cancel`` and ``.../retry``: who may, what is answered, and who is nudged."""
+"""``POST .../cancel`` and ``.../retry``: permissions, responses and enqueued messages."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from models.db.database import transaction
 from models.jobs import records
 from models.jobs.records import StoredFile
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway
 
 
@@ -34,48 +34,48 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path, publisher: Recording
         yield running
 
 
-def ordered(content: StoredFile | None = None, **said: Any) -> str:
+def submit_job(content: StoredFile | None = None, **fields: Any) -> str:
     now = host_now()
-    accepted = records.accept_submission(an_order(**said), who="test", now=now, due_at=now, content=content)
+    accepted = records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now, content=content)
     return str(accepted.job.job_id)
 
 
-def fails(job_id: str) -> None:
+def fail_job(job_id: str) -> None:
     with transaction():
         assert arrange.fail(records.get_job(UUID(job_id)), OrderRefused("no"), who="t", now=host_now())
 
 
-def test_a_job_is_cancelled_by_whoever_may_order(gateway: Gateway) -> None:
-    job_id = ordered()
+def test_cancel_requires_submit_scope_and_is_idempotent(gateway: Gateway) -> None:
+    job_id = submit_job()
     path = f"/v1/documents/{job_id}/cancel"
     assert gateway.client(Scope.READ).post(path).status_code == 403
     assert gateway.client(Scope.SUBMIT, "other").post(path).status_code == 404
-    said = gateway.client(Scope.SUBMIT).post(path).raise_for_status().json()
-    assert (said["job_id"], said["state"], said["reason"]) == (job_id, "cancelled", "cancelled")
-    assert "submit-" in said["message"], "names the token"
-    assert gateway.client(Scope.SUBMIT).post(path).json() == said
-    fails(done := ordered())
+    body = gateway.client(Scope.SUBMIT).post(path).raise_for_status().json()
+    assert (body["job_id"], body["state"], body["reason"]) == (job_id, "cancelled", "cancelled")
+    assert "submit-" in body["message"], "names the token"
+    assert gateway.client(Scope.SUBMIT).post(path).json() == body
+    fail_job(done := submit_job())
     refused = gateway.client(Scope.ADMIN).post(f"/v1/documents/{done}/cancel")
     assert (refused.status_code, refused.json()["type"]) == (409, "/problems/job_has_ended")
     assert gateway.client(Scope.ADMIN).post(f"/v1/documents/{uuid4()}/cancel").status_code == 404
 
 
 @pytest.mark.parametrize(("content", "actor"), [(None, "fetch_source"), (StoredFile("a" * 64, 1), "check_budget")])
-def test_a_retry_answers_the_new_job_and_nudges_it(
+def test_retry_returns_and_enqueues_new_job(
     gateway: Gateway, publisher: RecordingPublisher, content: StoredFile | None, actor: str
 ) -> None:
-    job_id = ordered(content)
+    job_id = submit_job(content)
     path = f"/v1/documents/{job_id}/retry"
     refused = gateway.client(Scope.SUBMIT).post(path)
     assert (refused.status_code, refused.json()["type"]) == (409, "/problems/nothing_to_retry")
-    fails(job_id)
+    fail_job(job_id)
     assert gateway.client(Scope.READ).post(path).status_code == 403
     assert gateway.client(Scope.SUBMIT, "other").post(path).status_code == 404
     answer = gateway.client(Scope.SUBMIT).post(path)
-    said = answer.json()
-    assert (answer.status_code, said["redoes"], said["state"]) == (202, job_id, "received")
-    assert answer.headers["location"] == f"/v1/documents/{said['job_id']}"
-    assert [(one.actor_name, one.kwargs) for one in publisher.nudged] == [(actor, {"job_id": said["job_id"]})]
-    assert gateway.client(Scope.SUBMIT).post(path).json() == said
+    body = answer.json()
+    assert (answer.status_code, body["redoes"], body["state"]) == (202, job_id, "received")
+    assert answer.headers["location"] == f"/v1/documents/{body['job_id']}"
+    assert [(one.actor_name, one.kwargs) for one in publisher.nudged] == [(actor, {"job_id": body["job_id"]})]
+    assert gateway.client(Scope.SUBMIT).post(path).json() == body
     shown = gateway.client(Scope.READ).get(answer.headers["location"]).json()
     assert shown["redoes"] == job_id

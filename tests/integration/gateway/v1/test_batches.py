@@ -1,4 +1,4 @@
-"""``/v1/batches``: what may be ordered together, what is answered, and who may see it."""
+"""``/v1/batches``: validation, responses and access control."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def posted(gateway: Gateway, body: Any, **headers: str) -> httpx.Response:
     return gateway.client(Scope.SUBMIT).post("/v1/batches", json=body, headers=headers)
 
 
-def test_many_documents_are_one_order(gateway: Gateway) -> None:
+def test_batch_creates_one_job_per_document(gateway: Gateway) -> None:
     named = str(uuid4())
     body = {
         "documents": [URLS[0], {"source_url": URLS[1], "document_id": named, "tier": "agentic", "tags": ["own"]}],
@@ -41,21 +41,21 @@ def test_many_documents_are_one_order(gateway: Gateway) -> None:
         "callback_url": "https://example.org/hook",
     }
     answer = posted(gateway, body)
-    said = answer.raise_for_status().json()
+    response_body = answer.raise_for_status().json()
     assert answer.status_code == 202
-    assert answer.headers["location"] == f"/v1/batches/{said['batch_id']}"
-    assert [item["document_id"] for item in said["items"]][1] == named
-    first, second = (Job.get_by_id(UUID(item["job_id"])) for item in said["items"])
+    assert answer.headers["location"] == f"/v1/batches/{response_body['batch_id']}"
+    assert [item["document_id"] for item in response_body["items"]][1] == named
+    first, second = (Job.get_by_id(UUID(item["job_id"])) for item in response_body["items"])
     assert (first.tier, first.tags, first.priority, first.callback_url) == ("fast", ["together"], 7, None)
     assert (second.tier, second.tags, second.priority) == ("agentic", ["own"], 7)
-    assert str(first.correlation_id) == said["correlation_id"] == str(second.correlation_id)
+    assert str(first.correlation_id) == response_body["correlation_id"] == str(second.correlation_id)
     shown = gateway.client(Scope.READ).get(answer.headers["location"]).json()
-    assert shown == {name: value for name, value in said.items() if name != "items"}
+    assert shown == {name: value for name, value in response_body.items() if name != "items"}
     assert (shown["state"], shown["documents"], shown["ended"], shown["states"]) == ("running", 2, 0, {"received": 2})
     assert (shown["quote"]["documents"], shown["quote"]["fits"], shown["settled"]) == (0, None, False)
     listed = gateway.http.get(shown["jobs"]).raise_for_status().json()["items"]
-    assert {item["job_id"] for item in listed} == {item["job_id"] for item in said["items"]}
-    assert {item["batch_id"] for item in listed} == {said["batch_id"]}
+    assert {item["job_id"] for item in listed} == {item["job_id"] for item in response_body["items"]}
+    assert {item["batch_id"] for item in listed} == {response_body["batch_id"]}
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ def test_many_documents_are_one_order(gateway: Gateway) -> None:
         ([], 422, "object"),
     ],
 )
-def test_what_is_wrong_orders_nothing(gateway: Gateway, body: Any, status: int, named: str) -> None:
+def test_invalid_batch_creates_nothing(gateway: Gateway, body: Any, status: int, named: str) -> None:
     answer = posted(gateway, body)
     assert (answer.status_code, named in answer.json()["type"] + answer.json()["detail"]) == (status, True), answer.text
     assert (Batch.select().count(), Document.select().count()) == (0, 0)
@@ -103,7 +103,7 @@ def test_the_same_key_is_the_same_batch(gateway: Gateway) -> None:
     assert Job.select().count() == 2
 
 
-def test_a_key_is_held_to_the_batch_that_it_was_sent_with(gateway: Gateway) -> None:
+def test_idempotency_key_is_bound_to_its_first_batch(gateway: Gateway) -> None:
     client, named = gateway.client(Scope.SUBMIT), str(uuid4())
     key = {"Idempotency-Key": "k"}
     first, again = (client.post("/v1/batches", json={"documents": URLS, "batch_id": named}, headers=key) for _ in "ab")
@@ -116,7 +116,7 @@ def test_a_key_is_held_to_the_batch_that_it_was_sent_with(gateway: Gateway) -> N
     assert Job.select().count() == 2
 
 
-def test_a_tenants_batch_is_its_own(gateway: Gateway) -> None:
+def test_batch_is_private_to_its_tenant(gateway: Gateway) -> None:
     batch_id = posted(gateway, {"documents": URLS}).json()["batch_id"]
     path = f"/v1/batches/{batch_id}"
     assert gateway.client(Scope.READ).post("/v1/batches", json={"documents": URLS}).status_code == 403
@@ -129,17 +129,17 @@ def test_a_tenants_batch_is_its_own(gateway: Gateway) -> None:
     assert gateway.http.post(f"{path}/cancel").json()["states"] == {"cancelled": 2}
 
 
-def test_its_quote_is_about_the_budget_of_today(gateway: Gateway) -> None:
+def test_batch_quote_uses_daily_budget(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 10)
-    said = posted(gateway, {"documents": URLS}).json()
+    response_body = posted(gateway, {"documents": URLS}).json()
     Job.update(estimate=6000, pages=2).execute()
-    quote = gateway.http.get(f"/v1/batches/{said['batch_id']}").json()["quote"]
+    quote = gateway.http.get(f"/v1/batches/{response_body['batch_id']}").json()["quote"]
     assert (quote["documents"], quote["pages"], quote["credits"], quote["fits"]) == (2, 4, 12, False)
     assert quote["starts_at"] not in (None, "never")
     assert {"6", "4", "daily"} <= set(quote["reason"].split()), "names the cost, the remainder and the budget"
 
 
-def test_what_is_said_once_is_not_kept_a_thousand_times_over(gateway: Gateway) -> None:
+def test_batch_is_rejected_when_shared_options_expand_past_size_limit(gateway: Gateway) -> None:
     body = {"documents": URLS * 200, "options": {"agentic_options": {"custom_prompt": "p" * 30_000}}}
     answer = posted(gateway, body)
     assert (answer.status_code, answer.json()["type"]) == (422, "/problems/batch_too_large")

@@ -1,4 +1,4 @@
-"""``/v1/budget``: what may be spent, who may see and change it, and who is woken by a raise."""
+"""``/v1/budget``: limits, access control, and waking deferred jobs after an increase."""
 
 from __future__ import annotations
 
@@ -37,29 +37,29 @@ def gateway(kind: str, tmp_path: Path, publisher: RecordingPublisher) -> Iterato
         yield gateway
 
 
-def test_the_budget_is_shown_with_what_is_spent_and_held(gateway: Gateway) -> None:
+def test_budget_shows_spent_and_reserved_amounts(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 8000)
     hold(100, settle=80)
     hold(40)
-    said = gateway.client(Scope.READ).get("/v1/budget").json()
-    assert (said["daily_limit_usd"], said["spent_usd"], said["reserved_usd"], said["free_usd"]) == (10, 0.1, 0.05, 9.85)
-    assert parse_utc(said["window"]["ends_at"]) == tomorrow()
-    assert parse_utc(said["window"]["starts_at"]) == tomorrow() - timedelta(days=1)
-    assert said["note"] is None
-    [daily] = said["budgets"]
+    body = gateway.client(Scope.READ).get("/v1/budget").json()
+    assert (body["daily_limit_usd"], body["spent_usd"], body["reserved_usd"], body["free_usd"]) == (10, 0.1, 0.05, 9.85)
+    assert parse_utc(body["window"]["ends_at"]) == tomorrow()
+    assert parse_utc(body["window"]["starts_at"]) == tomorrow() - timedelta(days=1)
+    assert body["note"] is None
+    [daily] = body["budgets"]
     assert (daily["budget"], daily["limit_credits"]) == ("global/day", 8000)
     assert "daily" in daily["name"]
     assert (daily["spent_credits"], daily["reserved_credits"], daily["free_credits"]) == (80, 40, 7880)
-    assert daily["forecast"] == said["forecast"]
-    forecast = said["forecast"]
+    assert daily["forecast"] == body["forecast"]
+    forecast = body["forecast"]
     assert 0.15 <= forecast["low_usd"] <= forecast["expected_usd"] <= forecast["high_usd"]
     assert forecast["past_days"] == 0
 
 
 def test_without_a_daily_budget_it_says_so(gateway: Gateway) -> None:
-    said = gateway.client(Scope.READ).get("/v1/budget").json()
-    assert (said["daily_limit_usd"], said["budgets"], said["forecast"]) == (None, [], None)
-    assert parse_utc(said["window"]["ends_at"]) == tomorrow()
+    body = gateway.client(Scope.READ).get("/v1/budget").json()
+    assert (body["daily_limit_usd"], body["budgets"], body["forecast"]) == (None, [], None)
+    assert parse_utc(body["window"]["ends_at"]) == tomorrow()
 
 
 def test_a_limit_is_set_and_shown(gateway: Gateway) -> None:
@@ -75,27 +75,27 @@ def test_a_limit_is_set_and_shown(gateway: Gateway) -> None:
     assert acme["changed_by"].startswith("admin-")
 
 
-def test_a_limit_below_what_is_spent_is_allowed_and_said(gateway: Gateway) -> None:
+def test_limit_below_current_spend_is_accepted_with_note(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 8000)
     hold(4000, settle=4000)
     hold(800)
-    said = gateway.client(Scope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 2}).json()
-    assert (said["daily_limit_usd"], said["spent_usd"], said["reserved_usd"], said["free_usd"]) == (2, 5, 1, 0)
+    body = gateway.client(Scope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 2}).json()
+    assert (body["daily_limit_usd"], body["spent_usd"], body["reserved_usd"], body["free_usd"]) == (2, 5, 1, 0)
     resumes = f"{tomorrow():%Y-%m-%d %H:%M}"
-    assert all(value in said["note"] for value in ("$6.00", "$2.00", resumes))
-    assert said["forecast"]["reaches_limit_at"] is not None
-    said = gateway.client(Scope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 0}).json()
-    assert "$0.00" in said["note"]
-    assert resumes not in said["note"], "a new window does not help with a limit of zero"
+    assert all(value in body["note"] for value in ("$6.00", "$2.00", resumes))
+    assert body["forecast"]["reaches_limit_at"] is not None
+    body = gateway.client(Scope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 0}).json()
+    assert "$0.00" in body["note"]
+    assert resumes not in body["note"], "a new window does not help with a limit of zero"
 
 
 def test_a_temporary_increase_counts_until_it_ends(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 800)
     http = gateway.client(Scope.ADMIN)
     until = host_now() + timedelta(hours=1)
-    said = http.put("/v1/budget", json={"extra_usd": 5, "until": format_utc(until)}).json()
-    assert (said["daily_limit_usd"], said["free_usd"]) == (1, 6)
-    assert (said["budgets"][0]["extra_usd"], said["budgets"][0]["extra_until"]) == (5, format_utc(until))
+    body = http.put("/v1/budget", json={"extra_usd": 5, "until": format_utc(until)}).json()
+    assert (body["daily_limit_usd"], body["free_usd"]) == (1, 6)
+    assert (body["budgets"][0]["extra_usd"], body["budgets"][0]["extra_until"]) == (5, format_utc(until))
     taken_back = http.put("/v1/budget", json={"extra_usd": 0}).json()
     assert (taken_back["free_usd"], taken_back["budgets"][0]["extra_usd"]) == (1, 0)
     assert taken_back["budgets"][0]["extra_until"] is None
@@ -105,7 +105,7 @@ def test_a_temporary_increase_counts_until_it_ends(gateway: Gateway) -> None:
     assert unset.status_code == 404
 
 
-def test_a_raise_wakes_what_waits_and_nothing_else_does(gateway: Gateway, publisher: RecordingPublisher) -> None:
+def test_only_a_limit_increase_wakes_deferred_jobs(gateway: Gateway, publisher: RecordingPublisher) -> None:
     limit(GLOBAL_DAY, 800)
     now, far = host_now(), host_now() + timedelta(hours=9)
     first, second, other = (a_job(now, document_id=UUID(int=number)) for number in range(3))
@@ -138,7 +138,7 @@ def test_a_raise_wakes_what_waits_and_nothing_else_does(gateway: Gateway, publis
     assert len(publisher.nudged) == 3
 
 
-def test_a_token_sees_its_own_tenants_budgets_and_everybodys(gateway: Gateway) -> None:
+def test_token_sees_own_tenant_and_global_budgets(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 800)
     for name in ("tenant:acme/day", "tenant:other/day", f"user:{UUID(int=1)}/day"):
         limit(parse_budget_key(name), 10)
@@ -174,7 +174,7 @@ def test_a_token_sees_its_own_tenants_budgets_and_everybodys(gateway: Gateway) -
         ("[" * 60_000, 400),
     ],
 )
-def test_a_budget_that_is_none_is_refused_and_changes_nothing(gateway: Gateway, body: str, status: int) -> None:
+def test_invalid_budget_is_rejected_and_changes_nothing(gateway: Gateway, body: str, status: int) -> None:
     limit(GLOBAL_DAY, 800)
     answer = gateway.client(Scope.ADMIN).put("/v1/budget", content=body, headers=JSON)
     assert answer.status_code == status, answer.text

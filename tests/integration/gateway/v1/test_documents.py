@@ -1,4 +1,4 @@
-"""Ordering documents over HTTP: by upload and by URL, once however often it is asked."""
+"""Submitting documents over HTTP, by upload or URL, with idempotent retries."""
 
 from __future__ import annotations
 
@@ -78,14 +78,14 @@ def upload(http: httpx.Client, content: bytes = PDF, filename: str = "policy.pdf
     return http.post("/v1/documents", files={"file": (filename, content)}, data=fields, headers=headers)
 
 
-def order_url(http: httpx.Client, url: str = "https://example.com/a.pdf", **fields: Any) -> httpx.Response:
+def submit_url(http: httpx.Client, url: str = "https://example.com/a.pdf", **fields: Any) -> httpx.Response:
     """One document by its URL."""
     headers = {"Idempotency-Key": key} if (key := fields.pop("key", None)) else {}
     return http.post("/v1/documents", json={"source_url": url, **fields}, headers=headers)
 
 
 def reason(answer: httpx.Response) -> str:
-    """The problem's stable word, after a look at the rest of it."""
+    """Validate a problem response and return its reason code."""
     problem = answer.json()
     assert answer.headers["Content-Type"] == "application/problem+json"
     assert problem["status"] == answer.status_code
@@ -97,7 +97,7 @@ def reason(answer: httpx.Response) -> str:
 
 
 def job_of(answer: httpx.Response) -> Job:
-    """The job of an order that was accepted."""
+    """Return the job of an accepted submission."""
     assert answer.status_code == 202, answer.text
     job = find_job(UUID(answer.json()["job_id"]))
     assert job is not None
@@ -122,8 +122,8 @@ def post_form(http: httpx.Client, body: bytes, boundary: str = "cut") -> httpx.R
 FILE = ("file", '; filename="policy.pdf"', PDF)
 
 
-def test_upload_is_in_its_place_when_202_arrives(either: Gateway, publisher: RecordingPublisher) -> None:
-    """The row is committed with the bytes' hash, the bytes lie at the 003 path, and the next actor is nudged."""
+def test_upload_is_stored_before_202_is_returned(either: Gateway, publisher: RecordingPublisher) -> None:
+    """The row is committed with the file's hash, the file is at its 003 path, and the next step is enqueued."""
     answer = upload(either.client(), user_id=USER, document_id=DOCUMENT, tier="agentic", tags="a, b", priority="-3")
     job = job_of(answer)
     assert answer.json() == {"job_id": str(job.job_id), "document_id": DOCUMENT, "state": "received"}
@@ -146,9 +146,9 @@ def test_upload_is_in_its_place_when_202_arrives(either: Gateway, publisher: Rec
 
 
 def test_source_url_is_to_be_fetched(either: Gateway, publisher: RecordingPublisher) -> None:
-    """No bytes yet: the job waits for whoever fetches them."""
+    """The job has no file yet and waits for `fetch_source`."""
     options = {"page_ranges": {"target_pages": "1-3"}}
-    job = job_of(order_url(either.client(), "https://example.com/x/report.pdf?token=1", options=options, tags=["a"]))
+    job = job_of(submit_url(either.client(), "https://example.com/x/report.pdf?token=1", options=options, tags=["a"]))
     assert (job.document.source, job.document.filename) == ("https://example.com/x/report.pdf?token=1", "report.pdf")
     assert (job.document.raw_sha256, job.options, job.tags) == (None, options, ["a"])
     [message] = publisher.nudged
@@ -159,12 +159,12 @@ def test_source_url_is_to_be_fetched(either: Gateway, publisher: RecordingPublis
 @pytest.mark.parametrize("where", range(4))
 def test_fields_come_in_any_order(gateway: Gateway, where: int) -> None:
     """Before the file, after it, or around it."""
-    said = [
+    field_parts = [
         ("document_id", "", DOCUMENT.encode()),
         ("user_id", "", USER.encode()),
         ("options", '\r\nContent-Type: application/json', b'{"disable_cache": true}'),
     ]  # fmt: skip
-    job = job_of(post_form(gateway.client(), form(*said[:where], FILE, *said[where:])))
+    job = job_of(post_form(gateway.client(), form(*field_parts[:where], FILE, *field_parts[where:])))
     assert (str(job.document_id), job.options) == (DOCUMENT, {"disable_cache": True})
     assert gateway.files() == {raw_path(UUID(USER), UUID(DOCUMENT), "policy.pdf")}
 
@@ -172,7 +172,7 @@ def test_fields_come_in_any_order(gateway: Gateway, where: int) -> None:
 @pytest.mark.parametrize(
     "content", [b"\r\n--cu", b"\r\n--cu\r\n--cut" * 999 + b"x", b"\r\n" * 5000, bytes(range(256)) * 999]
 )
-def test_bytes_that_look_like_the_form_s_own_arrive_as_they_are(gateway: Gateway, content: bytes) -> None:
+def test_content_resembling_multipart_boundary_is_stored_intact(gateway: Gateway, content: bytes) -> None:
     """The form's boundary is only what the form says it is."""
     content = content.replace(b"\r\n--cut", b"\r\n--cuT")
     job = job_of(post_form(gateway.client(), form(("file", '; filename="a.bin"', content))))
@@ -279,7 +279,7 @@ REFUSED_JSON: dict[str, tuple[int, str, str]] = {
 def test_refused_json_leaves_nothing_behind(
     gateway: Gateway, publisher: RecordingPublisher, with_decoys: Callable[[bytes], bytes], case: str
 ) -> None:
-    """The same for orders in JSON."""
+    """A rejected JSON submission creates no row and no message."""
     status, word, body = REFUSED_JSON[case]
     answer = gateway.client(Scope.ADMIN).post(
         "/v1/documents", content=with_decoys(body.encode()), headers={"Content-Type": "application/json; charset=utf-8"}
@@ -290,7 +290,7 @@ def test_refused_json_leaves_nothing_behind(
 
 @pytest.mark.parametrize("content_type", ["application/pdf", "application/x-www-form-urlencoded", "text/json", None])
 def test_other_content_types_are_415(gateway: Gateway, content_type: str | None) -> None:
-    """Said what to send instead."""
+    """Only multipart forms and JSON are accepted."""
     headers = {} if content_type is None else {"Content-Type": content_type}
     answer = gateway.client().post("/v1/documents", content=PDF, headers=headers)
     assert (answer.status_code, reason(answer)) == (415, "unsupported_media_type")
@@ -352,8 +352,8 @@ def test_broken_connection_leaves_nothing_behind(gateway: Gateway, publisher: Re
     assert (publisher.nudged, Document.select().count()) == ([], 0)
 
 
-def test_same_document_id_and_order_is_the_same_job(either: Gateway, publisher: RecordingPublisher) -> None:
-    """Ordering again is harmless: same answer, no second job, no second nudge, no second copy."""
+def test_identical_resubmission_returns_same_job(either: Gateway, publisher: RecordingPublisher) -> None:
+    """The response is the same, with no second job, message or file."""
     http = either.client()
     first, second = (upload(http, document_id=DOCUMENT, correlation_id=str(uuid4())) for _ in range(2))
     assert first.json() == second.json()
@@ -362,8 +362,8 @@ def test_same_document_id_and_order_is_the_same_job(either: Gateway, publisher: 
 
 
 @pytest.mark.parametrize("other", [{"content": b"other"}, {"tier": "fast"}, {"filename": "other.pdf"}])
-def test_same_document_id_with_another_order_is_409(either: Gateway, other: dict[str, Any]) -> None:
-    """And the bytes of the first order stay what they are."""
+def test_different_submission_with_same_document_id_is_409(either: Gateway, other: dict[str, Any]) -> None:
+    """The first submission's file is unchanged."""
     http = either.client()
     job = job_of(upload(http, document_id=DOCUMENT))
     answer = upload(http, document_id=DOCUMENT, **other)
@@ -372,7 +372,7 @@ def test_same_document_id_with_another_order_is_409(either: Gateway, other: dict
     assert either.store.read(job.document.raw_path) == PDF
 
 
-def test_racing_orders_of_one_document_id_have_one_winner_with_its_own_bytes(either: Gateway) -> None:
+def test_racing_submissions_of_one_document_id_store_only_the_winners_file(either: Gateway) -> None:
     """16 uploads with 4 contents at once: one content wins, its senders get one job, the others 409."""
     token = either.token()
     contents = [bytes([65 + number % 4]) * 300_000 for number in range(16)]
@@ -394,9 +394,9 @@ def test_racing_orders_of_one_document_id_have_one_winner_with_its_own_bytes(eit
     assert either.store.read(document.raw_path) == content
 
 
-@pytest.mark.parametrize("order", [upload, order_url])
-def test_idempotency_key_stands_for_the_document(either: Gateway, order: Callable[..., httpx.Response]) -> None:
-    """The same key and order: the same job. Another order: 422. Another token's key is another key."""
+@pytest.mark.parametrize("order", [upload, submit_url])
+def test_idempotency_key_identifies_submission_per_token(either: Gateway, order: Callable[..., httpx.Response]) -> None:
+    """The same key and body return the same job, and a different body is 422. Keys are scoped to the token."""
     http = either.client()
     first, second, other_key = (order(http, key=key) for key in ("k1", "k1", "k2"))
     assert first.json() == second.json()
@@ -409,14 +409,14 @@ def test_idempotency_key_stands_for_the_document(either: Gateway, order: Callabl
     }
 
 
-def test_a_key_has_the_same_answer_whatever_became_of_the_job(either: Gateway) -> None:
-    """It failed, and was ordered again: the repeat of the first request still has the first answer."""
+def test_idempotent_replay_returns_original_response_after_retry(either: Gateway) -> None:
+    """The job failed and was retried before the request is replayed."""
     http = either.client()
-    first = order_url(http, key="k1")
+    first = submit_url(http, key="k1")
     job, now = job_of(first), datetime.now(UTC)
     assert arrange.fail(job, OrderRefused("not a document"), who="test", now=now)
     assert create_retry(records.get_job(job.job_id), who="test", token=None, now=now, due_at=now).job_id != job.job_id
-    again = order_url(http, key="k1")
+    again = submit_url(http, key="k1")
     assert (again.status_code, again.json(), again.headers["location"]) == (
         202,
         first.json(),
@@ -424,17 +424,17 @@ def test_a_key_has_the_same_answer_whatever_became_of_the_job(either: Gateway) -
     )
 
 
-@pytest.mark.parametrize("order", [upload, order_url])
-def test_a_key_beside_an_id_of_the_orders_own_stands_for_that(
+@pytest.mark.parametrize("order", [upload, submit_url])
+def test_idempotency_key_is_bound_to_its_first_document_id(
     either: Gateway, order: Callable[..., httpx.Response]
 ) -> None:
-    """Whichever came first: with the id, with another one, or with none, it is what the key is held to."""
+    """This applies whether the first request supplied the id or had one derived from the key."""
     http = either.client()
     one, another = str(uuid4()), str(uuid4())
     first, again = (order(http, key="k1", document_id=one) for _ in "ab")
     assert first.json() == again.raise_for_status().json()
-    for said in ({"document_id": another}, {}):
-        conflict = order(http, key="k1", **said)
+    for fields in ({"document_id": another}, {}):
+        conflict = order(http, key="k1", **fields)
         assert (conflict.status_code, reason(conflict)) == (422, "idempotency_key_reused")
     derived = order(http, key="k2").raise_for_status().json()
     conflict = order(http, key="k2", document_id=another)
@@ -445,26 +445,26 @@ def test_a_key_beside_an_id_of_the_orders_own_stands_for_that(
 
 
 @pytest.mark.parametrize("key", ["", "x" * 256, "a\tb"])
-def test_odd_idempotency_key_is_400(gateway: Gateway, key: str) -> None:
-    """Better no order than one under a key that does not hold."""
+def test_invalid_idempotency_key_is_400(gateway: Gateway, key: str) -> None:
+    """Rejecting the request is safer than accepting it without idempotency."""
     answer = gateway.client().post(
         "/v1/documents", json={"source_url": "https://example.com"}, headers={"Idempotency-Key": key}
     )
     assert (answer.status_code, reason(answer)) == (400, "bad_idempotency_key")
 
 
-def test_tenant_is_the_token_s(gateway: Gateway) -> None:
-    """Another tenant in the order: 403, unless it is an admin who asks."""
-    assert job_of(order_url(gateway.client(tenant="red"))).tenant == "red"
-    assert job_of(order_url(gateway.http, tenant="red")).tenant == "red"
-    refused = order_url(gateway.http, tenant="blue")
+def test_tenant_comes_from_token(gateway: Gateway) -> None:
+    """Naming another tenant is 403, except for admins."""
+    assert job_of(submit_url(gateway.client(tenant="red"))).tenant == "red"
+    assert job_of(submit_url(gateway.http, tenant="red")).tenant == "red"
+    refused = submit_url(gateway.http, tenant="blue")
     assert (refused.status_code, reason(refused)) == (403, "foreign_tenant")
-    assert job_of(order_url(gateway.client(Scope.ADMIN, "red"), tenant="blue")).tenant == "blue"
+    assert job_of(submit_url(gateway.client(Scope.ADMIN, "red"), tenant="blue")).tenant == "blue"
 
 
 def test_job_of_another_tenant_is_404(either: Gateway) -> None:
     """The same answer as for a job that never was; an admin sees it."""
-    path = order_url(either.client(tenant="red")).headers["Location"]
+    path = submit_url(either.client(tenant="red")).headers["Location"]
     assert either.http.get(path).status_code == 200
     assert either.client(Scope.READ, "red").get(path).status_code == 200
     assert either.client(Scope.ADMIN, "blue").get(path).status_code == 200
@@ -475,20 +475,20 @@ def test_job_of_another_tenant_is_404(either: Gateway) -> None:
     assert http.get("/v1/documents/no-uuid").status_code == 404
 
 
-def test_job_says_everything_about_itself(either: Gateway) -> None:
-    """Every member that the interface names, and the order's correlation id or the request's own."""
+def test_job_response_has_all_documented_fields(either: Gateway) -> None:
+    """The correlation id defaults to that of the request."""
     correlation = str(uuid4())
     http = either.client()
     answer = http.post(
         "/v1/documents", json={"source_url": "https://example.com/a.pdf"}, headers={"Correlation-Id": correlation}
     )
     job = http.get(answer.headers["Location"]).json()
-    moments = {name: job.pop(name) for name in ("due_at", "created_at", "updated_at")}
-    [ordered] = job.pop("history")
-    assert ordered.pop("who")
-    assert ordered.pop("why")
-    assert ordered == {
-        "at": moments["created_at"],
+    timestamps = {name: job.pop(name) for name in ("due_at", "created_at", "updated_at")}
+    [first_step] = job.pop("history")
+    assert first_step.pop("who")
+    assert first_step.pop("why")
+    assert first_step == {
+        "at": timestamps["created_at"],
         "attempt_id": None,
         "before": None,
         "after": "received",
@@ -527,7 +527,7 @@ def test_job_says_everything_about_itself(either: Gateway) -> None:
         "queue_position": None,
         "expected_start_at": None,
     }
-    assert parse_utc(moments["due_at"]) - parse_utc(moments["created_at"]) == FIRST_CHECK_DELAY
+    assert parse_utc(timestamps["due_at"]) - parse_utc(timestamps["created_at"]) == FIRST_CHECK_DELAY
     assert answer.headers["Correlation-Id"] == correlation
     Job.update(cost=4500, estimate=12_000).execute()
     end(job_of(answer), JobState.RECEIVED, JobState.FAILED, reason="PDF_IS_BROKEN", message="It is broken.")
@@ -567,8 +567,8 @@ class BrokenWriter(Writer):
 
 
 @pytest.mark.parametrize("step", ["commit", "move"])
-def test_no_job_without_its_bytes(tmp_path: Path, step: str) -> None:
-    """The store breaks: 503, no row, no file, no inside told; once it is mended the same order goes through."""
+def test_storage_failure_creates_no_job(tmp_path: Path, step: str) -> None:
+    """The 503 has no internal details, and nothing is stored. The same request succeeds after recovery."""
     store = BrokenStore(str(tmp_path / "store"))
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", store=store) as gateway:
         store.broken = step

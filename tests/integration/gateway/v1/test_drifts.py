@@ -1,4 +1,4 @@
-"""``/v1/drifts``: who sees a bill that is not what was priced, and what a person's word does."""
+"""``/v1/drifts``: listing billing discrepancies and resolving them manually."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 
 
 def assumed(tenant: str = "default") -> Attempt:
-    """An attempt whose bill was zero, which nobody believes: settled at its hold of 30 credits."""
+    """Create an attempt with an implausible bill of zero, settled at its 30-credit reservation."""
     attempt = hold(30, tenant=tenant)
     now = host_now()
     arrange.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
@@ -47,42 +47,42 @@ def listed(gateway: Gateway, query: str = "", scope: Scope = Scope.ADMIN, tenant
 
 def test_a_drift_is_listed_until_it_is_explained(gateway: Gateway) -> None:
     attempt, other = assumed(), assumed("other")
-    told = [drift["attempt_id"] for drift in listed(gateway)]
-    assert told == [str(other.attempt_id), str(attempt.attempt_id)]
-    assert [drift["attempt_id"] for drift in listed(gateway, "?limit=1")] == told[:1]
+    attempt_ids = [drift["attempt_id"] for drift in listed(gateway)]
+    assert attempt_ids == [str(other.attempt_id), str(attempt.attempt_id)]
+    assert [drift["attempt_id"] for drift in listed(gateway, "?limit=1")] == attempt_ids[:1]
     (drift,) = listed(gateway, scope=Scope.READ)
     assert (drift["attempt_id"], drift["job_id"]) == (str(attempt.attempt_id), str(attempt.job_id))
     assert (drift["kind"], drift["priced_credits"], drift["billed_credits"]) == ("unexplained_zero", 30, 0)
     assert (drift["settled_credits"], drift["assumed"], drift["explained_at"]) == (30, True, None)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
     assert gateway.client(Scope.READ).post(path, json={"explanation": "ours"}).status_code == 403
-    said = gateway.client(Scope.ADMIN).post(path, json={"explanation": " as agreed "}).raise_for_status().json()
-    assert (said["explanation"], said["settled_credits"], said["asked_again_at"]) == ("as agreed", 30, None)
-    assert said["explained_by"].startswith("admin")
+    result = gateway.client(Scope.ADMIN).post(path, json={"explanation": " as agreed "}).raise_for_status().json()
+    assert (result["explanation"], result["settled_credits"], result["asked_again_at"]) == ("as agreed", 30, None)
+    assert result["explained_by"].startswith("admin")
     assert listed(gateway, scope=Scope.READ) == []
     (again,) = listed(gateway, "?all=true", Scope.READ)
-    assert again == said
+    assert again == result
 
 
-def test_who_knows_what_was_billed_settles_it(gateway: Gateway) -> None:
+def test_explaining_with_billed_amount_adjusts_settlement(gateway: Gateway) -> None:
     attempt = assumed()
     (drift,) = listed(gateway)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
-    said = gateway.client(Scope.ADMIN).post(path, json={"explanation": "free of charge", "billed_credits": 0})
-    assert (said.json()["settled_credits"], said.json()["assumed"]) == (0, False)
+    result = gateway.client(Scope.ADMIN).post(path, json={"explanation": "free of charge", "billed_credits": 0})
+    assert (result.json()["settled_credits"], result.json()["assumed"]) == (0, False)
     assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
     (entry,) = LedgerEntry.select().where(LedgerEntry.attempt == attempt.attempt_id, LedgerEntry.kind == "adjust")
     assert "free of charge" in entry.why
     assert ledger_check.find_ledger_inconsistencies() == []
 
 
-def test_a_persons_word_can_be_taken_back_and_the_providers_not(gateway: Gateway) -> None:
+def test_manual_amount_can_be_revised_but_provider_amount_cannot(gateway: Gateway) -> None:
     attempt, http = assumed(), gateway.client(Scope.ADMIN)
     (drift,) = listed(gateway)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
     for billed in (0, 9):
-        said = http.post(path, json={"explanation": "by their mail", "billed_credits": billed}).raise_for_status()
-        assert said.json()["settled_credits"] == billed
+        result = http.post(path, json={"explanation": "by their mail", "billed_credits": billed}).raise_for_status()
+        assert result.json()["settled_credits"] == billed
         assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == billed * 1000
     assert ledger_check.find_ledger_inconsistencies() == []
     drifts.explain(drifts.get_drift(drift["drift_id"]), "the provider billed 9 after all", now=host_now())
@@ -93,8 +93,8 @@ def test_a_persons_word_can_be_taken_back_and_the_providers_not(gateway: Gateway
     assert kept["explanation"] == "the provider billed 9 after all"
 
 
-def test_what_was_explained_is_not_asked_about_again(gateway: Gateway) -> None:
-    """The provider was being asked when a person explained it."""
+def test_explained_drift_is_not_rechecked(gateway: Gateway) -> None:
+    """An operator explains the drift while a recheck is in flight."""
     attempt = assumed()
     (known,) = drifts.find_pending_rechecks(attempt.job_id)
     drifts.explain(known, "free of charge", now=host_now(), by="me")
@@ -102,13 +102,13 @@ def test_what_was_explained_is_not_asked_about_again(gateway: Gateway) -> None:
     assert drifts.get_drift(known.drift_id).due_at is None
 
 
-def test_more_than_was_held_is_a_drift_of_its_own(gateway: Gateway) -> None:
+def test_manual_amount_above_reservation_creates_new_drift(gateway: Gateway) -> None:
     assumed()
     (drift,) = listed(gateway)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
     with capture_logs() as lines:
-        said = gateway.client(Scope.ADMIN).post(path, json={"explanation": "their mail", "billed_credits": 45})
-    assert said.json()["settled_credits"] == 45
+        result = gateway.client(Scope.ADMIN).post(path, json={"explanation": "their mail", "billed_credits": 45})
+    assert result.json()["settled_credits"] == 45
     (left,) = listed(gateway)
     assert (left["kind"], left["priced_credits"], left["billed_credits"]) == ("over_reservation", 30, 45)
     assert [line["drift"] for line in lines if "drift" in line and line["log_level"] == "error"] == [left["kind"]]
@@ -132,7 +132,7 @@ def test_more_than_was_held_is_a_drift_of_its_own(gateway: Gateway) -> None:
         ("{", 400),
     ],
 )
-def test_what_is_malformed_changes_nothing(gateway: Gateway, body: str, status: int) -> None:
+def test_malformed_explanation_changes_nothing(gateway: Gateway, body: str, status: int) -> None:
     assumed()
     (drift,) = listed(gateway)
     headers = {"Content-Type": "application/json"}
@@ -142,7 +142,7 @@ def test_what_is_malformed_changes_nothing(gateway: Gateway, body: str, status: 
 
 
 @pytest.mark.parametrize("path", ["7/explain", "0/explain", "9223372036854775808/explain", "x/explain"])
-def test_a_drift_that_is_none_is_404(gateway: Gateway, path: str) -> None:
+def test_unknown_drift_is_404(gateway: Gateway, path: str) -> None:
     answer = gateway.client(Scope.ADMIN).post(f"/v1/drifts/{path}", json={"explanation": "a"})
     assert answer.status_code == 404
 
@@ -164,8 +164,10 @@ def test_a_malformed_parameter_is_400(gateway: Gateway, query: str) -> None:
     assert gateway.client(Scope.READ).get(f"/v1/drifts{query}").status_code == 400
 
 
-def test_a_bill_is_told_of_once(gateway: Gateway) -> None:
+def test_drift_event_is_published_once(gateway: Gateway) -> None:
     attempt, events = hold(30), ServiceEvents("test-instance", exchange=True)
-    told = [events.report_drift(attempt, DriftKind.OVER_PRICE, Millicredits(40_000), now=host_now()) for _ in range(2)]
-    assert told == [True, False]
+    reported = [
+        events.report_drift(attempt, DriftKind.OVER_PRICE, Millicredits(40_000), now=host_now()) for _ in range(2)
+    ]
+    assert reported == [True, False]
     assert [row.event_type for row in Delivery.select()] == ["billing.drift"]

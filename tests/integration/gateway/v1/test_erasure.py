@@ -1,4 +1,4 @@
-"""``DELETE /v1/documents/{job_id}`` and ``.../erasure``: who may, what is answered, and what is gone at once."""
+"""``DELETE /v1/documents/{job_id}`` and ``.../erasure``: permissions, responses and immediate file removal."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path, publisher: Recording
         yield running
 
 
-def ordered(gateway: Gateway, **said: str) -> str:
+def submit_job(gateway: Gateway, **fields: str) -> str:
     client = gateway.client(Scope.SUBMIT)
-    answer = client.post("/v1/documents", files={"file": ("secret.txt", b"a word")}, data=said)
+    answer = client.post("/v1/documents", files={"file": ("secret.txt", b"a word")}, data=fields)
     return str(answer.raise_for_status().json()["job_id"])
 
 
-def test_a_document_is_deleted_by_whoever_may_order(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    job_id = ordered(gateway)
+def test_delete_requires_submit_scope_and_removes_files(gateway: Gateway, publisher: RecordingPublisher) -> None:
+    job_id = submit_job(gateway)
     complete(gateway, job_id, [ParsedPage(1, markdown="a word", text="a word")])
     assert len(gateway.files()) == 3
     path = f"/v1/documents/{job_id}"
@@ -46,26 +46,26 @@ def test_a_document_is_deleted_by_whoever_may_order(gateway: Gateway, publisher:
     client = gateway.client(Scope.SUBMIT)
     assert client.get(f"{path}/erasure").json()["type"] == "/problems/not_deleted"
     assert client.delete(f"/v1/documents/{uuid4()}").status_code == 404
-    said = client.delete(path).raise_for_status().json()
+    erasure = client.delete(path).raise_for_status().json()
     assert gateway.files() == set(), "before the answer"
-    assert [(thing["what"], thing["outcome"]) for thing in said["removed"]] == [
+    assert [(thing["what"], thing["outcome"]) for thing in erasure["removed"]] == [
         ("raw_file", "removed"),
         ("result", "removed"),
         ("result", "removed"),
         ("result", "absent"),  # the archive, which a local result does not have
     ]
-    assert said["why"]
-    assert said["finished_at"] is None
-    assert said["asked_by"].startswith("submit-")
+    assert erasure["why"]
+    assert erasure["finished_at"] is None
+    assert erasure["asked_by"].startswith("submit-")
     last = publisher.nudged[-1]
-    assert (last.actor_name, last.kwargs) == ("erase_document", {"document_id": said["document_id"]})
-    assert gateway.client(Scope.READ).get(f"{path}/erasure").json() == said
-    assert gateway.client(Scope.ADMIN).delete(path).json() == said, "asked again, the same"
+    assert (last.actor_name, last.kwargs) == ("erase_document", {"document_id": erasure["document_id"]})
+    assert gateway.client(Scope.READ).get(f"{path}/erasure").json() == erasure
+    assert gateway.client(Scope.ADMIN).delete(path).json() == erasure, "asked again, the same"
 
 
 @pytest.mark.parametrize("rest", ["", "/result", "/events", "/cancel", "/retry"])
-def test_a_deleted_job_is_gone_for_everybody(gateway: Gateway, rest: str) -> None:
-    job_id = ordered(gateway)
+def test_deleted_job_is_410_even_for_admins(gateway: Gateway, rest: str) -> None:
+    job_id = submit_job(gateway)
     client = gateway.client(Scope.ADMIN)
     client.delete(f"/v1/documents/{job_id}").raise_for_status()
     method = "POST" if rest in {"/cancel", "/retry"} else "GET"
@@ -75,9 +75,9 @@ def test_a_deleted_job_is_gone_for_everybody(gateway: Gateway, rest: str) -> Non
     assert client.get("/v1/documents").json()["items"] == []
 
 
-def test_a_deleted_document_is_not_ordered_again(gateway: Gateway) -> None:
+def test_deleted_document_cannot_be_resubmitted(gateway: Gateway) -> None:
     document_id = str(uuid4())
-    job_id = ordered(gateway, document_id=document_id)
+    job_id = submit_job(gateway, document_id=document_id)
     client = gateway.client(Scope.SUBMIT)
     client.delete(f"/v1/documents/{job_id}").raise_for_status()
     again = client.post("/v1/documents", files={"file": ("a.txt", b"a word")}, data={"document_id": document_id})
@@ -85,8 +85,8 @@ def test_a_deleted_document_is_not_ordered_again(gateway: Gateway) -> None:
     assert gateway.files() == set()
 
 
-def test_what_is_gone_already_is_not_looked_for_again(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    path = f"/v1/documents/{ordered(gateway)}"
+def test_deleting_again_after_erasure_enqueues_nothing(gateway: Gateway, publisher: RecordingPublisher) -> None:
+    path = f"/v1/documents/{submit_job(gateway)}"
     client = gateway.client(Scope.SUBMIT)
     document_id = client.delete(path).raise_for_status().json()["document_id"]
     assert finish_erasure(UUID(document_id), host_now())

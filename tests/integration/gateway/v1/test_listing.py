@@ -1,4 +1,4 @@
-"""``GET /v1/documents``: filters, search, and pages that nothing shifts."""
+"""``GET /v1/documents``: filters, search and stable pagination."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from models.db.database import transaction
 from models.jobs import records
 from models.tables import Job
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
 
-ONLY_ALONE = {"history", "queue_position", "expected_start_at"}
-"""What a job tells only if it is asked for by itself."""
+DETAIL_ONLY_FIELDS = {"history", "queue_position", "expected_start_at"}
+"""Fields returned for a single job but not in a list."""
 
 
 @pytest.fixture(params=KINDS)
@@ -31,10 +31,10 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
         yield running
 
 
-def ordered(number: int = 0, **said: Any) -> str:
-    """A job; those with the same number were ordered at the same moment."""
+def submit_job(number: int = 0, **fields: Any) -> str:
+    """Create a job. Jobs with the same `number` share a creation time."""
     now = host_now() - timedelta(days=1) + timedelta(seconds=number)
-    return str(records.accept_submission(an_order(**said), who="test", now=now, due_at=now).job.job_id)
+    return str(records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now).job.job_id)
 
 
 def listed(gateway: Gateway, query: str = "", scope: Scope = Scope.ADMIN, tenant: str = "default") -> dict[str, Any]:
@@ -45,14 +45,14 @@ def ids(page: dict[str, Any]) -> list[str]:
     return [job["job_id"] for job in page["items"]]
 
 
-def test_pages_have_every_job_once_whatever_comes_meanwhile(gateway: Gateway) -> None:
-    """Many of the same moment among them."""
-    known = [ordered(number // 5) for number in range(23)]
+def test_pagination_returns_each_job_once_while_jobs_are_added(gateway: Gateway) -> None:
+    """Many of the jobs share a creation time."""
+    known = [submit_job(number // 5) for number in range(23)]
     seen: list[str] = []
     page = listed(gateway, "?limit=4")
     while True:
         seen += ids(page)
-        ordered(1000)
+        submit_job(1000)
         if page["next_cursor"] is None:
             break
         page = listed(gateway, f"?limit=4&cursor={page['next_cursor']}")
@@ -64,19 +64,19 @@ def test_pages_have_every_job_once_whatever_comes_meanwhile(gateway: Gateway) ->
 
 
 def test_an_item_is_the_job_without_its_history(gateway: Gateway) -> None:
-    job_id = ordered(filename="policy.pdf")
+    job_id = submit_job(filename="policy.pdf")
     (item,) = listed(gateway)["items"]
     whole = gateway.client(Scope.ADMIN).get(f"/v1/documents/{job_id}").json()
-    assert item == {name: value for name, value in whole.items() if name not in ONLY_ALONE}
+    assert item == {name: value for name, value in whole.items() if name not in DETAIL_ONLY_FIELDS}
     assert (item["filename"], item["credits"], item["state"]) == ("policy.pdf", 0, "received")
 
 
-def test_filters_hold_together(gateway: Gateway) -> None:
+def test_filters_can_be_combined(gateway: Gateway) -> None:
     user, document, correlation = uuid4(), uuid4(), uuid4()
-    mine = ordered(
+    mine = submit_job(
         1, user_id=user, document_id=document, filename="Annual REPORT 50%_a.pdf", correlation_id=correlation
     )
-    failed, other = ordered(2, user_id=user), ordered(3, tenant="other", filename="report.txt")
+    failed, other = submit_job(2, user_id=user), submit_job(3, tenant="other", filename="report.txt")
     with transaction():
         arrange.fail(records.get_job(UUID(failed)), OrderRefused("no"), who="t", now=host_now())
     for query, found in {
@@ -101,7 +101,7 @@ def test_filters_hold_together(gateway: Gateway) -> None:
 
 
 def test_a_token_sees_its_tenants_jobs(gateway: Gateway) -> None:
-    mine, foreign = ordered(1), ordered(2, tenant="other", filename="secret.pdf")
+    mine, foreign = submit_job(1), submit_job(2, tenant="other", filename="secret.pdf")
     assert ids(listed(gateway, scope=Scope.READ)) == [mine]
     assert ids(listed(gateway, "?q=secret", scope=Scope.READ)) == []
     assert ids(listed(gateway, f"?q={foreign}", scope=Scope.READ)) == []
@@ -120,7 +120,7 @@ def test_a_token_sees_its_tenants_jobs(gateway: Gateway) -> None:
         f"cursor={urlsafe_b64encode(b'2026-01-01T00:00:00+00:00 1').decode()}",
     ],
 )
-def test_what_is_malformed_is_400(gateway: Gateway, query: str) -> None:
+def test_malformed_query_is_400(gateway: Gateway, query: str) -> None:
     answer = gateway.client(Scope.READ).get(f"/v1/documents?{query}")
     assert (answer.status_code, answer.headers["content-type"]) == (400, "application/problem+json"), answer.text
 
@@ -131,7 +131,7 @@ def test_a_page_is_read_from_an_index(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path) as url:
         assert url
         now = host_now()
-        records.accept_submission(an_order(), who="test", now=now, due_at=now)
+        records.accept_submission(make_submission(), who="test", now=now, due_at=now)
         plans = {
             "": Job.select(Job.job_id),
             "tenant": Job.select(Job.job_id).where(Job.tenant == "default"),

@@ -36,7 +36,7 @@ def numbers(gateway: Gateway) -> dict[tuple[str, ...], float]:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_numbers_are_those_of_the_moment(kind: str, tmp_path: Path) -> None:
+def test_metrics_reflect_current_state(kind: str, tmp_path: Path) -> None:
     settings = settings_of()
     with state_of(kind, tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
         assert numbers(gateway)["parsegate_unexplained_drifts", "wrong_tier"] == 0
@@ -50,10 +50,10 @@ def test_the_numbers_are_those_of_the_moment(kind: str, tmp_path: Path) -> None:
             attempt_id=uuid4(), job=job_id, number=1, state="open", provenance="real", estimate=0, created_at=now
         )
         drifts.record_drift(attempt, DriftKind.WRONG_TIER, Millicredits(45_000), now=now)
-        pacer = RateLimiter(configured_limits(settings), server_now)
-        taken = pacer.acquire(Route.UPLOAD, uuid4())
-        assert isinstance(taken, Granted)
-        pacer.finish(taken.permit_id, Outcome.REFUSED, error="401", key_id="key")
+        limiter = RateLimiter(configured_limits(settings), server_now)
+        permit = limiter.acquire(Route.UPLOAD, uuid4())
+        assert isinstance(permit, Granted)
+        limiter.finish(permit.permit_id, Outcome.REFUSED, error="401", key_id="key")
         found = numbers(gateway)
         assert found["parsegate_unfinished_jobs", "received"] == 1
         assert found["parsegate_unexplained_drifts", "wrong_tier"] == 1

@@ -1,4 +1,4 @@
-"""Tokens, the mode, health, and the shape of every answer."""
+"""Authentication, mode switching, health checks and common response formats."""
 
 from __future__ import annotations
 
@@ -38,14 +38,14 @@ ROUTES = {
     ("PUT", "/v1/budget"): Scope.ADMIN,
     ("GET", "/v1/usage"): Scope.READ,
 }
-"""What a request needs; a method that does not exist is for admins to find out."""
+"""The scope each route requires. Unsupported methods require admin."""
 WITH_BUDGET = {"PARSEGATE_DAILY_BUDGET_USD": "10"}
 WITH_KEY = {"LLAMA_CLOUD_API_KEY": "llx-very-secret"}
 
 
 @dataclass
 class Monotonic:
-    """A clock that goes when told to."""
+    """A manually advanced clock."""
 
     now: float = 1000.0
 
@@ -79,7 +79,7 @@ def ask(gateway: Gateway, authorization: str | None, route: tuple[str, str] = ("
 
 @pytest.mark.parametrize("route", ROUTES)
 def test_token_needs_the_scope(gateway: Gateway, route: tuple[str, str]) -> None:
-    """403 below it, past the door from it on; 401 without a token."""
+    """A lower scope gets 403 and a missing token 401."""
     order = [Scope.READ, Scope.SUBMIT, Scope.ADMIN]
     for scope in order:
         answer = ask(gateway, f"Bearer {gateway.token(scope)}", route)
@@ -94,15 +94,15 @@ def test_token_needs_the_scope(gateway: Gateway, route: tuple[str, str]) -> None
     "authorization",
     ["", "Bearer", "Bearer pg_wrong", "Basic {}", "{}", "Bearer {}x", "Bearer " + "x" * 9999],
 )
-def test_what_is_no_token_in_force_is_401(gateway: Gateway, authorization: str) -> None:
+def test_invalid_token_is_401(gateway: Gateway, authorization: str) -> None:
     """Always the same answer."""
     answer = ask(gateway, authorization.format(gateway.token()))
     assert (answer.status_code, answer.json()["type"]) == (401, "/problems/token_refused")
     assert answer.headers["WWW-Authenticate"] == "Bearer"
 
 
-def test_two_tokens_are_none(gateway: Gateway) -> None:
-    """Who is asking must not hang on which of them is read."""
+def test_duplicate_authorization_header_is_401(gateway: Gateway) -> None:
+    """The caller's identity must not depend on which header is read."""
     headers = [("Authorization", f"Bearer {gateway.token()}")] * 2
     assert httpx.get(f"{gateway.url}/v1/mode", headers=headers).status_code == 401
 
@@ -113,7 +113,7 @@ def test_scheme_is_bearer_in_any_case(gateway: Gateway) -> None:
 
 
 def test_revoked_token_is_refused_within_two_seconds(gateway: Gateway, monotonic: Monotonic) -> None:
-    """Known for so long, it needs no look-up; after that it does."""
+    """A token is cached for `CACHE_S` and then looked up again."""
     token = create_token("leaving", Scope.READ, now=host_now())
     assert ask(gateway, f"Bearer {token}").status_code == 200
     revoke_token("leaving", host_now())
@@ -131,7 +131,9 @@ def test_expired_token_is_refused(gateway: Gateway) -> None:
 
 
 def test_token_that_can_t_be_looked_up_is_503(tmp_path: Path) -> None:
-    """The database is away: nobody is let in, nobody is told that the token is bad, and nothing of it is told."""
+    """With the database down, the request is neither accepted nor reported as a bad token, and no connection details
+    leak.
+    """
     open_database("postgresql://secret-user:secret-word@127.0.0.1:1/secret-name")
     with running_gateway(tmp_path) as gateway:
         answer = ask(gateway, "Bearer pg_x")
@@ -144,9 +146,9 @@ def test_token_that_can_t_be_looked_up_is_503(tmp_path: Path) -> None:
 def test_mode_is_read_and_switched(gateway: Gateway) -> None:
     """The switch is in the database, for every process; who made it is known."""
     http = gateway.client(Scope.ADMIN)
-    said = http.get("/v1/mode").json()
-    assert (said["mode"], said["source"], said["out_of_credits_until"]) == ("mock", "default", None)
-    assert [endpoint["endpoint"] for endpoint in said["endpoints"]] == ["upload", "create", "read"]
+    body = http.get("/v1/mode").json()
+    assert (body["mode"], body["source"], body["out_of_credits_until"]) == ("mock", "default", None)
+    assert [endpoint["endpoint"] for endpoint in body["endpoints"]] == ["upload", "create", "read"]
     set_mode(Mode.HYBRID, Mode.MOCK, who="someone else", now=host_now())
     assert http.get("/v1/mode").json()["mode"] == "hybrid"
     answer = http.put("/v1/mode", json={"mode": "mock"})
@@ -157,7 +159,7 @@ def test_mode_is_read_and_switched(gateway: Gateway) -> None:
     assert effective_mode(Mode.MOCK).mode is Mode.MOCK
 
 
-def test_who_waits_for_money_is_looked_at_when_documents_are_parsed_here(gateway: Gateway) -> None:
+def test_switch_to_mock_mode_wakes_deferred_jobs(gateway: Gateway) -> None:
     now = host_now()
     job = a_job(now)
     defer(job, now + timedelta(hours=1))
@@ -179,13 +181,13 @@ def test_mode_that_lacks_a_setting_is_422(tmp_path: Path, mode: str, said: dict[
         answer = gateway.client(Scope.ADMIN).put("/v1/mode", json={"mode": mode})
         assert (answer.status_code, answer.json()["type"]) == (422, "/problems/setting_missing")
         assert lacking in answer.json()["detail"]
-        said_now = gateway.http.get("/v1/mode").json()
-        assert (said_now["mode"], said_now["source"]) == ("mock", "setting")
+        current = gateway.http.get("/v1/mode").json()
+        assert (current["mode"], current["source"]) == ("mock", "setting")
 
 
 @pytest.mark.parametrize("mode", ["real", "hybrid", "mock"])
 def test_every_mode_can_be_switched_to_with_its_settings(tmp_path: Path, mode: str) -> None:
-    """The key itself is never told."""
+    """The response never contains the API key."""
     settings = Settings.model_validate(WITH_BUDGET | WITH_KEY)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
         answer = gateway.client(Scope.ADMIN).put("/v1/mode", json={"mode": mode})
@@ -194,9 +196,7 @@ def test_every_mode_can_be_switched_to_with_its_settings(tmp_path: Path, mode: s
 
 
 @pytest.mark.parametrize(("mode", "after"), [("real", "closed"), ("hybrid", "closed"), ("mock", "open")])
-def test_a_switch_to_the_provider_lets_a_stopped_endpoint_be_tried_at_once(
-    tmp_path: Path, mode: str, after: str
-) -> None:
+def test_switch_to_provider_mode_resets_circuit_breaker(tmp_path: Path, mode: str, after: str) -> None:
     settings = Settings.model_validate(WITH_BUDGET | WITH_KEY)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
         stop_endpoint(Route.UPLOAD)
@@ -231,7 +231,7 @@ def test_unknown_mode_is_422(gateway: Gateway, body: str, status: int) -> None:
 
 
 def test_ready_once_everything_is_there(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    """No token is asked for; what is missing is said."""
+    """The endpoint needs no token and lists what is missing."""
     assert httpx.get(f"{gateway.url}/readyz").json() == {"status": "ready", "missing": []}
     publisher.ready = False
     answer = httpx.get(f"{gateway.url}/readyz")
@@ -242,7 +242,7 @@ def test_ready_once_everything_is_there(gateway: Gateway, publisher: RecordingPu
 
 
 def test_not_ready_without_the_database(tmp_path: Path) -> None:
-    """Alive, though. Nothing of the address is told."""
+    """The liveness check still passes, and the database address is not revealed."""
     open_database("postgresql://secret-user:secret-word@127.0.0.1:1/secret-name")
     with running_gateway(tmp_path) as gateway:
         answer = httpx.get(f"{gateway.url}/readyz")
@@ -285,7 +285,7 @@ def test_unknown_route_is_a_problem(gateway: Gateway) -> None:
     assert "secret" not in answer.text
 
 
-def test_unexpected_error_tells_the_log_and_nobody_else(tmp_path: Path) -> None:
+def test_unexpected_error_details_go_only_to_the_log(tmp_path: Path) -> None:
     """500 in general words; the log has the rest, once, under the same correlation id."""
 
     class Faulty(RecordingPublisher):
@@ -330,5 +330,5 @@ def test_log_line_holds_no_secret(gateway: Gateway, monotonic: Monotonic) -> Non
 
 
 def test_no_server_banner(gateway: Gateway) -> None:
-    """Which software it is, is nobody's business."""
+    """Responses do not identify the server software."""
     assert "Server" not in httpx.get(f"{gateway.url}/healthz").headers

@@ -21,7 +21,7 @@ from models.admin.tokens import Scope, create_token, revoke_token
 from models.db.database import transaction
 from models.jobs import records
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import Gateway, complete, running_gateway
 
 
@@ -31,9 +31,9 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
         yield running
 
 
-def ordered(**said: Any) -> str:
+def submit_job(**fields: Any) -> str:
     now = host_now()
-    return str(records.accept_submission(an_order(**said), who="test", now=now, due_at=now).job.job_id)
+    return str(records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now).job.job_id)
 
 
 def events(lines: Iterator[str]) -> Iterator[dict[str, Any]]:
@@ -53,21 +53,21 @@ def follow(gateway: Gateway, job_id: str, **headers: str) -> Any:
     return gateway.client(Scope.READ).stream("GET", f"/v1/documents/{job_id}/events", headers=sent, timeout=20)
 
 
-def test_what_was_and_what_comes_is_told_and_then_the_end(gateway: Gateway) -> None:
-    job_id = ordered()
+def test_stream_sends_history_then_live_steps_then_end(gateway: Gateway) -> None:
+    job_id = submit_job()
     with follow(gateway, job_id) as answer:
         assert answer.headers["content-type"] == "text/event-stream"
-        told = events(answer.iter_lines())
-        first = next(told)
+        stream = events(answer.iter_lines())
+        first = next(stream)
         assert (first["event"], first["data"]["after"]) == ("step", "received")
         complete(gateway, job_id, (ParsedPage(1, "# One", "One"),))
-        rest = list(told)
+        rest = list(stream)
     assert rest[-1]["event"] == "end"
     assert (rest[-1]["data"]["job_id"], rest[-1]["data"]["state"]) == (job_id, "completed")
     after = [one["data"]["after"] for one in rest[:-1]]
     whole = gateway.client(Scope.READ).get(f"/v1/documents/{job_id}").json()["history"]
     assert ["received", *after] == [step["after"] for step in whole]
-    # Who was cut off goes on where it was.
+    # A disconnected client resumes where it left off.
     with follow(gateway, job_id, Last_Event_ID=first["id"]) as answer:
         assert list(events(answer.iter_lines())) == rest
     with follow(gateway, job_id, Last_Event_ID=rest[-1]["id"]) as answer:
@@ -75,14 +75,14 @@ def test_what_was_and_what_comes_is_told_and_then_the_end(gateway: Gateway) -> N
 
 
 @pytest.mark.parametrize("last", ["", "x", "-1", "9" * 19])
-def test_an_odd_last_event_id_is_400(gateway: Gateway, last: str) -> None:
+def test_invalid_last_event_id_is_400(gateway: Gateway, last: str) -> None:
     headers = {"Last-Event-ID": last}
-    assert gateway.client(Scope.READ).get(f"/v1/documents/{ordered()}/events", headers=headers).status_code == 400
+    assert gateway.client(Scope.READ).get(f"/v1/documents/{submit_job()}/events", headers=headers).status_code == 400
 
 
-def test_who_leaves_leaves_nothing_behind(gateway: Gateway) -> None:
-    """So many may follow at once; those that have gone make room, within seconds."""
-    job_id, followed, until = ordered(), 0, time.monotonic() + 30
+def test_disconnected_streams_are_released(gateway: Gateway) -> None:
+    """Closed streams stop counting against the limit within seconds."""
+    job_id, followed, until = submit_job(), 0, time.monotonic() + 30
     http = gateway.client(Scope.READ)
     while followed < 2 * MAX_STREAMS_PER_TOKEN:
         assert time.monotonic() < until
@@ -94,8 +94,8 @@ def test_who_leaves_leaves_nothing_behind(gateway: Gateway) -> None:
             followed += 1
 
 
-def test_one_token_does_not_keep_another_one_out(gateway: Gateway) -> None:
-    job_id, http = ordered(), gateway.client(Scope.READ)
+def test_stream_limit_is_per_token(gateway: Gateway) -> None:
+    job_id, http = submit_job(), gateway.client(Scope.READ)
     with ExitStack() as stack:
         path = f"/v1/documents/{job_id}/events"
         for _ in range(MAX_STREAMS_PER_TOKEN):
@@ -104,9 +104,9 @@ def test_one_token_does_not_keep_another_one_out(gateway: Gateway) -> None:
         assert stack.enter_context(follow(gateway, job_id)).status_code == 200
 
 
-def test_a_stream_ends_with_its_token(gateway: Gateway) -> None:
+def test_stream_closes_when_token_is_revoked(gateway: Gateway) -> None:
     """A revoked token is refused in less than 5 s, also where it is in use."""
-    token, job_id = create_token("gone soon", Scope.READ, now=host_now()), ordered()
+    token, job_id = create_token("gone soon", Scope.READ, now=host_now()), submit_job()
     headers = {"Authorization": f"Bearer {token}"}
     with gateway.http.stream("GET", f"/v1/documents/{job_id}/events", headers=headers, timeout=5) as answer:
         lines = answer.iter_lines()
@@ -117,13 +117,13 @@ def test_a_stream_ends_with_its_token(gateway: Gateway) -> None:
             assert time.monotonic() - revoked < 5, "it goes on"
 
 
-def test_a_stream_is_its_tenants(gateway: Gateway) -> None:
-    foreign = ordered(tenant="other")
+def test_stream_of_another_tenant_is_404(gateway: Gateway) -> None:
+    foreign = submit_job(tenant="other")
     for job_id in (foreign, str(uuid4())):
         with follow(gateway, job_id) as answer:
             assert answer.status_code == 404
     with transaction():
         arrange.fail(records.get_job(UUID(foreign)), OrderRefused("no"), who="t", now=host_now())
     assert records.get_job(UUID(foreign)).state == JobState.FAILED
-    with follow(gateway, ordered(), Last_Event_ID="x") as answer:
+    with follow(gateway, submit_job(), Last_Event_ID="x") as answer:
         assert answer.status_code == 400

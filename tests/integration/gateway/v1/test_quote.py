@@ -51,8 +51,8 @@ def quoted(http: httpx.Client, *files: tuple[str, bytes], **fields: str) -> dict
 def test_a_quote_says_pages_price_and_whether_it_fits(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 100)
     http = gateway.client(Scope.READ)
-    said = quoted(http, ("a.pdf", pdf(7)), ("notes.txt", b"text"), tier="agentic")
-    first, second = said["files"]
+    result = quoted(http, ("a.pdf", pdf(7)), ("notes.txt", b"text"), tier="agentic")
+    first, second = result["files"]
     assert first == {
         "filename": "a.pdf",
         "kind": "pdf",
@@ -67,24 +67,30 @@ def test_a_quote_says_pages_price_and_whether_it_fits(gateway: Gateway) -> None:
     }
     assert (second["pages"], second["pages_guessed"], second["credits"]) == (5, True, 50)
     assert (second["estimated_pages"], second["estimated_credits"]) == (1, 10)
-    assert (said["pages"], said["credits"], said["usd"], said["fits"], said["starts_at"]) == (12, 120, 0.15, True, None)
-    assert (said["tier"], said["mode"], said["waiting"]) == ("agentic", "mock", 0)
+    assert (result["pages"], result["credits"], result["usd"], result["fits"], result["starts_at"]) == (
+        12,
+        120,
+        0.15,
+        True,
+        None,
+    )
+    assert (result["tier"], result["mode"], result["waiting"]) == ("agentic", "mock", 0)
 
 
-def test_what_does_not_fit_says_when_it_could_start(gateway: Gateway) -> None:
+def test_over_budget_quote_reports_earliest_start(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 100)
     hold(60, settle=20)
     hold(30)
     http = gateway.client(Scope.SUBMIT)
-    said = quoted(http, *[(f"{pages}.pdf", pdf(pages)) for pages in (4, 5, 1, 11)], tier="agentic")
-    assert [file["fits"] for file in said["files"]] == [True, False, True, False]
-    assert said["files"][1]["starts_at"] == format_utc(tomorrow())
-    assert all(value in said["files"][1]["reason"] for value in ("$0.06", "daily", "$0.01"))
-    assert said["files"][3]["starts_at"] == "never"
-    assert re.search(r"\$0\.1(25|3)", said["files"][3]["reason"]), "names the limit, $0.125"
-    assert "daily" in said["files"][3]["reason"]
-    assert (said["fits"], said["starts_at"], said["credits"]) == (False, "never", 210)
-    assert said["on_budget_exhausted"] == "defer"
+    result = quoted(http, *[(f"{pages}.pdf", pdf(pages)) for pages in (4, 5, 1, 11)], tier="agentic")
+    assert [file["fits"] for file in result["files"]] == [True, False, True, False]
+    assert result["files"][1]["starts_at"] == format_utc(tomorrow())
+    assert all(value in result["files"][1]["reason"] for value in ("$0.06", "daily", "$0.01"))
+    assert result["files"][3]["starts_at"] == "never"
+    assert re.search(r"\$0\.1(25|3)", result["files"][3]["reason"]), "names the limit, $0.125"
+    assert "daily" in result["files"][3]["reason"]
+    assert (result["fits"], result["starts_at"], result["credits"]) == (False, "never", 210)
+    assert result["on_budget_exhausted"] == "defer"
 
 
 def test_an_account_without_credits_counts_as_a_budget(gateway: Gateway) -> None:
@@ -92,11 +98,11 @@ def test_an_account_without_credits_counts_as_a_budget(gateway: Gateway) -> None
     http, now = gateway.client(), host_now()
     until = now + timedelta(minutes=5)
     mark_exhausted(until, "PROVIDER-MESSAGE", now=now)
-    said = http.post("/v1/quote", json={"documents": [{"pages": 3}, {"pages": 13}, {"pages": 14}]}).json()
+    result = http.post("/v1/quote", json={"documents": [{"pages": 3}, {"pages": 13}, {"pages": 14}]}).json()
     # Shortly before midnight the account is the last to have room again.
     starts = [format_utc(until), format_utc(max(until, tomorrow())), "never"]
-    assert [file["starts_at"] for file in said["files"]] == starts
-    assert "PROVIDER-MESSAGE" in said["files"][0]["reason"]
+    assert [file["starts_at"] for file in result["files"]] == starts
+    assert "PROVIDER-MESSAGE" in result["files"][0]["reason"]
     mark_exhausted(now, "no credits", now=until)
     assert http.post("/v1/quote", json={"pages": 3}).json()["fits"]
 
@@ -109,8 +115,8 @@ def test_the_tenants_and_the_users_budgets_count_too(gateway: Gateway) -> None:
     acme = gateway.token(Scope.SUBMIT, "acme")
     other = gateway.token(Scope.SUBMIT, "other")
 
-    def fits(token: str, pages: int, **said: object) -> bool:
-        body = {"pages": pages, "tier": "fast", **said}
+    def fits(token: str, pages: int, **fields: object) -> bool:
+        body = {"pages": pages, "tier": "fast", **fields}
         answer = httpx.post(f"{gateway.url}/v1/quote", json=body, headers={"Authorization": f"Bearer {token}"})
         return bool(answer.json()["fits"])
 
@@ -129,24 +135,24 @@ def test_a_quote_stores_and_pays_nothing(gateway: Gateway) -> None:
     assert get_balance(GLOBAL_DAY, host_now(), ZONE).reserved == 0
 
 
-def test_pages_can_be_said_instead_of_sent(gateway: Gateway) -> None:
+def test_quote_accepts_page_counts_instead_of_files(gateway: Gateway) -> None:
     http = gateway.client()
-    said = http.post("/v1/quote", json={"pages": 40, "tier": "fast", "filename": "a.pdf"}).json()
-    assert (said["files"][0]["filename"], said["pages"], said["credits"]) == ("a.pdf", 40, 40)
+    result = http.post("/v1/quote", json={"pages": 40, "tier": "fast", "filename": "a.pdf"}).json()
+    assert (result["files"][0]["filename"], result["pages"], result["credits"]) == ("a.pdf", 40, 40)
     documents = [{"pages": 2, "filename": "b.pdf", "pages_guessed": True, "kind": "office"}, {"pages": 3}]
-    said = http.post("/v1/quote", json={"documents": documents, "options": {"page_ranges": {"max_pages": 2}}}).json()
-    assert [(file["pages"], file["pages_guessed"], file["kind"]) for file in said["files"]] == [
+    result = http.post("/v1/quote", json={"documents": documents, "options": {"page_ranges": {"max_pages": 2}}}).json()
+    assert [(file["pages"], file["pages_guessed"], file["kind"]) for file in result["files"]] == [
         (2, True, "office"),
         (2, False, "unknown"),
     ]
-    assert said["credits"] == 12, "the default tier"
+    assert result["credits"] == 12, "the default tier"
 
 
-def test_prices_are_the_settings(kind: str, tmp_path: Path) -> None:
+def test_prices_come_from_settings(kind: str, tmp_path: Path) -> None:
     settings = settings_of(PARSEGATE_PRICES="fast=0.5", PARSEGATE_USD_PER_CREDIT="0.01")
     with state_of(kind, tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
-        said = gateway.client().post("/v1/quote", json={"pages": 3, "tier": "fast"}).json()
-        assert (said["credits"], said["usd"]) == (1.5, 0.015)
+        result = gateway.client().post("/v1/quote", json={"pages": 3, "tier": "fast"}).json()
+        assert (result["credits"], result["usd"]) == (1.5, 0.015)
         http = gateway.client(Scope.ADMIN)
         assert http.put("/v1/budget", json={"daily_limit_usd": 12.5}).json()["budgets"][0]["limit_credits"] == 1250
 
@@ -173,7 +179,7 @@ def test_prices_are_the_settings(kind: str, tmp_path: Path) -> None:
         *[({"pages": pages}, 422, f"{MAX_PAGES:,}") for pages in (0, -1, None, True, "3", 1.5, 10**9)],
     ],
 )
-def test_what_can_not_be_quoted_is_refused(gateway: Gateway, body: object, status: int, named: str) -> None:
+def test_invalid_quote_request_is_rejected(gateway: Gateway, body: object, status: int, named: str) -> None:
     answer = gateway.client().post("/v1/quote", json=body)
     assert answer.status_code == status, answer.text
     assert named in answer.json()["type"] + answer.json()["detail"]
@@ -215,9 +221,9 @@ def test_ten_thousand_documents_with_many_pages_are_quoted_soon(tmp_path: Path) 
     }
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
         began = time.monotonic()
-        said = gateway.client(Scope.READ).post("/v1/quote", json=body).raise_for_status().json()
+        result = gateway.client(Scope.READ).post("/v1/quote", json=body).raise_for_status().json()
         assert time.monotonic() - began < 5
-    assert (len(said["files"]), said["pages"]) == (10_000, 10_000 * len(pages.split(",")))
+    assert (len(result["files"]), result["pages"]) == (10_000, 10_000 * len(pages.split(",")))
 
 
 @pytest.mark.parametrize("kind", ["sqlite"], indirect=True)
@@ -225,22 +231,22 @@ def test_a_quote_says_what_is_missing(gateway: Gateway, monkeypatch: pytest.Monk
     http = gateway.client(Scope.READ)
     form = http.post("/v1/quote", files={"tier": (None, "fast")})
     assert (form.status_code, form.json()["type"]) == (422, "/problems/file_missing")
-    said = http.post("/v1/quote", json={"documents": [{"filename": "a.pdf"}]})
-    assert (said.status_code, "pages" in said.json()["detail"]) == (422, True)
+    result = http.post("/v1/quote", json={"documents": [{"filename": "a.pdf"}]})
+    assert (result.status_code, "pages" in result.json()["detail"]) == (422, True)
     monkeypatch.setattr("tempfile.tempdir", "/nowhere")
     assert http.post("/v1/quote", files={"file": ("a.txt", b"A note.")}).status_code == 503, "no room to read it"
 
 
 def test_a_file_without_a_price_is_named_and_the_others_are_quoted(gateway: Gateway) -> None:
     files = [("talk.flac", b"fLaC"), ("a.pdf", pdf(3)), ("empty.txt", b""), ("short.pdf", pdf(1))]
-    said = quoted(gateway.client(), *files, tier="fast", options='{"page_ranges": {"target_pages": "2-3"}}')
-    assert [(file["filename"], file.get("error"), file["credits"], file["fits"]) for file in said["files"]] == [
+    result = quoted(gateway.client(), *files, tier="fast", options='{"page_ranges": {"target_pages": "2-3"}}')
+    assert [(file["filename"], file.get("error"), file["credits"], file["fits"]) for file in result["files"]] == [
         ("talk.flac", "not_priced", 0, False),
         ("a.pdf", None, 2, True),
         ("empty.txt", "file_empty", 0, False),
         ("short.pdf", "no_such_pages", 0, False),
     ]
-    assert (said["pages"], said["credits"], said["fits"]) == (2, 2, True)
+    assert (result["pages"], result["credits"], result["fits"]) == (2, 2, True)
 
 
 def test_a_quote_shows_the_headroom_that_the_budget_allows(gateway: Gateway) -> None:

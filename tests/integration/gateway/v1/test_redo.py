@@ -1,4 +1,4 @@
-"""Ordering again for real over HTTP, an order's own mode, and what `/v1/mode` says of the provider."""
+"""Re-parsing mock results with the provider, per-job modes, and provider status in `/v1/mode`."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def gateway(tmp_path: Path, publisher: RecordingPublisher) -> Iterator[Gateway]:
         yield made
 
 
-def order(gateway: Gateway, scope: Scope = Scope.SUBMIT, **fields: str) -> httpx.Response:
+def submit_document(gateway: Gateway, scope: Scope = Scope.SUBMIT, **fields: str) -> httpx.Response:
     return httpx.post(
         f"{gateway.url}/v1/documents",
         headers={"Authorization": f"Bearer {gateway.token(scope)}"},
@@ -54,14 +54,14 @@ def order(gateway: Gateway, scope: Scope = Scope.SUBMIT, **fields: str) -> httpx
 
 def mocked(gateway: Gateway, **fields: str) -> str:
     """A job whose result the local parser made."""
-    job_id = str(order(gateway, Scope.ADMIN, **fields).json()["job_id"])
+    job_id = str(submit_document(gateway, Scope.ADMIN, **fields).json()["job_id"])
     complete(gateway, job_id, PAGES)
     Job.update(pages=2).where(Job.job_id == UUID(job_id)).execute()
     return job_id
 
 
-def redo(gateway: Gateway, scope: Scope = Scope.ADMIN, **said: Any) -> httpx.Response:
-    body = {"provenance": "mock", **said}
+def redo(gateway: Gateway, scope: Scope = Scope.ADMIN, **fields: Any) -> httpx.Response:
+    body = {"provenance": "mock", **fields}
     return httpx.post(f"{gateway.url}/v1/redo", headers={"Authorization": f"Bearer {gateway.token(scope)}"}, json=body)
 
 
@@ -69,9 +69,9 @@ def test_a_dry_run_is_a_quote(gateway: Gateway, publisher: RecordingPublisher) -
     for _ in range(3):
         mocked(gateway, tier="agentic")
     publisher.nudged.clear()
-    said = redo(gateway, dry_run=True)
-    assert said.status_code == 200
-    assert said.json() == {
+    result = redo(gateway, dry_run=True)
+    assert result.status_code == 200
+    assert result.json() == {
         "documents": 3,
         "more": False,
         "pages": 6,
@@ -84,18 +84,18 @@ def test_a_dry_run_is_a_quote(gateway: Gateway, publisher: RecordingPublisher) -
     assert publisher.nudged == []
 
 
-def test_each_is_ordered_again_once(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    first, other = mocked(gateway), str(order(gateway).json()["job_id"])
+def test_redo_resubmits_each_mock_result_once(gateway: Gateway, publisher: RecordingPublisher) -> None:
+    first, other = mocked(gateway), str(submit_document(gateway).json()["job_id"])
     publisher.nudged.clear()
-    said = redo(gateway)
-    assert said.status_code == 202
-    (made,) = said.json()["jobs"]
+    result = redo(gateway)
+    assert result.status_code == 202
+    (made,) = result.json()["jobs"]
     assert (made["redoes"], made["state"]) == (first, "received")
     job = get_job(UUID(made["job_id"]))
     assert (job.mode, job.document_id, job.redoes) == ("real", get_job(UUID(first)).document_id, UUID(first))
     [step] = history(job.job_id)
     assert first in step.why
-    assert [(nudge.actor_name, nudge.kwargs["job_id"]) for nudge in publisher.nudged] == [
+    assert [(message.actor_name, message.kwargs["job_id"]) for message in publisher.nudged] == [
         ("check_budget", made["job_id"])
     ]
     assert redo(gateway).json()["documents"] == 0
@@ -120,7 +120,7 @@ def test_the_earlier_job_answers_with_the_real_result(gateway: Gateway) -> None:
     assert (shown["redoes"], shown["mode"]) == (first, "real")
 
 
-def test_a_deleted_document_is_not_ordered_again(gateway: Gateway) -> None:
+def test_redo_skips_deleted_documents(gateway: Gateway) -> None:
     job_id = mocked(gateway)
     document_id = get_job(UUID(job_id)).document_id
     Document.update(deleted_at=host_now()).where(Document.document_id == document_id).execute()
@@ -136,12 +136,12 @@ def test_a_redo_that_failed_can_be_repeated(gateway: Gateway) -> None:
 
 
 def test_pages_that_were_asked_for_are_quoted_as_they_were_priced(gateway: Gateway) -> None:
-    """`pages` is what the order's ranges left, whatever their numbers."""
+    """`pages` already reflects the submission's page ranges."""
     mocked(gateway, tier="fast", options='{"page_ranges": {"target_pages": "5,10"}}')
     other = mocked(gateway)
     Job.update(tier="gone").where(Job.job_id == UUID(other)).execute()
-    said = redo(gateway, dry_run=True).json()
-    assert (said["documents"], said["pages"], said["credits"]) == (2, 2, 2)
+    result = redo(gateway, dry_run=True).json()
+    assert (result["documents"], result["pages"], result["credits"]) == (2, 2, 2)
 
 
 @pytest.mark.parametrize("body", [{"provenance": "real"}, {"dry_run": 1}, {"more": True}, {"provenance": None}])
@@ -150,47 +150,47 @@ def test_a_malformed_redo_is_refused(gateway: Gateway, body: dict[str, Any]) -> 
     assert (answer.status_code, answer.json()["type"]) == (422, "/problems/order_refused")
 
 
-def test_a_redo_needs_what_real_mode_needs(tmp_path: Path) -> None:
+def test_redo_requires_api_key(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
         assert "LLAMA_CLOUD_API_KEY" in redo(gateway).json()["detail"]
 
 
-def test_an_order_may_name_its_mode_with_the_right_token(gateway: Gateway) -> None:
-    refused = order(gateway, mode="mock")
+def test_only_admins_can_set_mode_per_job(gateway: Gateway) -> None:
+    refused = submit_document(gateway, mode="mock")
     assert (refused.status_code, refused.json()["type"]) == (403, "/problems/mode_not_allowed")
-    answer = order(gateway, Scope.ADMIN, mode="mock")
+    answer = submit_document(gateway, Scope.ADMIN, mode="mock")
     assert answer.status_code == 202
     assert get_job(UUID(answer.json()["job_id"])).mode == "mock"
-    assert order(gateway, Scope.ADMIN, mode="fast").status_code == 422
+    assert submit_document(gateway, Scope.ADMIN, mode="fast").status_code == 422
 
 
-def test_an_order_can_t_be_real_without_a_key(tmp_path: Path) -> None:
+def test_real_mode_submission_requires_api_key(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
-        answer = order(gateway, Scope.ADMIN, mode="real")
+        answer = submit_document(gateway, Scope.ADMIN, mode="real")
         assert (answer.status_code, answer.json()["type"]) == (422, "/problems/setting_missing")
         assert Job.select().count() == 0
 
 
-def test_the_mode_says_what_is_out_of_use_and_a_switch_mends_it(gateway: Gateway) -> None:
+def test_mode_reports_open_circuits_and_switching_resets_them(gateway: Gateway) -> None:
     admin = httpx.Client(base_url=gateway.url, headers={"Authorization": f"Bearer {gateway.token(Scope.ADMIN)}"})
     with admin:
         assert {endpoint["state"] for endpoint in admin.get("/v1/mode").json()["endpoints"]} == {"closed"}
-        pacer = RateLimiter(configured_limits(settings_of(**KEY)), server_now)
-        taken = pacer.acquire(Route.CREATE, uuid4())
-        assert isinstance(taken, Granted)
-        pacer.finish(taken.permit_id, Outcome.REFUSED, error="the provider answered 401: no", key_id="old")
+        limiter = RateLimiter(configured_limits(settings_of(**KEY)), server_now)
+        permit = limiter.acquire(Route.CREATE, uuid4())
+        assert isinstance(permit, Granted)
+        limiter.finish(permit.permit_id, Outcome.REFUSED, error="the provider answered 401: no", key_id="old")
         runtime_settings.mark_exhausted(host_now() + timedelta(hours=1), "402", now=host_now())
-        job = get_job(UUID(str(order(gateway).json()["job_id"])))
+        job = get_job(UUID(str(submit_document(gateway).json()["job_id"])))
         defer(job, host_now() + timedelta(hours=1))
-        said = admin.get("/v1/mode").json()
-        assert {endpoint["state"] for endpoint in said["endpoints"]} == {"open"}
-        assert said["endpoints"][0]["why"] == "the provider answered 401: no"
-        assert said["out_of_credits_until"] is not None
+        result = admin.get("/v1/mode").json()
+        assert {endpoint["state"] for endpoint in result["endpoints"]} == {"open"}
+        assert result["endpoints"][0]["why"] == "the provider answered 401: no"
+        assert result["out_of_credits_until"] is not None
         limits = admin.get("/v1/limits").json()["limits"]
         assert "the provider answered 401: no" in limits[0]["explanation"]
-        said = admin.put("/v1/mode", json={"mode": "real"}).json()
-        assert {endpoint["state"] for endpoint in said["endpoints"]} == {"closed"}
-        assert said["out_of_credits_until"] is None
+        result = admin.put("/v1/mode", json={"mode": "real"}).json()
+        assert {endpoint["state"] for endpoint in result["endpoints"]} == {"closed"}
+        assert result["out_of_credits_until"] is None
     woken = get_job(job.job_id)
     assert woken.state == JobState.DEFERRED
     assert (woken.due_at or host_now()) <= host_now()

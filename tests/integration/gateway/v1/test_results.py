@@ -1,4 +1,4 @@
-"""Reading results: three formats of one thing, and a clear word where there is none."""
+"""Reading results as Markdown, text or JSON, and the errors when there is no result."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def gateway(tmp_path: Path) -> Iterator[Gateway]:
 
 @pytest.fixture
 def job(gateway: Gateway) -> Job:
-    """A job that was just ordered; `gateway.http` has a token of its tenant."""
+    """A newly submitted job. `gateway.http` has a token for its tenant."""
     answer = gateway.client().post("/v1/documents", files={"file": ("a.pdf", b"%PDF")})
     return Job.get_by_id(UUID(answer.json()["job_id"]))
 
@@ -68,13 +68,13 @@ def test_json_goes_page_by_page(gateway: Gateway, job: Job) -> None:
     complete(gateway, str(job.job_id), PAGES)
     answer = result(gateway, job, "json")
     assert answer.headers["Content-Type"] == "application/json"
-    said = answer.json()
-    assert (said["job_id"], said["document_id"]) == (str(job.job_id), str(job.document_id))
-    assert (said["provenance"], said["truncated"]) == ("mock", False)
-    assert said["pages"][1] == {
+    body = answer.json()
+    assert (body["job_id"], body["document_id"]) == (str(job.job_id), str(job.document_id))
+    assert (body["provenance"], body["truncated"]) == ("mock", False)
+    assert body["pages"][1] == {
         "page_number": 2, "markdown": "", "text": "", "success": False, "error": "nothing to read"
     }  # fmt: skip
-    assert [page["text"] for page in said["pages"]] == ["Übersicht\n\neins", "", "日本語"]
+    assert [page["text"] for page in body["pages"]] == ["Übersicht\n\neins", "", "日本語"]
 
 
 def test_etag_saves_a_second_transfer(gateway: Gateway, job: Job) -> None:
@@ -107,7 +107,7 @@ def test_job_without_a_result_is_422_and_says_why(gateway: Gateway, job: Job, st
 
 @pytest.mark.parametrize("wanted", ["pdf", "", "Markdown", "../json"])
 def test_unknown_format_is_422(gateway: Gateway, job: Job, wanted: str) -> None:
-    """Said which there are."""
+    """The error lists the supported formats."""
     complete(gateway, str(job.job_id), PAGES)
     answer = result(gateway, job, wanted)
     assert (answer.status_code, answer.json()["type"]) == (422, "/problems/unknown_format")
@@ -115,7 +115,7 @@ def test_unknown_format_is_422(gateway: Gateway, job: Job, wanted: str) -> None:
 
 
 @pytest.mark.parametrize("wanted", ["markdown", "text", "json"])
-def test_result_that_is_kept_no_more_is_404(gateway: Gateway, job: Job, wanted: str) -> None:
+def test_removed_result_is_404(gateway: Gateway, job: Job, wanted: str) -> None:
     """Without the path where it was, and without the ETag it had."""
     complete(gateway, str(job.job_id), PAGES)
     for name in gateway.files():
@@ -146,7 +146,7 @@ def test_result_of_another_tenant_is_404(gateway: Gateway, job: Job) -> None:
         ("bytes=-999999", slice(0, None)),
     ],
 )
-def test_a_range_is_a_part(gateway: Gateway, job: Job, asked: str, part: slice) -> None:
+def test_range_request_returns_partial_content(gateway: Gateway, job: Job, asked: str, part: slice) -> None:
     whole = complete(gateway, str(job.job_id), PAGES).markdown.encode()
     answer = result(gateway, job, Range=asked)
     assert (answer.status_code, answer.content) == (206, whole[part])
@@ -158,14 +158,14 @@ def test_a_range_is_a_part(gateway: Gateway, job: Job, asked: str, part: slice) 
 
 
 @pytest.mark.parametrize("asked", ["bytes=a-b", "bytes=-", "bytes=5-2", "bytes=0-1,3-4", "pages=1-2", "bytes 0-1", ""])
-def test_what_is_no_range_is_the_whole(gateway: Gateway, job: Job, asked: str) -> None:
+def test_invalid_range_returns_whole_result(gateway: Gateway, job: Job, asked: str) -> None:
     whole = complete(gateway, str(job.job_id), PAGES).markdown.encode()
     answer = result(gateway, job, Range=asked)
     assert (answer.status_code, answer.content) == (200, whole)
 
 
 @pytest.mark.parametrize("asked", ["bytes=999999-", "bytes=-0"])
-def test_a_range_of_nothing_is_416(gateway: Gateway, job: Job, asked: str) -> None:
+def test_unsatisfiable_range_is_416(gateway: Gateway, job: Job, asked: str) -> None:
     whole = complete(gateway, str(job.job_id), PAGES).markdown.encode()
     answer = result(gateway, job, Range=asked)
     assert (answer.status_code, answer.headers["Content-Range"]) == (416, f"bytes */{len(whole)}")

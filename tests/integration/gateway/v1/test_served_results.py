@@ -15,7 +15,7 @@ from models.admin.tokens import Scope
 from models.storage.store import CHUNK_BYTES
 from models.tables import Job
 from tests.support.gateway_harness import SECRET_KEY
-from tests.support.provider.proxy import standing_in
+from tests.support.provider.proxy import provider_proxy
 from tests.support.provider.simulator_control import EFFECTIVE, FAST
 from tests.support.serving_site import changing_results, site_of
 from tests.support.system.raw_server import RawServer, reply
@@ -23,7 +23,10 @@ from tests.support.system.raw_server import RawServer, reply
 
 @pytest.fixture
 def site(simulator, hands, tmp_path):
-    with standing_in(simulator.base_url, hands.before, hands.after) as url, site_of(simulator, tmp_path, url) as built:
+    with (
+        provider_proxy(simulator.base_url, hands.before, hands.after) as url,
+        site_of(simulator, tmp_path, url) as built,
+    ):
         yield built
     assert hands.failed == []
 

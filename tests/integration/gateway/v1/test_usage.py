@@ -1,4 +1,4 @@
-"""``GET /v1/usage``: what was settled, for whom it is to see, and nothing that a spreadsheet would run."""
+"""``GET /v1/usage``: settled spend, tenant visibility and CSV formula escaping."""
 
 from __future__ import annotations
 
@@ -42,16 +42,16 @@ def spending(gateway: Gateway) -> Gateway:
 
 def test_usage_says_what_was_settled(spending: Gateway) -> None:
     http = spending.client(Scope.ADMIN)
-    said = http.get("/v1/usage", params={"by": "tag"}).json()
-    assert (said["by"], said["credits"], said["usd"], said["documents"]) == ("tag", 10, 0.0125, 2)
-    assert [(row["key"], row["credits"]) for row in said["rows"]] == [("q4", 10), ("=cmd|' /C calc'!A0", 8)]
+    body = http.get("/v1/usage", params={"by": "tag"}).json()
+    assert (body["by"], body["credits"], body["usd"], body["documents"]) == ("tag", 10, 0.0125, 2)
+    assert [(row["key"], row["credits"]) for row in body["rows"]] == [("q4", 10), ("=cmd|' /C calc'!A0", 8)]
     today = host_now().date().isoformat()
     [row] = http.get("/v1/usage").json()["rows"]
     assert row == {"key": today, "documents": 2, "pages": 0, "credits": 10, "usd": 0.0125}
     assert http.get("/v1/usage", params={"tenant": "other"}).json()["credits"] == 2
 
 
-def test_usage_of_a_span(spending: Gateway) -> None:
+def test_usage_is_filtered_by_time_range(spending: Gateway) -> None:
     http = spending.client(Scope.ADMIN)
     today, now = host_now().date().isoformat(), format_utc(host_now())
     for params, credits_amount in (
@@ -67,13 +67,13 @@ def test_usage_of_a_span(spending: Gateway) -> None:
 
 def test_a_token_sees_its_own_tenants_usage(spending: Gateway) -> None:
     http = spending.client(Scope.READ, "acme")
-    said = http.get("/v1/usage", params={"by": "tenant"}).json()
-    assert ([row["key"] for row in said["rows"]], said["credits"]) == (["acme"], 8)
+    body = http.get("/v1/usage", params={"by": "tenant"}).json()
+    assert ([row["key"] for row in body["rows"]], body["credits"]) == (["acme"], 8)
     assert http.get("/v1/usage", params={"tenant": "acme"}).json()["credits"] == 8
     assert http.get("/v1/usage", params={"tenant": "other"}).status_code == 422
 
 
-def test_a_spreadsheet_runs_nothing(spending: Gateway) -> None:
+def test_csv_escapes_spreadsheet_formulas(spending: Gateway) -> None:
     for tag in ("+1", "-1", "@SUM(A1)", "\t=1", "  =1", "fine", 'a,b"c'):
         hold(1, settle=1, tags=[tag])
     answer = spending.client(Scope.ADMIN).get("/v1/usage", params={"by": "tag", "format": "csv"})
@@ -111,6 +111,6 @@ def test_a_spreadsheet_runs_nothing(spending: Gateway) -> None:
         "limit=7",
     ],
 )
-def test_a_question_that_is_none_is_422(gateway: Gateway, query: str) -> None:
+def test_invalid_usage_query_is_422(gateway: Gateway, query: str) -> None:
     answer = gateway.client(Scope.READ).get(f"/v1/usage?{query}")
     assert (answer.status_code, bool(answer.json().get("detail"))) == (422, True)

@@ -1,4 +1,4 @@
-"""Each fault, alone and at rate 1: what the caller sees, and what is true."""
+"""Each simulator fault at rate 1: the response the caller sees and the resulting provider state."""
 
 from __future__ import annotations
 
@@ -30,18 +30,18 @@ from tests.support.provider.simulator_control import (
     upload,
 )
 from tests.support.system.processes import Program
-from tests.support.waiting import looks
+from tests.support.waiting import poll_ticks
 
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
 
 
-def jobs_made(provider: Provider) -> int:
+def jobs_created(provider: Provider) -> int:
     made: int = provider.stats()["jobs_created"]
     return made
 
 
-def raw_answer(provider: Provider, request: bytes) -> bytes:
-    """What comes back over a bare socket until the server closes it."""
+def raw_response(provider: Provider, request: bytes) -> bytes:
+    """Send the request over a raw socket and read until the server closes it."""
     address = urlsplit(provider.base_url)
     with socket.create_connection((str(address.hostname), address.port or 0), timeout=10) as connection:
         connection.sendall(request)
@@ -66,7 +66,7 @@ def test_every_fault_has_a_test() -> None:
 
 
 def test_simulators_with_one_seed_behave_the_same(start_program: Callable[..., Program]) -> None:
-    """Also one that was started by its command."""
+    """Includes a simulator started from the command line."""
 
     def answers(url: str) -> list[int]:
         with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {API_KEY}"}) as http:
@@ -90,8 +90,8 @@ def test_reset(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     with pytest.raises(llama_cloud.APIConnectionError):
         parse(sdk, file)
     with pytest.raises(ConnectionResetError):
-        raw_answer(provider, raw_create(file))
-    assert jobs_made(provider) == 0
+        raw_response(provider, raw_create(file))
+    assert jobs_created(provider) == 0
 
 
 def test_html_error(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -102,7 +102,7 @@ def test_html_error(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     assert failed.value.status_code == 502
     assert failed.value.response.headers["content-type"] == "text/html"
     assert failed.value.response.text.startswith("<html>")
-    assert jobs_made(provider) == 0
+    assert jobs_created(provider) == 0
 
 
 def test_truncated_json(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -110,7 +110,7 @@ def test_truncated_json(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     provider.faults(truncated_json=1)
     with pytest.raises(json.JSONDecodeError):
         parse(sdk, file)
-    assert jobs_made(provider) == 1
+    assert jobs_created(provider) == 1
 
 
 def test_slow(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -118,8 +118,10 @@ def test_slow(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     provider.faults(slow=1)
     with pytest.raises(llama_cloud.APITimeoutError):
         sdk.with_options(timeout=0.1).parsing.create(file_id=file, tier="fast", version="latest")
-    assert any(jobs_made(provider) for _ in looks(QUICK["slow_s"] / 2)), "the answer is slow, not the job's making"
-    assert jobs_made(provider) == 1
+    assert any(jobs_created(provider) for _ in poll_ticks(QUICK["slow_s"] / 2)), (
+        "the answer is slow, not the job's making"
+    )
+    assert jobs_created(provider) == 1
     began = time.monotonic()
     list(sdk.parsing.list())
     assert time.monotonic() - began >= QUICK["slow_s"]
@@ -148,7 +150,7 @@ def test_payment_required(sdk: LlamaCloud, provider: Provider, pdf: Path) -> Non
     with pytest.raises(llama_cloud.APIStatusError) as refused:
         parse(sdk, file)
     assert refused.value.status_code == 402
-    assert jobs_made(provider) == 0
+    assert jobs_created(provider) == 0
 
 
 def test_create_500_before(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -157,7 +159,7 @@ def test_create_500_before(sdk: LlamaCloud, provider: Provider, pdf: Path) -> No
     with pytest.raises(llama_cloud.InternalServerError) as failed:
         parse(sdk, file)
     assert failed.value.response.json()["correlation_id"]
-    assert jobs_made(provider) == 0
+    assert jobs_created(provider) == 0
 
 
 def test_create_500_after(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -174,9 +176,9 @@ def test_create_answer_lost(sdk: LlamaCloud, provider: Provider, pdf: Path) -> N
     provider.faults(create_answer_lost=1)
     with pytest.raises(llama_cloud.APIConnectionError):
         parse(sdk, file)
-    assert jobs_made(provider) == 1
-    assert raw_answer(provider, raw_create(file)) == b""
-    assert jobs_made(provider) == 2
+    assert jobs_created(provider) == 1
+    assert raw_response(provider, raw_create(file)) == b""
+    assert jobs_created(provider) == 2
 
 
 def test_create_answer_late(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -184,8 +186,8 @@ def test_create_answer_late(sdk: LlamaCloud, provider: Provider, pdf: Path) -> N
     provider.faults(create_answer_late=1)
     with pytest.raises(llama_cloud.APIConnectionError):
         parse(sdk, file)
-    assert jobs_made(provider) == 0
-    assert until(lambda: jobs_made(provider), "the late job") == 1
+    assert jobs_created(provider) == 0
+    assert until(lambda: jobs_created(provider), "the late job") == 1
 
 
 def test_create_504_late_job(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -194,18 +196,18 @@ def test_create_504_late_job(sdk: LlamaCloud, provider: Provider, pdf: Path) -> 
     with pytest.raises(llama_cloud.InternalServerError) as failed:
         parse(sdk, file)
     assert failed.value.status_code == 504
-    assert jobs_made(provider) == 0
-    assert until(lambda: jobs_made(provider), "the late job") == 1
+    assert jobs_created(provider) == 0
+    assert until(lambda: jobs_created(provider), "the late job") == 1
 
 
-def test_the_sdks_own_retries_pay_twice(provider: Provider, pdf: Path) -> None:
-    """Why the gateway never repeats a doubtful create: each of the SDK's repeats makes another job."""
+def test_sdk_retries_create_duplicate_jobs(provider: Provider, pdf: Path) -> None:
+    """This is why the gateway never retries a create that is in doubt."""
     with provider.sdk(max_retries=1) as sdk:
         file = upload(sdk, pdf)
         provider.faults(create_500_after=1)
         with pytest.raises(llama_cloud.InternalServerError):
             parse(sdk, file)
-    assert jobs_made(provider) == 2
+    assert jobs_created(provider) == 2
 
 
 def test_webhook_before_answer(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
@@ -225,7 +227,7 @@ def test_upload_500(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     assert (provider.stats()["uploads"], provider.stats()["files"]) == (0, 0)
 
 
-# The life of a job
+# Job lifecycle
 
 
 def test_job_stuck(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -294,21 +296,21 @@ def test_usage_wrong(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
 # Webhooks
 
 
-def told(sdk: LlamaCloud, receiver: Receiver, pdf: Path) -> None:
-    """A job with all of its events."""
+def run_job_with_webhook(sdk: LlamaCloud, receiver: Receiver, pdf: Path) -> None:
+    """Run a job to completion, subscribed to all webhook events."""
     finished(sdk, parse(sdk, upload(sdk, pdf), webhook_configurations=[hook(receiver)]))
 
 
 def test_webhook_lost(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
     provider.faults(webhook_lost=1)
-    told(sdk, receiver, pdf)
+    run_job_with_webhook(sdk, receiver, pdf)
     counts = settled(provider, 3)
     assert (receiver.received, counts["lost"], counts["sent"]) == ([], 3, 0)
 
 
 def test_webhook_doubled(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
     provider.faults(webhook_doubled=1)
-    told(sdk, receiver, pdf)
+    run_job_with_webhook(sdk, receiver, pdf)
     counts = settled(provider, 3)
     assert (counts["doubled"], counts["sent"], counts["delivered"]) == (3, 6, 6)
     bodies = [received.body for received in receiver.received]
@@ -318,21 +320,21 @@ def test_webhook_doubled(sdk: LlamaCloud, provider: Provider, receiver: Receiver
 def test_webhook_late(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
     provider.faults(webhook_late=1)
     began = time.monotonic()
-    told(sdk, receiver, pdf)
+    run_job_with_webhook(sdk, receiver, pdf)
     assert settled(provider, 3)["late"] == 3
     assert min(received.at for received in receiver.received) - began >= QUICK["webhook_late_s"]
 
 
 def test_webhook_reordered(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
     provider.faults(webhook_reordered=1)
-    told(sdk, receiver, pdf)
+    run_job_with_webhook(sdk, receiver, pdf)
     assert settled(provider, 3)["reordered"] == 3
     assert receiver.types() == ["parse.success", "parse.running", "parse.pending"]
 
 
 def test_webhook_badly_signed(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
     provider.faults(webhook_badly_signed=1)
-    told(sdk, receiver, pdf)
+    run_job_with_webhook(sdk, receiver, pdf)
     assert settled(provider, 3)["badly_signed"] == 3
     for received in receiver.received:
         assert received.headers["lc-signature"].startswith("sha256=")
@@ -341,12 +343,12 @@ def test_webhook_badly_signed(sdk: LlamaCloud, provider: Provider, receiver: Rec
 
 def test_webhook_unsigned(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
     provider.faults(webhook_unsigned=1)
-    told(sdk, receiver, pdf)
+    run_job_with_webhook(sdk, receiver, pdf)
     assert settled(provider, 3)["unsigned"] == 3
     assert all("lc-signature" not in received.headers for received in receiver.received)
 
 
-# The control of the faults
+# Fault configuration
 
 
 @pytest.mark.parametrize(
@@ -360,7 +362,7 @@ def test_unknown_faults_and_impossible_rates_change_nothing(provider: Provider, 
     assert set(httpx.get(f"{provider.control_url}/_sim/faults").json().values()) == {0}
 
 
-def test_faults_given_at_the_start_come_back_with_a_reset(start: Callable[..., Provider]) -> None:
+def test_reset_restores_the_initial_faults(start: Callable[..., Provider]) -> None:
     provider = start(faults={"unauthorized": 0.5})
     assert httpx.get(f"{provider.control_url}/_sim/faults").json()["unauthorized"] == 0.5
 

@@ -1,4 +1,4 @@
-"""What the provider refuses, and documents that it can't read, seen through the official SDK's typed errors."""
+"""Rejected requests and unreadable documents, as reported by the official SDK's typed errors."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_402_without_credits(provider: Provider, pdf: Path) -> None:
     assert provider.stats()["jobs_created"] == 0
 
 
-def test_404_for_what_is_not_there(sdk: LlamaCloud) -> None:
+def test_404_for_unknown_jobs_and_files(sdk: LlamaCloud) -> None:
     for call in (
         lambda: sdk.parsing.get("pjb-none"),
         lambda: parse(sdk, "dfl-none"),
@@ -95,7 +95,7 @@ def test_413_for_a_file_that_is_too_large(start: Callable[..., Provider], tmp_pa
         ({"source_url": "https://example.com/a.pdf"}, ["body"]),
     ],
 )
-def test_422_says_where(
+def test_422_reports_the_error_location(
     sdk: LlamaCloud, provider: Provider, pdf: Path, order: dict[str, Any], location: list[object]
 ) -> None:
     with pytest.raises(llama_cloud.UnprocessableEntityError) as refused:
@@ -133,15 +133,15 @@ def test_malformed_bodies_are_422_and_never_a_traceback(provider: Provider, body
 
 
 @pytest.mark.parametrize("value", [b"NaN", b"-Infinity", b'"\\ud800"'])
-def test_what_is_no_json_anywhere_in_the_body(provider: Provider, value: bytes) -> None:
-    """Also where anything may stand: without the check this order would get as far as its missing file (404)."""
+def test_invalid_json_values_are_rejected_in_free_form_fields(provider: Provider, value: bytes) -> None:
+    """Without the check, this request would fail later on its missing file (404)."""
     body = b'{"tier": "fast", "version": "latest", "file_id": "dfl-none", "output_options": {"x": %s}}' % value
     headers = {"Authorization": f"Bearer {API_KEY}"}
     answer = httpx.post(f"{provider.base_url}/api/v2/parse", content=body, headers=headers)
     assert (answer.status_code, answer.json()["detail"][0]["type"]) == (422, "json_invalid")
 
 
-def test_a_form_that_breaks_off_leaves_no_file(provider: Provider) -> None:
+def test_truncated_multipart_form_stores_no_file(provider: Provider) -> None:
     head = b'--b\r\nContent-Disposition: form-data; name="file"; filename="a.txt"\r\n\r\nhalf of it'
     headers = {"Authorization": f"Bearer {API_KEY}", "Content-Type": "multipart/form-data; boundary=b"}
     answer = httpx.post(f"{provider.base_url}/api/v1/beta/files", content=head, headers=headers)
@@ -149,7 +149,7 @@ def test_a_form_that_breaks_off_leaves_no_file(provider: Provider) -> None:
     assert provider.stats()["files"] == 0
 
 
-def test_429_is_exact_and_says_nothing_of_when_to_come_back(start: Callable[..., Provider], pdf: Path) -> None:
+def test_rate_limit_is_exact_and_429_has_no_retry_after(start: Callable[..., Provider], pdf: Path) -> None:
     clock = Clock()
     provider = start(clock=clock, upload_limit="3/5", parse_limit="5/10")
     with provider.sdk() as sdk:
@@ -177,7 +177,7 @@ def test_429_is_exact_and_says_nothing_of_when_to_come_back(start: Callable[...,
     assert (stats["max_creates_in_window"], stats["max_create_requests_in_window"]) == (5, 8)
 
 
-def test_the_sdks_own_retries_meet_the_limit(start: Callable[..., Provider], pdf: Path) -> None:
+def test_sdk_retries_succeed_after_a_429(start: Callable[..., Provider], pdf: Path) -> None:
     provider = start(parse_limit="1/1")
     with provider.sdk(max_retries=5) as sdk:
         file = upload(sdk, pdf)
@@ -186,10 +186,10 @@ def test_the_sdks_own_retries_meet_the_limit(start: Callable[..., Provider], pdf
     assert provider.stats()["answers_429"] >= 1
 
 
-def test_every_answer_carries_the_servers_date(provider: Provider) -> None:
+def test_every_response_has_a_date_header(provider: Provider) -> None:
     for path in ("/api/v2/parse", "/api/v2/parse/versions", "/none", "/_sim/stats"):
-        said = parsedate_to_datetime(httpx.get(provider.base_url + path).headers["date"])
-        assert abs(said - datetime.now(UTC)) < timedelta(seconds=5)
+        server_date = parsedate_to_datetime(httpx.get(provider.base_url + path).headers["date"])
+        assert abs(server_date - datetime.now(UTC)) < timedelta(seconds=5)
 
 
 def test_unknown_routes_and_methods(provider: Provider) -> None:
@@ -234,7 +234,7 @@ def picture(path: Path) -> Path:
         (lambda folder: written(folder / "long.txt", b"word " * 20_000), "DOCUMENT_TOO_LARGE"),
     ],
 )
-def test_a_document_that_cant_be_read_fails_with_the_providers_reason(
+def test_unreadable_document_fails_with_the_provider_reason(
     start: Callable[..., Provider], tmp_path: Path, make: Callable[[Path], Path], reason: str
 ) -> None:
     provider = start(max_document_pages=5)
@@ -259,7 +259,7 @@ def test_failed_pages_may_be_allowed(sdk: LlamaCloud, tmp_path: Path) -> None:
     }
 
 
-def test_a_blank_page_is_no_failure(sdk: LlamaCloud, tmp_path: Path) -> None:
+def test_blank_page_is_not_a_failure(sdk: LlamaCloud, tmp_path: Path) -> None:
     done = finished(sdk, parse(sdk, upload(sdk, make_pdf(tmp_path / "gap.pdf", ["before", "", "after"]))), ["text"])
     assert done.job.status == "COMPLETED"
     assert done.text is not None
@@ -346,7 +346,7 @@ def test_a_long_text_counts_as_several_pages(sdk: LlamaCloud, tmp_path: Path) ->
     assert "\n".join(page.text for page in done.text.pages).splitlines() == lines
 
 
-def test_an_archive_that_is_no_office_file(sdk: LlamaCloud, tmp_path: Path) -> None:
+def test_non_office_archive_is_unsupported(sdk: LlamaCloud, tmp_path: Path) -> None:
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w") as archive:
         archive.writestr("readme.txt", "hello")

@@ -1,4 +1,4 @@
-"""The official SDK, unchanged, is the judge of the simulator: one case for each thing the provider is known to do."""
+"""Checks the simulator with the unmodified official SDK, one test for each known provider behaviour."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_files_are_listed_by_filter_and_page(sdk: LlamaCloud, tmp_path: Path) ->
     assert [item.id for item in found.items] == [ids[0]]
 
 
-# Three ways to a job
+# Creating jobs
 
 
 def test_parse_by_file_id_gives_the_documents_own_text(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
@@ -96,7 +96,7 @@ def test_parse_by_source_url(sdk: LlamaCloud, pdf: Path, receiver: Receiver) -> 
     assert finished(sdk, lost.id).job.error_message == "SOURCE_URL_UNREACHABLE"
 
 
-def test_the_sdks_own_one_call_way_through(sdk: LlamaCloud, pdf: Path) -> None:
+def test_sdk_parse_helper_uploads_and_polls(sdk: LlamaCloud, pdf: Path) -> None:
     done = sdk.parsing.parse(upload_file=pdf, **EFFECTIVE, expand=["markdown_full"], polling_interval=0.05)
     assert done.markdown_full is not None
     assert "cherry" in done.markdown_full
@@ -114,7 +114,7 @@ def test_the_async_client(provider: Provider, pdf: Path) -> None:
     assert "apple" in (asyncio.run(session()) or "")
 
 
-def test_latencies_lie_around_their_median_and_repeat_with_the_seed(pdf: Path) -> None:
+def test_latencies_cluster_around_the_median_and_are_seeded(pdf: Path) -> None:
     def latencies(seed: int) -> list[float]:
         with serve(SimulatorSettings(seed=seed, latency_s=0.2)) as server:
             with Provider(server.base_url, server.base_url).sdk() as sdk:
@@ -159,7 +159,7 @@ def test_each_tier_has_its_price(
     assert (stats["by_parsegate_job"], stats["by_parsegate_attempt"]) == ({"j": 1}, {"a": 1})
 
 
-def test_auto_mode_moves_single_pages_to_a_dearer_tier(sdk: LlamaCloud, pdf: Path) -> None:
+def test_auto_mode_moves_single_pages_to_a_more_expensive_tier(sdk: LlamaCloud, pdf: Path) -> None:
     rules = [{"text_in_page": "banana", "parsing_conf": {"tier": "agentic_plus", "version": "latest"}}]
     job = parse(sdk, upload(sdk, pdf), processing_options={"auto_mode_configuration": rules})
     assert credits_of(sdk, job) == 3 + 45 + 3
@@ -212,7 +212,7 @@ def test_impossible_page_ranges_are_refused(sdk: LlamaCloud, provider: Provider,
 # Expand
 
 
-def test_expand_gives_what_is_asked_for_and_nothing_else(sdk: LlamaCloud, pdf: Path) -> None:
+def test_expand_returns_only_the_requested_fields(sdk: LlamaCloud, pdf: Path) -> None:
     job = parse(sdk, upload(sdk, pdf))
     bare = finished(sdk, job)
     assert bare.model_fields_set == {"job"}
@@ -226,7 +226,7 @@ def test_expand_gives_what_is_asked_for_and_nothing_else(sdk: LlamaCloud, pdf: P
     assert (full.job_metadata["job_pages"], full.job_metadata["job_is_cache_hit"]) == (3, False)
 
 
-def test_content_metadata_leads_to_the_content(sdk: LlamaCloud, pdf: Path) -> None:
+def test_content_metadata_links_to_the_content(sdk: LlamaCloud, pdf: Path) -> None:
     job = parse(sdk, upload(sdk, pdf))
     finished(sdk, job)
     names = ["text_content_metadata", "xlsx_content_metadata", "images_content_metadata"]
@@ -289,7 +289,7 @@ def test_a_job_cancelled_while_it_runs_never_completes(start: Callable[..., Prov
     assert provider.stats()["credits_billed"] == 18
 
 
-def test_delete_forgets_a_finished_job_but_not_its_bill(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+def test_delete_removes_a_finished_job_but_keeps_its_charge(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     job = parse(sdk, upload(sdk, pdf))
     project = finished(sdk, job).job.project_id
     gone = sdk.parsing.delete(job)
@@ -297,13 +297,13 @@ def test_delete_forgets_a_finished_job_but_not_its_bill(sdk: LlamaCloud, provide
     with pytest.raises(llama_cloud.NotFoundError):
         sdk.parsing.get(job)
     assert list(sdk.parsing.list()) == []
-    # Whoever stands between deletes there only once the bill is settled.
+    # A gateway in front of the provider deletes the job only after settlement.
     until(lambda: provider.stats()["jobs_deleted"], "the job gone at the provider")
     stats = provider.stats()
     assert (stats["jobs_created"], stats["jobs_deleted"], stats["credits_billed"]) == (1, 1, 9)
 
 
-# The list, and our own data on a job
+# Listing and user metadata
 
 
 def test_the_list_filters_pages_and_carries_user_metadata(sdk: LlamaCloud, pdf: Path) -> None:
@@ -325,7 +325,7 @@ def test_the_list_filters_pages_and_carries_user_metadata(sdk: LlamaCloud, pdf: 
     assert list(sdk.parsing.list(created_at_on_or_after=datetime.now(UTC) + timedelta(hours=1))) == []
 
 
-def test_pages_of_the_list_stay_whole_while_jobs_are_added(sdk: LlamaCloud, pdf: Path) -> None:
+def test_pagination_is_stable_while_jobs_are_added(sdk: LlamaCloud, pdf: Path) -> None:
     file = upload(sdk, pdf)
     jobs = [parse(sdk, file) for _ in range(4)]
     first = sdk.parsing.list(page_size=2)
@@ -337,7 +337,7 @@ def test_pages_of_the_list_stay_whole_while_jobs_are_added(sdk: LlamaCloud, pdf:
         sdk.parsing.list(page_token="made up")
 
 
-def test_the_list_lags_as_long_as_it_is_told(start: Callable[..., Provider], pdf: Path) -> None:
+def test_listing_lags_by_the_configured_delay(start: Callable[..., Provider], pdf: Path) -> None:
     clock = Clock()
     with start(clock=clock, list_lag_s=60).sdk() as sdk:
         job = parse(sdk, upload(sdk, pdf))

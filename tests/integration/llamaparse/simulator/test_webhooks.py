@@ -1,4 +1,4 @@
-"""The provider's webhooks: who is told what, in which of the two body formats, how signed, and how often it tries."""
+"""Simulated provider webhooks: event subscriptions, both body formats, signatures and retries."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def hook(receiver: Receiver, path: str = "/hook", **options: Any) -> dict[str, A
 
 
 def settled(provider: Provider, events: int) -> dict[str, int]:
-    """The counts once all of so many events were delivered, given up or lost."""
+    """Wait until `events` events are delivered, failed or lost, and return the counters."""
 
     def done() -> dict[str, int] | None:
         counts: dict[str, int] = provider.stats()["webhooks"]
@@ -74,7 +74,7 @@ def test_a_delivery_in_both_body_formats(
     assert (received.headers["x-ours"], received.headers["x-n"]) == ("kept", "3")
 
 
-def test_without_a_secret_there_is_no_signature_and_none_can_be_smuggled_in(
+def test_no_signature_without_a_secret_and_reserved_headers_cannot_be_overridden(
     sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path
 ) -> None:
     headers = {"X-Webhook-Event-Type": "forged", "User-Agent": "forged"}
@@ -87,7 +87,7 @@ def test_without_a_secret_there_is_no_signature_and_none_can_be_smuggled_in(
     assert received.headers["user-agent"] == "llamaindex-webhook-service/1.0"
 
 
-def test_no_list_of_events_means_all_of_them_in_order(
+def test_all_events_are_sent_in_order_by_default(
     sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path
 ) -> None:
     parse(sdk, upload(sdk, pdf), webhook_configurations=[hook(receiver)])
@@ -105,8 +105,8 @@ def test_several_webhooks_each_with_its_own_events(
     ]
     parse(sdk, upload(sdk, pdf), webhook_configurations=configurations)
     settled(provider, 2)
-    told = {received.path: received.event()["event_type"] for received in receiver.received}
-    assert told == {"/a": "parse.success", "/b": "parse.running"}
+    event_by_path = {received.path: received.event()["event_type"] for received in receiver.received}
+    assert event_by_path == {"/a": "parse.success", "/b": "parse.running"}
 
 
 def test_failure_partial_success_and_cancellation_have_events_of_their_own(
@@ -126,16 +126,14 @@ def test_failure_partial_success_and_cancellation_have_events_of_their_own(
     assert receiver.types() == ["parse.error", "parse.partial_success", "parse.cancelled"]
 
 
-def test_an_upload_takes_webhooks_too(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
+def test_upload_endpoint_accepts_webhooks(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
     webhooks: Any = [hook(receiver, webhook_events=["parse.success"])]
     sdk.parsing.create(upload_file=pdf, tier="fast", version="latest", webhook_configurations=webhooks)
     settled(provider, 1)
     assert receiver.types() == ["parse.success"]
 
 
-def test_a_job_from_the_cache_is_told_at_once(
-    sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path
-) -> None:
+def test_cache_hit_skips_the_running_event(sdk: LlamaCloud, provider: Provider, receiver: Receiver, pdf: Path) -> None:
     file = upload(sdk, pdf)
     finished(sdk, parse(sdk, file))
     parse(sdk, file, webhook_configurations=[hook(receiver)])
@@ -146,7 +144,7 @@ def test_a_job_from_the_cache_is_told_at_once(
 def test_three_attempts_with_waits_of_one_and_two_seconds(
     start: Callable[..., Provider], receiver: Receiver, pdf: Path
 ) -> None:
-    """The provider's own waits. The same event each time; the third attempt gets through with any 2xx."""
+    """Uses the provider's real retry delays. Every attempt sends the same event, and any 2xx counts as delivered."""
     provider = start(webhook_retry_waits=(1.0, 2.0))
     receiver.statuses[:] = [500, 302, 204]
     with provider.sdk() as sdk:
@@ -171,7 +169,7 @@ def test_after_three_failed_attempts_the_event_is_lost(
     assert (counts["delivered"], counts["failed"], counts["failed_attempts"]) == (0, 1, 3)
 
 
-def test_an_unreachable_receiver_harms_nobody(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+def test_unreachable_receiver_does_not_affect_the_job(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     webhooks = [{"webhook_url": "http://127.0.0.1:1/"}, {"webhook_url": "http://[broken"}, {"webhook_url": "http://"}]
     job = parse(sdk, upload(sdk, pdf), webhook_configurations=webhooks)
     assert finished(sdk, job).job.status == "COMPLETED"

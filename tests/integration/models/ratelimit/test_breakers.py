@@ -1,4 +1,4 @@
-"""The provider goes and comes back, refuses the key, or has no credits left: what is sent, and who waits."""
+"""Circuit breakers during provider outages, with a rejected API key and with exhausted credits."""
 
 from __future__ import annotations
 
@@ -56,90 +56,90 @@ def worker(world: World) -> Iterator[Worker]:
 
 @pytest.fixture
 def stays_open(monkeypatch: pytest.MonkeyPatch) -> timedelta:
-    """How long an open breaker lets nobody try: longer than a slow machine needs for what a test does meanwhile."""
+    """Keep a breaker open long enough for the test to finish on a slow machine."""
     wait = timedelta(seconds=30)
     for name in ("FIRST_OPEN", "MAX_OPEN"):
         monkeypatch.setattr(breaker, name, wait)
     return wait
 
 
-def order(world: World, name: str, **said: Any) -> Job:
-    """A document of its own, one page."""
+def submit(world: World, name: str, **options: Any) -> Job:
+    """Submit a unique one-page document."""
     pdf = new_pdf()
     pdf.add_page()
     pdf.set_font("Helvetica", size=12)
     pdf.cell(0, 10, f"This is {name}.")
     path = world.folder / f"{name}.pdf"
     path.write_bytes(bytes(pdf.output()))
-    return world.order_file(path, **said)
+    return world.submit_file(path, **options)
 
 
 def states() -> dict[str, str]:
     return {view.route.value: view.state.value for view in list_breakers(datetime.now(UTC))}
 
 
-def told(kind: str) -> list[dict[str, Any]]:
-    """What the events of a kind say, oldest first."""
+def published_events(kind: str) -> list[dict[str, Any]]:
+    """Return the payloads of the events of this type, oldest first."""
     found = Delivery.select().where(Delivery.event_type == kind, Delivery.job.is_null()).order_by(Delivery.created_at)
     return [json.loads(delivery.body)["data"] for delivery in found]
 
 
-def break_it(worker: Worker, count: int = 3) -> list[Job]:
+def trip_breaker(worker: Worker, count: int = 3) -> list[Job]:
     """Send documents while uploads fail, until the breaker opens."""
     worker.world.faults(**{DOWN: 1.0})
-    made = [order(worker.world, f"first {number}") for number in range(count)]
+    made = [submit(worker.world, f"first {number}") for number in range(count)]
     worker.drain()
     return made
 
 
-def test_it_opens_nothing_goes_and_one_call_tries(worker: Worker, stays_open: timedelta) -> None:
-    made = break_it(worker)
+def test_open_breaker_blocks_calls_then_allows_one_probe(worker: Worker, stays_open: timedelta) -> None:
+    made = trip_breaker(worker)
     assert states() == {"upload": "open", "create": "closed", "read": "closed"}
-    asked = worker.world.stats()["requests"]
-    late = order(worker.world, "late")
+    requests = worker.world.stats()["requests"]
+    late = submit(worker.world, "late")
     worker.drain()
     waiting = records.get_job(late.job_id)
-    assert worker.world.stats()["requests"] == asked
+    assert worker.world.stats()["requests"] == requests
     assert (waiting.state, waiting.tries, Attempt.get(Attempt.job == late.job_id).tries) == (JobState.RESERVED, 0, 0)
     assert waiting.message_code == RATE_LIMITED
     assert Pace.get_by_id(Route.UPLOAD).broken_why in waiting.message
-    # The provider is still down: of four who wait one tries.
+    # The provider is still down, so only one of the four waiting jobs probes it.
     worker.world.ahead += stays_open
     for job in (*made, late):
         worker.handle("upload_file", job.job_id)
-    assert worker.world.stats()["requests"] == asked + 1
+    assert worker.world.stats()["requests"] == requests + 1
     worker.world.faults(**{DOWN: 0.0})
     for job in (*made, late):
         assert worker.run_until(job).state == JobState.COMPLETED
     assert states()["upload"] == "closed"
-    assert [said["endpoint"] for said in told("service.degraded")] == ["upload"]
-    (recovered,) = told("service.recovered")
+    assert [payload["endpoint"] for payload in published_events("service.degraded")] == ["upload"]
+    (recovered,) = published_events("service.recovered")
     assert recovered["endpoint"] == "upload"
     assert recovered["seconds"] > 2
 
 
-def test_after_a_recovery_it_takes_as_many_failures_again(worker: Worker) -> None:
-    break_it(worker)
+def test_recovery_resets_the_failure_count(worker: Worker) -> None:
+    trip_breaker(worker)
     worker.world.faults(**{DOWN: 0.0})
-    worker.run_until(order(worker.world, "good"))
+    worker.run_until(submit(worker.world, "good"))
     worker.world.faults(**{DOWN: 1.0})
     for number in range(2):
-        order(worker.world, f"second {number}")
+        submit(worker.world, f"second {number}")
     worker.drain()
     assert states()["upload"] == "closed"
-    order(worker.world, "third")
+    submit(worker.world, "third")
     worker.drain()
     assert states()["upload"] == "open"
 
 
-def test_in_hybrid_mode_the_local_parser_stands_in(worker: Worker, stays_open: timedelta) -> None:
+def test_hybrid_mode_falls_back_to_the_local_parser(worker: Worker, stays_open: timedelta) -> None:
     worker.world.mode = Mode.HYBRID
-    made = break_it(worker)
+    made = trip_breaker(worker)
     worker.services.endpoints.invalidate()
-    asked = worker.world.stats()["requests"]
-    late = worker.run_until(order(worker.world, "late"))
+    requests = worker.world.stats()["requests"]
+    late = worker.run_until(submit(worker.world, "late"))
     assert (late.state, late.provenance, late.cost) == (JobState.COMPLETED, Provenance.MOCK, 0)
-    assert worker.world.stats()["requests"] == asked
+    assert worker.world.stats()["requests"] == requests
     for job in made:
         ended = worker.run_until(job)
         assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.MOCK)
@@ -148,12 +148,12 @@ def test_in_hybrid_mode_the_local_parser_stands_in(worker: Worker, stays_open: t
     worker.world.ahead += stays_open
     worker.world.faults(**{DOWN: 0.0})
     worker.services.endpoints.invalidate()
-    again = worker.run_until(order(worker.world, "again"))
+    again = worker.run_until(submit(worker.world, "again"))
     assert (again.state, again.provenance) == (JobState.COMPLETED, Provenance.REAL)
     assert states()["upload"] == "closed"
 
 
-def test_an_answer_from_before_the_outage_says_nothing_of_its_end(world: World) -> None:
+def test_success_of_a_call_started_before_the_outage_does_not_close_the_breaker(world: World) -> None:
     early = world.services.limiter.acquire(Route.UPLOAD, uuid4())
     assert isinstance(early, Granted)
     stop_endpoint(Route.UPLOAD)
@@ -161,20 +161,20 @@ def test_an_answer_from_before_the_outage_says_nothing_of_its_end(world: World) 
     assert states()["upload"] == "open"
 
 
-def test_one_failure_is_no_outage(worker: Worker) -> None:
-    """In hybrid mode a document waits for its second try: a real result is worth that."""
+def test_single_failure_does_not_trigger_the_fallback(worker: Worker) -> None:
+    """In hybrid mode the job is retried first, because a provider result is worth the wait."""
     worker.world.mode = Mode.HYBRID
-    (job,) = break_it(worker, 1)
+    (job,) = trip_breaker(worker, 1)
     assert records.get_job(job.job_id).state == JobState.RESERVED
     worker.world.faults(**{DOWN: 0.0})
     ended = worker.run_until(job)
     assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.REAL)
 
 
-def test_what_may_be_paid_for_never_falls_back(worker: Worker) -> None:
+def test_in_doubt_jobs_never_fall_back(worker: Worker) -> None:
     worker.world.mode = Mode.HYBRID
     worker.world.faults(create_answer_lost=1.0)
-    made = [order(worker.world, f"doubtful {number}") for number in range(3)]
+    made = [submit(worker.world, f"doubtful {number}") for number in range(3)]
     worker.drain()
     assert states()["create"] == "open"
     assert {records.get_job(job.job_id).state for job in made} == {JobState.IN_DOUBT}
@@ -185,32 +185,32 @@ def test_what_may_be_paid_for_never_falls_back(worker: Worker) -> None:
     assert set(worker.world.stats()["by_parsegate_job"].values()) == {1}
 
 
-def test_a_refused_order_says_nothing_about_the_provider(worker: Worker) -> None:
-    """A 429, a broken document and a call that the provider refuses are no failures of the endpoint."""
+def test_429_responses_do_not_open_the_breaker(worker: Worker) -> None:
+    """A 429, a broken document or a rejected request is not an endpoint failure."""
     worker.world.faults(too_many_requests=1.0)
     for number in range(4):
-        order(worker.world, f"busy {number}")
+        submit(worker.world, f"busy {number}")
     worker.drain()
     assert set(states().values()) == {"closed"}
 
 
-def test_slow_calls_open_it_too(world: World) -> None:
+def test_slow_calls_open_the_breaker(world: World) -> None:
     with working(world, slow_s=0.0) as worker:
         worker.services.limiter._slow[Route.READ] = timedelta(days=1)
-        made = [order(world, f"slow {number}") for number in range(3)]
+        made = [submit(world, f"slow {number}") for number in range(3)]
         worker.drain()
         assert states()["upload"] == "open"
-        assert told("service.degraded")[0]["cause"] == "unavailable"
-        assert "3" in told("service.degraded")[0]["why"]
+        assert published_events("service.degraded")[0]["cause"] == "unavailable"
+        assert "3" in published_events("service.degraded")[0]["why"]
         assert made
 
 
-def test_calls_that_hang_open_it_for_the_next(world: World) -> None:
+def test_hung_calls_open_the_breaker(world: World) -> None:
     with working(world, slow_s=5.0) as worker:
         for number in range(3):
             Slot.insert(route=Route.CREATE, holder=UUID(int=number), at=world.now(), used_at=world.now()).execute()
         world.ahead += timedelta(seconds=6)
-        job = order(world, "next")
+        job = submit(world, "next")
         worker.drain()
         assert states()["create"] == "open"
         assert records.get_job(job.job_id).state == JobState.RESERVED
@@ -219,20 +219,20 @@ def test_calls_that_hang_open_it_for_the_next(world: World) -> None:
 
 def test_a_refused_key_stops_all_sending_until_it_is_changed(world: World) -> None:
     with working(world, key="llx-wrong") as worker:
-        first = order(world, "first")
+        first = submit(world, "first")
         worker.drain()
-        asked = world.stats()["requests"]
-        assert asked == 1
+        requests = world.stats()["requests"]
+        assert requests == 1
         assert set(states().values()) == {"open"}
-        (said,) = [said for said in told("service.degraded") if said["endpoint"] == "create"]
-        assert said["cause"] == "credential_refused"
-        second = order(world, "second")
+        (payload,) = [payload for payload in published_events("service.degraded") if payload["endpoint"] == "create"]
+        assert payload["cause"] == "credential_refused"
+        second = submit(world, "second")
         worker.drain()
         world.ahead += timedelta(seconds=50)
         for job in (first, second):
             worker.handle("upload_file", job.job_id)
-        assert world.stats()["requests"] == asked
-        # In hybrid mode too: a refused key is for a person to mend, not for the local parser to hide.
+        assert world.stats()["requests"] == requests
+        # Also in hybrid mode: an operator must fix a rejected key, so the fallback must not hide it.
         world.mode = Mode.HYBRID
         worker.handle("upload_file", second.job_id)
         assert records.get_job(second.job_id).state == JobState.RESERVED
@@ -243,31 +243,31 @@ def test_a_refused_key_stops_all_sending_until_it_is_changed(world: World) -> No
             assert worker.run_until(job).state == JobState.COMPLETED
 
 
-def test_a_key_that_works_again_is_noticed(worker: Worker) -> None:
+def test_breakers_close_when_the_key_works_again(worker: Worker) -> None:
     worker.world.faults(unauthorized=1.0)
-    job = order(worker.world, "job")
+    job = submit(worker.world, "job")
     worker.drain()
     worker.world.faults(unauthorized=0.0)
     assert worker.run_until(job, step=timedelta(seconds=10)).state == JobState.COMPLETED
     assert set(states().values()) == {"closed"}
-    assert {said["endpoint"] for said in told("service.recovered")} == {"upload", "create", "read"}
+    assert {payload["endpoint"] for payload in published_events("service.recovered")} == {"upload", "create", "read"}
 
 
-def test_no_credits_left_is_an_exhausted_budget(worker: Worker) -> None:
+def test_exhausted_credits_defer_jobs_like_an_exhausted_budget(worker: Worker) -> None:
     worker.world.faults(payment_required=1.0)
-    first, second = order(worker.world, "first"), order(worker.world, "second")
+    first, second = submit(worker.world, "first"), submit(worker.world, "second")
     worker.drain()
-    asked = worker.world.stats()["requests"]
+    requests = worker.world.stats()["requests"]
     for job in (records.get_job(first.job_id), records.get_job(second.job_id)):
         assert (job.state, job.waits_for, job.tries) == (JobState.DEFERRED, "account", 0)
         assert "credits" in (job.message or "")
         assert not ledger.open_reservations(Attempt.get(Attempt.job == job.job_id).attempt_id)
-    late = order(worker.world, "late")
+    late = submit(worker.world, "late")
     worker.drain()
     assert records.get_job(late.job_id).state == JobState.DEFERRED
-    assert worker.world.stats()["requests"] == asked
-    (said,) = told("budget.exhausted")
-    assert said["budget"] == "account"
+    assert worker.world.stats()["requests"] == requests
+    (payload,) = published_events("budget.exhausted")
+    assert payload["budget"] == "account"
     worker.world.faults(payment_required=0.0)
     for job in (first, second, late):
         assert worker.run_until(job, step=timedelta(seconds=30)).state == JobState.COMPLETED
@@ -278,9 +278,9 @@ def test_no_credits_left_is_an_exhausted_budget(worker: Worker) -> None:
     }
 
 
-def test_who_topped_up_need_not_wait(worker: Worker) -> None:
+def test_clearing_exhausted_credits_resumes_jobs_immediately(worker: Worker) -> None:
     worker.world.faults(payment_required=1.0)
-    job = order(worker.world, "job")
+    job = submit(worker.world, "job")
     worker.drain()
     worker.world.faults(payment_required=0.0)
     assert clear_exhausted()
@@ -295,7 +295,7 @@ def test_who_topped_up_need_not_wait(worker: Worker) -> None:
     ("policy", "state", "provenance"),
     [("reject", JobState.REJECTED, None), ("mock", JobState.COMPLETED, Provenance.MOCK)],
 )
-def test_no_credits_left_as_the_setting_says(
+def test_exhausted_credits_follow_the_budget_policy(
     simulator: RunningSimulator, tmp_path: Path, policy: str, state: JobState, provenance: str | None
 ) -> None:
     with (
@@ -305,40 +305,40 @@ def test_no_credits_left_as_the_setting_says(
     ):
         world.faults(payment_required=1.0)
         for name in ("first", "second"):
-            ended = worker.run_until(order(world, name))
+            ended = worker.run_until(submit(world, name))
             assert (ended.state, ended.provenance, ended.cost) == (state, provenance, 0)
         assert world.stats()["jobs_created"] == 0
 
 
-def test_an_order_may_have_a_mode_of_its_own(worker: Worker) -> None:
-    here = worker.run_until(order(worker.world, "here", mode="mock"))
+def test_submission_can_override_the_mode(worker: Worker) -> None:
+    here = worker.run_until(submit(worker.world, "here", mode="mock"))
     assert (here.provenance, here.cost, worker.world.stats()["requests"]) == (Provenance.MOCK, 0, 0)
     worker.world.mode = Mode.MOCK
-    there = worker.run_until(order(worker.world, "there", mode="real"))
+    there = worker.run_until(submit(worker.world, "there", mode="real"))
     assert (there.provenance, there.cost) == (Provenance.REAL, 3000)
 
 
 @pytest.mark.usefixtures("stays_open")
 def test_the_clock_wakes_who_waits_when_it_opens(worker: Worker) -> None:
-    """In hybrid mode nobody waits for a slot of a provider that is down."""
+    """In hybrid mode no job waits for a permit while the provider is down."""
     worker.world.mode = Mode.HYBRID
-    break_it(worker)
+    trip_breaker(worker)
     assert states()["upload"] == "open"
     worker.services.endpoints.invalidate()
     worker.services.limiter.maintain(local=worker.services.route() is Engine.LOCAL)
     assert not Slot.select().where(Slot.used_at.is_null()).exists()
     sweep(worker.services)
     worker.drain()
-    # One that found the local parser busy is asked for again.
+    # A job that found the local parser busy is retried.
     assert {job.state for job in Job.select()} <= {JobState.COMPLETED, JobState.INGESTING}
     assert {worker.run_until(job).provenance for job in Job.select()} == {Provenance.MOCK}
 
 
 @pytest.mark.alone
-def test_choosing_takes_less_than_a_millisecond(worker: Worker) -> None:
+def test_routing_takes_less_than_a_millisecond(worker: Worker) -> None:
     """The state of the breakers is read from the database twice a second, not for every document."""
     worker.world.mode = Mode.HYBRID
-    job = order(worker.world, "any")
+    job = submit(worker.world, "any")
     began = time.perf_counter()
     for _ in range(1000):
         worker.services.route_of(job)
@@ -347,8 +347,8 @@ def test_choosing_takes_less_than_a_millisecond(worker: Worker) -> None:
     assert took_ms < 1
 
 
-def test_a_probe_whose_process_died_keeps_nobody_out_for_long(worker: Worker) -> None:
-    made = break_it(worker)
+def test_probe_of_a_dead_process_expires_quickly(worker: Worker) -> None:
+    made = trip_breaker(worker)
     worker.world.ahead += timedelta(seconds=3)
     taken = worker.services.limiter.acquire(Route.UPLOAD, UUID(int=1))
     assert isinstance(taken, Granted)
@@ -359,24 +359,22 @@ def test_a_probe_whose_process_died_keeps_nobody_out_for_long(worker: Worker) ->
     assert worker.world.now() - before < timedelta(seconds=30)
 
 
-def test_orders_that_must_be_real_stop_nobody_who_is_parsed_here(
-    worker: Worker, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_waiting_real_mode_jobs_do_not_block_fallback_jobs(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(admit, "MAX_UNSENT", 2)
     worker.world.mode = Mode.HYBRID
-    break_it(worker)
-    real = [order(worker.world, f"real {number}", mode="real") for number in range(4)]
+    trip_breaker(worker)
+    real = [submit(worker.world, f"real {number}", mode="real") for number in range(4)]
     worker.services.endpoints.invalidate()
     worker.drain()
-    ordinary = worker.run_until(order(worker.world, "ordinary"), rounds=5)
+    ordinary = worker.run_until(submit(worker.world, "ordinary"), rounds=5)
     assert ordinary.provenance == Provenance.MOCK
     worker.world.faults(**{DOWN: 0.0})
     assert {worker.run_until(job).provenance for job in real} == {Provenance.REAL}
 
 
-def test_what_was_parsed_here_meanwhile_is_left_alone(worker: Worker) -> None:
-    """Two messages about one job: one is about to send it when the other parses it here."""
-    job = order(worker.world, "contested")
+def test_job_that_fell_back_meanwhile_is_not_sent(worker: Worker) -> None:
+    """One worker is about to send the job when another starts parsing it locally."""
+    job = submit(worker.world, "contested")
     while worker.world.queue[0].actor_name != "start_parse":
         worker.drain_one()
     attempt = Attempt.get(Attempt.job == job.job_id)

@@ -74,7 +74,7 @@ def race(url, limiter, route, holders):
 
 
 @pytest.mark.parametrize("route", Route)
-def test_permit_takes_one_statement_and_its_end_another(postgres, route):
+def test_acquiring_and_finishing_a_permit_take_one_statement_each(postgres, route):
     limiter = new_limiter(50, 10)
     call(limiter, route)
     for end in (limiter.finish, limiter.release):
@@ -120,7 +120,7 @@ def test_limit_learned_by_another_process_applies_after_the_pause(any_database):
     assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
 
 
-def test_newcomer_does_not_take_the_room_of_a_waiting_job(any_database):
+def test_new_request_does_not_take_the_capacity_of_a_waiting_job(any_database):
     now, holder = START, uuid4()
     limiter = new_limiter(1, 10, lambda: now)
     call(limiter)

@@ -1,4 +1,4 @@
-"""The limiter in a real Dramatiq worker: waiting is not failing, and when the limiter fails, nothing goes."""
+"""The rate limiter in a real Dramatiq worker. Waiting is not a failure, and a failing limiter blocks all calls."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.ratelimit.waiters import RATE_LIMITED
 from models.service_tables import Pace, Slot
 from models.tables import Attempt, Job
-from tests.support.database import an_order, state_of
+from tests.support.database import make_submission, state_of
 from tests.support.worker import Worker, working
 from tests.support.world import World, world_of
 
@@ -47,7 +47,7 @@ def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
 def reserved(world: World, **changes: Any) -> tuple[Job, Attempt]:
     """A job that is about to be sent."""
     now = world.now()
-    job = records.accept_submission(an_order(), who="test", now=now, due_at=now).job
+    job = records.accept_submission(make_submission(), who="test", now=now, due_at=now).job
     Job.update(state=JobState.RESERVED).where(Job.job_id == job.job_id).execute()
     kwargs: dict[str, Any] = {"file_id": "dfl-1", "base_url": world.services.settings.base_url} | changes
     attempt = Attempt.create(
@@ -63,7 +63,7 @@ def reserved(world: World, **changes: Any) -> tuple[Job, Attempt]:
     return records.get_job(job.job_id), attempt
 
 
-def spend(world: World) -> None:
+def exhaust_create_limit(world: World) -> None:
     """Use up the one create of this minute."""
     taken = world.services.limiter.acquire(Route.CREATE, uuid4())
     assert isinstance(taken, Granted)
@@ -89,8 +89,8 @@ def take_only(worker: Worker, kwargs: Any) -> None:
     take_permit(Attempt.get(Attempt.job == job_id).attempt_id, job_id)
 
 
-def test_a_message_that_must_wait_is_acknowledged_and_its_job_due_with_its_permit(world: World) -> None:
-    spend(world)
+def test_rate_limited_message_is_acknowledged_and_its_job_rescheduled(world: World) -> None:
+    exhaust_create_limit(world)
     found = [reserved(world)[0] for _ in range(3)]
     with working(world) as worker:
         for job in found:
@@ -164,7 +164,7 @@ def test_no_request_is_sent_without_a_permit(world: World) -> None:
     assert (len(refused), world.stats()["requests"]) == (3, 0)
 
 
-def test_what_makes_no_call_takes_no_permit(world: World) -> None:
+def test_messages_that_make_no_call_take_no_permit(world: World) -> None:
     mocked, _ = reserved(world, provenance=Provenance.MOCK)
     unsent, _ = reserved(world, file_id=None)
     uploaded, _ = reserved(world)
@@ -183,7 +183,7 @@ def test_what_makes_no_call_takes_no_permit(world: World) -> None:
 
 @pytest.mark.parametrize("cancelled", [False, True])
 def test_a_poll_takes_a_permit_whether_or_not_its_job_has_ended(world: World, cancelled: bool) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     if cancelled:
         world.cancel(job)
     with working(world) as worker:
@@ -191,7 +191,7 @@ def test_a_poll_takes_a_permit_whether_or_not_its_job_has_ended(world: World, ca
     assert permits(Route.READ)[0].job_id == job.job_id
 
 
-def test_an_event_that_is_sent_a_hundred_times_asks_once_a_second(world: World) -> None:
+def test_repeated_webhook_triggers_at_most_one_poll_per_second(world: World) -> None:
     def ask(worker: Worker, kwargs: Any) -> None:
         assert worker.services.provider is not None
         with pytest.raises(NotFound):
@@ -214,7 +214,7 @@ def test_an_event_that_is_sent_a_hundred_times_asks_once_a_second(world: World) 
     assert len(permits(Route.READ)) == asked + 1
 
 
-def test_calls_are_counted_with_their_end_and_what_was_answered(world: World) -> None:
+def test_calls_are_recorded_with_end_time_and_outcome(world: World) -> None:
     def ask(worker: Worker, kwargs: Any) -> None:
         assert worker.services.provider is not None
         take_permit(job.job_id, job.job_id)
@@ -234,8 +234,8 @@ def test_calls_are_counted_with_their_end_and_what_was_answered(world: World) ->
     ]
 
 
-def test_a_question_that_is_being_asked_is_asked_again_later_and_is_no_wait_for_a_permit(world: World) -> None:
-    """A webhook and a poll may ask at once; who looks at the job is told nothing of it."""
+def test_overlapping_poll_is_rescheduled_without_a_rate_limit_message(world: World) -> None:
+    """A webhook and a poll may fetch the job at the same time. The job's status message does not change."""
     job, attempt = reserved(world)
     Job.update(state=JobState.PARSING).where(Job.job_id == job.job_id).execute()
     assert isinstance(world.services.limiter.acquire(Route.READ, attempt.attempt_id, job.job_id), Granted)
@@ -245,7 +245,7 @@ def test_a_question_that_is_being_asked_is_asked_again_later_and_is_no_wait_for_
     assert (now.due_at, now.message) == (again.at, job.message)
 
 
-def test_a_429_teaches_and_holds_everybody(world: World) -> None:
+def test_429_lowers_the_limit_and_pauses_the_route(world: World) -> None:
     def ask(worker: Worker, kwargs: Any) -> None:
         assert worker.services.provider is not None
         with pytest.raises(ProviderBusy):
@@ -265,7 +265,7 @@ def test_a_429_teaches_and_holds_everybody(world: World) -> None:
     assert isinstance(world.services.limiter.acquire(Route.UPLOAD, uuid4()), Granted)
 
 
-def test_a_call_that_hangs_keeps_its_place_until_the_clients_deadline(world: World) -> None:
+def test_hung_call_keeps_its_permit_until_the_client_deadline(world: World) -> None:
     taken = world.services.limiter.acquire(Route.CREATE, uuid4())
     assert isinstance(taken, Granted)
     after = uuid4()
@@ -284,7 +284,7 @@ def test_a_call_that_hangs_keeps_its_place_until_the_clients_deadline(world: Wor
 
 
 def test_an_upload_whose_worker_died_begins_again_after_its_lease(world: World) -> None:
-    """Its message is handed out again while the call still counts as under way; no second message will follow."""
+    """The message is redelivered while the call still counts as in progress, and no second message follows."""
     job, attempt = reserved(world)
     records.postpone(job, world.now() + timedelta(seconds=UPLOAD_LEASE_S), counts=False)
     dead = RateLimiter(world.services.limiter.limits, world.now)
@@ -298,8 +298,8 @@ def test_an_upload_whose_worker_died_begins_again_after_its_lease(world: World) 
     assert isinstance(world.services.limiter.acquire(Route.UPLOAD, attempt.attempt_id, job.job_id), Granted)
 
 
-def test_a_mode_switch_lets_who_waits_to_be_sent_go_at_once(world: World) -> None:
-    spend(world)
+def test_mode_switch_wakes_jobs_waiting_for_a_create_permit(world: World) -> None:
+    exhaust_create_limit(world)
     job, attempt = reserved(world)
     assert isinstance(world.services.limiter.acquire(Route.CREATE, attempt.attempt_id, job.job_id), Scheduled)
     due_at = records.get_job(job.job_id).due_at
@@ -312,7 +312,7 @@ def test_a_mode_switch_lets_who_waits_to_be_sent_go_at_once(world: World) -> Non
     assert [permit for permit in permits(Route.CREATE) if permit.used_at is None] == []
 
 
-def test_no_more_are_in_flight_than_are_allowed(world: World) -> None:
+def test_in_flight_limit_is_enforced(world: World) -> None:
     limits = replace(world.services.limiter.limits, in_flight=2)
     limiter = RateLimiter(replace(limits, routes={**limits.routes, Route.CREATE: parse_rates("50/10")}), world.now)
     (sent, _), (going, about), (late, last) = reserved(world), reserved(world), reserved(world)
@@ -327,8 +327,8 @@ def test_no_more_are_in_flight_than_are_allowed(world: World) -> None:
 
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
 @pytest.mark.parametrize(("limit", "told"), [("30/3", "30/3"), ("30/3", "5000/3")])
-def test_threads_at_a_real_pace(tmp_path: Path, kind: str, limit: str, told: str) -> None:
-    """90 calls by 8 threads: a limit that is told is never hit, and one that is not costs few answers of 429."""
+def test_threads_respect_the_rate_limit_in_real_time(tmp_path: Path, kind: str, limit: str, told: str) -> None:
+    """90 calls from 8 threads. A correctly configured limit causes no 429, and one set too high causes only a few."""
     with (
         serve(SimulatorSettings(parse_limit="500/1", upload_limit=limit)) as simulator,
         state_of(kind, tmp_path),
@@ -341,12 +341,12 @@ def test_threads_at_a_real_pace(tmp_path: Path, kind: str, limit: str, told: str
         refused = world.stats()["answers_429"]
     assert refused == 0 if told == limit else refused < 10
     if told == limit:
-        # Two windows after the first, which is open at once. How much of the pace is used: tests/acceptance/test_pace.
+        # The first window opens immediately and two more follow. The acceptance tests measure utilization.
         assert (ended - began).total_seconds() >= 6
 
 
 def call_in_threads(world: World, limiter: RateLimiter, *, threads: int, calls: int) -> tuple[datetime, datetime]:
-    """Uploads, each in a permit of its own; answers when the first began and the last ended."""
+    """Upload with one permit per call. Return the start times of the first and last calls."""
     left, lock, times = [calls], threading.Lock(), list[datetime]()
     assert world.services.provider is not None
     client, pause = world.services.provider, threading.Event()

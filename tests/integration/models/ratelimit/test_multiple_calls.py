@@ -1,4 +1,4 @@
-"""The provider's pace where one message makes several calls, waits again and again, or ends in trouble of our own."""
+"""Rate limiting when a message makes several calls, waits repeatedly or hits a local error."""
 
 from __future__ import annotations
 
@@ -32,33 +32,31 @@ def permits(route: Route) -> Sequence[Slot]:
     return list(Slot.select().where(Slot.route == route).order_by(Slot.slot_id))
 
 
-def was_asked_for_a_permit() -> bool:
-    """One that is not used is gone again."""
+def permit_was_requested() -> bool:
+    """Unused permits are deleted, so check the route's last request time."""
     return bool(Pace.select().where(Pace.seen_at.is_null(False)).exists())
 
 
 def in_doubt(world: World) -> Job:
     world.faults(create_answer_lost=1)
-    job = world.run_until(world.order_sample(), JobState.IN_DOUBT)
+    job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
     return job
 
 
-def at_pace(world: World, **rates: str) -> None:
-    """Calls go no faster from now on."""
+def set_rate_limits(world: World, **rates: str) -> None:
+    """Apply these rate limits to all later calls."""
     limits = world.services.limiter.limits
     routes = {**limits.routes, **{Route(name): parse_rates(rate) for name, rate in rates.items()}}
     world.services = replace(world.services, limiter=RateLimiter(replace(limits, routes=routes), world.now))
 
 
 @pytest.mark.parametrize(("pace", "is_made"), [("1/3", True), ("1/30", False)])
-def test_a_further_call_of_a_message_waits_for_its_own_permit_but_not_for_long(
-    world: World, pace: str, is_made: bool
-) -> None:
-    """Somebody else could use the thread."""
+def test_second_call_of_a_message_waits_only_briefly_for_its_permit(world: World, pace: str, is_made: bool) -> None:
+    """A long wait would block a thread that other messages could use."""
     job, waits, went_on = in_doubt(world), list[float](), list[Worker]()
     file_id = Attempt.get().file_id
-    at_pace(world, read=pace)
+    set_rate_limits(world, read=pace)
 
     def pass_time(seconds: float) -> None:
         waits.append(seconds)
@@ -77,8 +75,8 @@ def test_a_further_call_of_a_message_waits_for_its_own_permit_but_not_for_long(
     assert (went_on, len(made), sum(waits) > 0) == ([worker], 2 if is_made else 1, is_made)
 
 
-def test_a_document_that_can_not_be_read_any_more_speaks_against_no_provider(world: World) -> None:
-    class Torn(BytesIO):
+def test_local_read_errors_do_not_open_the_breaker(world: World) -> None:
+    class UnreadableFile(BytesIO):
         def read(self, *kwargs: Any) -> bytes:
             raise OSError("input/output error")
 
@@ -86,9 +84,9 @@ def test_a_document_that_can_not_be_read_any_more_speaks_against_no_provider(wor
         assert worker.services.provider is not None
         take_permit(uuid4())
         with pytest.raises(StoreUnavailable):
-            worker.services.provider.upload(Torn(b"%PDF-1.4"), "a.pdf", uuid4())
+            worker.services.provider.upload(UnreadableFile(b"%PDF-1.4"), "a.pdf", uuid4())
 
-    job = world.order_sample()
+    job = world.submit_sample()
     while not Attempt.select().exists():
         world.handle(world.queue.popleft())
     with working(world, upload) as worker:
@@ -98,9 +96,9 @@ def test_a_document_that_can_not_be_read_any_more_speaks_against_no_provider(wor
     assert [permit.outcome for permit in permits(Route.UPLOAD)] == ["lost"] * 10, "no breaker has opened"
 
 
-def test_the_end_of_a_call_that_could_not_be_put_on_record_is_made_good_with_the_message(world: World) -> None:
-    class Away(RateLimiter):
-        """Its database is away when the first call ends."""
+def test_unrecorded_call_end_is_recorded_when_the_message_finishes(world: World) -> None:
+    class FlakyLimiter(RateLimiter):
+        """Simulates a database outage when the first call ends."""
 
         ends = 0
 
@@ -117,21 +115,23 @@ def test_the_end_of_a_call_that_could_not_be_put_on_record_is_made_good_with_the
 
     job, ends = in_doubt(world), list[object]()
     with working(world, ask) as worker:
-        worker.services = replace(worker.services, limiter=Away(world.services.limiter.limits, world.now))
+        worker.services = replace(worker.services, limiter=FlakyLimiter(world.services.limiter.limits, world.now))
         worker.handle("search_in_doubt", job.job_id)
     assert ends == [None]
     assert [permit.done_at is None for permit in permits(Route.READ)] == [False]
 
 
 def test_repeated_short_waits_do_not_keep_the_thread(world: World) -> None:
-    class Soon(RateLimiter):
+    class AlwaysWaitingLimiter(RateLimiter):
         def acquire(self, *args: Any, patience_s: float, **kwargs: Any) -> Scheduled:
             patience.append(patience_s)
             return Scheduled(world.now() + timedelta(milliseconds=1), "others are faster")
 
     job, patience = in_doubt(world), list[float]()
     with working(world) as worker:
-        worker.services = replace(worker.services, limiter=Soon(world.services.limiter.limits, world.now))
+        worker.services = replace(
+            worker.services, limiter=AlwaysWaitingLimiter(world.services.limiter.limits, world.now)
+        )
         worker.handle("search_in_doubt", job.job_id)
     assert (len(worker.slept), records.get_job(job.job_id).state) == (MAX_SHORT_WAITS, JobState.IN_DOUBT)
     assert patience[-1] == 0, "the last request reschedules the job"
@@ -142,7 +142,7 @@ def test_a_new_actor_is_limited_by_its_option_alone(world: World) -> None:
         answered.append(worker.services.provider.get_upload(Attempt.get().file_id))
 
     job, answered = in_doubt(world), list[object]()
-    at_pace(world, read="1/60")
+    set_rate_limits(world, read="1/60")
     with working(world) as worker:
         queue = next(iter(worker.broker.queues))
         actor = dramatiq.actor(ask, broker=worker.broker, queue_name=queue, rate_limit="read")
@@ -154,31 +154,31 @@ def test_a_new_actor_is_limited_by_its_option_alone(world: World) -> None:
     assert records.get_job(job.job_id).message_code == RATE_LIMITED
 
 
-def test_a_message_that_comes_again_when_its_call_was_made_takes_no_permit(world: World) -> None:
-    job = world.run_until(world.order_sample(), JobState.PARSING)
+def test_redelivered_message_takes_no_permit_if_its_call_was_made(world: World) -> None:
+    job = world.run_until(world.submit_sample(), JobState.PARSING)
     with working(world) as worker:
         for actor in ("upload_file", "start_parse", "search_in_doubt"):
             worker.handle(actor, job.job_id)
-    assert not was_asked_for_a_permit()
+    assert not permit_was_requested()
     assert world.stats()["jobs_created"] == 1
 
 
-def test_a_paid_call_is_looked_for_only_when_its_worker_should_have_been_heard_of(world: World) -> None:
+def test_submitting_job_is_searched_for_only_after_the_create_deadline(world: World) -> None:
     job = in_doubt(world)
     Attempt.update(state=AttemptState.SUBMITTING, submitted_at=world.now()).execute()
     Job.update(state=JobState.SUBMITTING).execute()
     with working(world) as worker:
         worker.handle("search_in_doubt", job.job_id)
-        assert not was_asked_for_a_permit()
+        assert not permit_was_requested()
         world.ahead += timedelta(seconds=MAX_CREATE_CALL_S)
         worker.handle("search_in_doubt", job.job_id)
-        assert was_asked_for_a_permit()
+        assert permit_was_requested()
     assert records.get_job(job.job_id).state == JobState.PARSING
 
 
-def test_readers_of_a_lost_result_cost_one_call_in_ten_minutes(world: World) -> None:
-    """It may be gone for good, and the pace is everybody's."""
-    job, calls = world.run_until(world.order_sample()), []
+def test_lost_result_is_refetched_at_most_once_in_ten_minutes(world: World) -> None:
+    """The result may be gone permanently, and all jobs share the rate limit."""
+    job, calls = world.run_until(world.submit_sample()), []
     with working(world) as worker:
         for minutes in (0, 9, 2):
             world.ahead += timedelta(minutes=minutes)

@@ -1,4 +1,4 @@
-"""Limits that are set while running, over HTTP and from the command line: in force at once, explained, undone."""
+"""Setting, showing and resetting rate limit overrides at runtime, over HTTP and from the command line."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from models.ratelimit.overrides import parse_override, prepare_overrides
 from models.service_tables import Pace, Slot
 from models.tables import Job
 from tests.support import arrange
-from tests.support.database import KINDS, an_order, state_of
+from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
 from tests.support.money import attempt_of
 from tests.support.system.processes import Program
@@ -55,43 +55,45 @@ def entry(said: dict[str, Any], name: str) -> dict[str, Any]:
     return dict(found)
 
 
-def test_what_is_set_is_shown_and_explained(gateway: Gateway) -> None:
-    said = gateway.client(Scope.READ).get("/v1/limits").raise_for_status().json()
-    assert {name: said[name] for name in ("parse", "upload", "read", "hourly", "in_flight")} == {
+def test_configured_limits_are_shown_and_explained(gateway: Gateway) -> None:
+    body = gateway.client(Scope.READ).get("/v1/limits").raise_for_status().json()
+    assert {name: body[name] for name in ("parse", "upload", "read", "hourly", "in_flight")} == {
         "parse": "50/10,200/60",
         "upload": "50/5",
         "read": "300/10",
         "hourly": "1000/3600",
         "in_flight": None,
     }
-    assert numbers(entry(said, "parse")["explanation"]) == [50, 10, 200, 60]
-    assert numbers(entry(said, "hourly")["explanation"]) == [0, 1000, 3600]
+    assert numbers(entry(body, "parse")["explanation"]) == [50, 10, 200, 60]
+    assert numbers(entry(body, "hourly")["explanation"]) == [0, 1000, 3600]
 
 
-def test_each_waiting_job_is_told_with_what_it_waits_for(gateway: Gateway) -> None:
-    """In the order in which they go; a tenant's token sees nobody else's."""
-    pacer = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
-    assert isinstance(pacer.acquire(Route.CREATE, uuid4()), Granted)
-    orders = {tenant: a_job(tenant) for tenant in ("default", "other", "third")}
+def test_waiting_jobs_are_listed_with_their_reason(gateway: Gateway) -> None:
+    """Jobs are listed in queue order, and a tenant's token sees only that tenant's jobs."""
+    limiter = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
+    assert isinstance(limiter.acquire(Route.CREATE, uuid4()), Granted)
+    job_ids = {tenant: a_job(tenant) for tenant in ("default", "other", "third")}
     for tenant in ("other", "default"):
-        Job.update(state=JobState.RESERVED).where(Job.job_id == orders[tenant]).execute()
-        assert isinstance(pacer.acquire(Route.CREATE, uuid4(), orders[tenant]), Scheduled)
-    Job.update(turn=1, message="waits for its turn").where(Job.job_id == orders["third"]).execute()
-    Job.update(twin_of=orders["third"], message="waits for job").where(Job.job_id == (twin := a_job("twins"))).execute()
+        Job.update(state=JobState.RESERVED).where(Job.job_id == job_ids[tenant]).execute()
+        assert isinstance(limiter.acquire(Route.CREATE, uuid4(), job_ids[tenant]), Scheduled)
+    Job.update(turn=1, message="waits for its turn").where(Job.job_id == job_ids["third"]).execute()
+    Job.update(twin_of=job_ids["third"], message="waits for job").where(
+        Job.job_id == (duplicate := a_job("twins"))
+    ).execute()
     Job.update(message="the source did not answer").where(Job.job_id == (again := a_job("again"))).execute()
     a_job("fresh")
-    said = gateway.client(Scope.ADMIN).get("/v1/limits").raise_for_status().json()["waiting"]
-    assert [(job["job_id"], job["limit"], job["why"]) for job in said] == [
-        (str(orders["other"]), "parse", "1 per 60 s"),
-        (str(orders["default"]), "parse", "1 per 60 s"),
-        (str(orders["third"]), "admission", "waits for its turn"),
-        (str(twin), "twin", "waits for job"),
+    body = gateway.client(Scope.ADMIN).get("/v1/limits").raise_for_status().json()["waiting"]
+    assert [(job["job_id"], job["limit"], job["why"]) for job in body] == [
+        (str(job_ids["other"]), "parse", "1 per 60 s"),
+        (str(job_ids["default"]), "parse", "1 per 60 s"),
+        (str(job_ids["third"]), "admission", "waits for its turn"),
+        (str(duplicate), "twin", "waits for job"),
         (str(again), "retry", "the source did not answer"),
     ]
-    assert said[0]["at"] < said[1]["at"]
+    assert body[0]["at"] < body[1]["at"]
     assert len(gateway.client(Scope.ADMIN).get("/v1/limits?waiting=2").json()["waiting"]) == 2
     (own,) = gateway.client(Scope.READ).get("/v1/limits").json()["waiting"]
-    assert own["job_id"] == str(orders["default"])
+    assert own["job_id"] == str(job_ids["default"])
     for malformed in ("-1", "1001", "many"):
         refused = gateway.client(Scope.READ).get(f"/v1/limits?waiting={malformed}")
         assert (refused.status_code, refused.headers["content-type"]) == (400, "application/problem+json")
@@ -99,15 +101,15 @@ def test_each_waiting_job_is_told_with_what_it_waits_for(gateway: Gateway) -> No
 
 def a_job(tenant: str) -> UUID:
     now = server_now()
-    return records.accept_submission(an_order(tenant=tenant), who="test", now=now, due_at=now).job.job_id
+    return records.accept_submission(make_submission(tenant=tenant), who="test", now=now, due_at=now).job.job_id
 
 
-def test_a_change_is_in_force_on_every_process_at_once_and_is_undone(gateway: Gateway) -> None:
+def test_override_applies_to_every_process_immediately_and_can_be_reset(gateway: Gateway) -> None:
     http, elsewhere = gateway.client(Scope.ADMIN), another_process()
-    said = http.put("/v1/limits", json={"parse": "1/60", "in_flight": 7}).raise_for_status().json()
-    assert (said["parse"], said["in_flight"]) == ("1/60", 7)
-    assert entry(said, "parse")["configured"] == "50/10,200/60"
-    assert entry(said, "parse")["set_by"].startswith("admin")
+    body = http.put("/v1/limits", json={"parse": "1/60", "in_flight": 7}).raise_for_status().json()
+    assert (body["parse"], body["in_flight"]) == ("1/60", 7)
+    assert entry(body, "parse")["configured"] == "50/10,200/60"
+    assert entry(body, "parse")["set_by"].startswith("admin")
     assert isinstance(elsewhere.acquire(Route.CREATE, uuid4()), Granted)
     waiting = elsewhere.acquire(Route.CREATE, uuid4())
     assert isinstance(waiting, Scheduled)
@@ -116,22 +118,22 @@ def test_a_change_is_in_force_on_every_process_at_once_and_is_undone(gateway: Ga
     assert f"{waiting.at:%H:%M:%S}" in shown["explanation"]
     undone = http.put("/v1/limits", json={"parse": "default", "in_flight": "default"}).json()
     assert (undone["parse"], undone["in_flight"]) == ("50/10,200/60", None)
-    (slot,) = Slot.select().where(Slot.used_at.is_null())
-    assert slot.at < waiting.at, "a raised limit lets those who wait go sooner"
+    (permit,) = Slot.select().where(Slot.used_at.is_null())
+    assert permit.at < waiting.at, "a raised limit lets those who wait go sooner"
 
 
-def test_a_limit_of_documents_in_flight_says_that_it_limits_now(gateway: Gateway) -> None:
+def test_in_flight_limit_reports_when_it_is_reached(gateway: Gateway) -> None:
     http, now = gateway.client(Scope.ADMIN), server_now()
     attempt = attempt_of(records.get_job(a_job("t")), 3000, now)
     arrange.set_attempt(
         attempt, state=AttemptState.SENT, submitted_at=now, provider_job_id="pjb-1", base_url="http://p"
     )
-    for most in (2, 1):
-        explanation = entry(http.put("/v1/limits", json={"in_flight": most}).json(), "in_flight")["explanation"]
-        assert (numbers(explanation), "reached" in explanation) == ([1, most], most == 1)
+    for maximum in (2, 1):
+        explanation = entry(http.put("/v1/limits", json={"in_flight": maximum}).json(), "in_flight")["explanation"]
+        assert (numbers(explanation), "reached" in explanation) == ([1, maximum], maximum == 1)
 
 
-def test_what_was_learned_is_shown_and_forgotten_at_a_persons_word(gateway: Gateway) -> None:
+def test_learned_limit_is_shown_and_cleared_by_an_override(gateway: Gateway) -> None:
     elsewhere, http = another_process(), gateway.client(Scope.ADMIN)
     for _ in range(3):
         answer = elsewhere.acquire(Route.CREATE, uuid4())
@@ -172,7 +174,7 @@ def test_what_was_learned_is_shown_and_forgotten_at_a_persons_word(gateway: Gate
         ([], 422, '{"parse"'),
     ],
 )
-def test_what_is_malformed_is_one_clear_sentence_and_changes_nothing(
+def test_malformed_override_is_rejected_and_changes_nothing(
     tmp_path: Path, body: object, status: int, words: str
 ) -> None:
     with state_of("sqlite", tmp_path), running_gateway(tmp_path) as gateway:
@@ -185,7 +187,7 @@ def test_what_is_malformed_is_one_clear_sentence_and_changes_nothing(
         assert gateway.client(Scope.READ).put("/v1/limits", json={"parse": "1/1"}).status_code == 403
 
 
-def test_none_lifts_only_what_may_be_lifted() -> None:
+def test_only_optional_limits_accept_none() -> None:
     assert parse_override("hourly", "none") == parse_override("in_flight", None) == "none"
     assert parse_override("in_flight", 7.0) == "7"
     assert parse_override("parse", "default") is None
@@ -208,14 +210,14 @@ def test_the_command_line_shows_and_sets(start_program: Callable[..., Program], 
     assert "set by" in shown.lower()
     assert "parse: 10 per 2 s" in shown
     assert json.loads(run("set", "parse", "default", "--json")[1])["parse"] == "50/10"
-    status, said = run("set", "parse", "quick")
+    status, output = run("set", "parse", "quick")
     assert status == 1
-    assert len(said.splitlines()) == 1
-    assert all(value in said for value in ("parse limit", "50/10", "'default'"))
+    assert len(output.splitlines()) == 1
+    assert all(value in output for value in ("parse limit", "50/10", "'default'"))
     assert run("set", "speed", "1/1")[0] == 2
 
 
-def test_the_command_line_tells_each_waiting_job(start_program: Callable[..., Program], tmp_path: Path) -> None:
+def test_command_line_lists_each_waiting_job(start_program: Callable[..., Program], tmp_path: Path) -> None:
     start_program("up", "--simulator", "--port", "0").wait_for("ready on")
 
     def run(*arguments: str) -> str:
@@ -237,8 +239,8 @@ def test_the_command_line_tells_each_waiting_job(start_program: Callable[..., Pr
     assert len(row.findall(run("limits", "show", "--waiting", "1"))) == 1
 
 
-def test_the_limiter_goes_by_the_databases_clock(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """A host whose own clock is an hour fast gets no slot sooner, and takes none away."""
+def test_limiter_uses_the_database_clock(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """A host whose clock is an hour fast neither gets a permit early nor expires other permits."""
 
     class Fast(datetime):
         @classmethod
@@ -246,8 +248,8 @@ def test_the_limiter_goes_by_the_databases_clock(monkeypatch: pytest.MonkeyPatch
             return cls.fromtimestamp(time.time() + 3600, tz)
 
     with state_of("postgresql", tmp_path):
-        pacer = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
-        assert isinstance(pacer.acquire(Route.CREATE, uuid4()), Granted)
+        limiter = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
+        assert isinstance(limiter.acquire(Route.CREATE, uuid4()), Granted)
         truth = server_now()
         for module in (models.db.database, models.ratelimit.limiter, models.ratelimit.permits):
             monkeypatch.setattr(module, "datetime", Fast, raising=False)

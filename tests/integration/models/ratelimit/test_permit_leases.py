@@ -29,7 +29,7 @@ from tests.support.world import world_of
 
 @dataclass
 class Processes:
-    """They share a database, a clock, and one call a second."""
+    """Processes that share a database, a clock and a limit of one call per second."""
 
     now: datetime = datetime(2026, 11, 24, 12, tzinfo=UTC)
 
@@ -71,7 +71,7 @@ def test_a_slow_call_counts_as_long_as_its_process_lives(processes: Processes) -
     assert processes.may_call_after(16)
 
 
-def test_a_clock_that_is_set_back_makes_no_lease_longer(processes: Processes) -> None:
+def test_setting_the_clock_back_does_not_extend_a_lease(processes: Processes) -> None:
     begin_call(processes.start())
     assert not processes.may_call_after(-3600)
     assert processes.may_call_after(16)
@@ -79,15 +79,15 @@ def test_a_clock_that_is_set_back_makes_no_lease_longer(processes: Processes) ->
 
 @pytest.mark.parametrize("end", ["finish", "release"])
 def test_a_permit_whose_end_could_not_be_recorded_expires(processes: Processes, end: str) -> None:
-    def away(*args: object) -> None:
+    def fail(*args: object) -> None:
         raise StoreUnavailable("the database is away")
 
     process = processes.start()
     permit_id = begin_call(process)
     process.renew_leases()
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(limiter, "writing", away)
-        patched.setattr(fast_path, "retry_on_reconnect", away)
+        patched.setattr(limiter, "writing", fail)
+        patched.setattr(fast_path, "retry_on_reconnect", fail)
         with pytest.raises(StoreUnavailable):
             getattr(process, end)(permit_id)
     assert not processes.may_call_after(10)
@@ -98,11 +98,11 @@ def test_a_permit_whose_end_could_not_be_recorded_expires(processes: Processes, 
 def test_a_running_worker_renews_its_permits_also_after_an_outage(
     simulator: RunningSimulator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def away_once() -> None:
+    def fail_once() -> None:
         monkeypatch.setattr(permits, "writing", writing)
         raise StoreUnavailable("the database is away")
 
-    monkeypatch.setattr(permits, "writing", away_once)
+    monkeypatch.setattr(permits, "writing", fail_once)
     with state_of("postgresql", tmp_path), world_of(simulator, tmp_path) as world:
         worker = dramatiq.Worker(EmbeddedBroker(middleware=build_middleware(lambda: world.services)), worker_threads=1)
         begin_call(world.services.limiter)
@@ -115,7 +115,9 @@ def test_a_running_worker_renews_its_permits_also_after_an_outage(
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_only_process_waits_for_no_call_of_the_last(kind: str, simulator: RunningSimulator, tmp_path: Path) -> None:
+def test_restart_recovery_frees_the_permits_of_the_previous_process(
+    kind: str, simulator: RunningSimulator, tmp_path: Path
+) -> None:
     with state_of(kind, tmp_path), world_of(simulator, tmp_path) as world:
         process, holder = world.services.limiter, uuid4()
         assert isinstance(RateLimiter(process.limits, world.now).acquire(Route.UPLOAD, holder), Granted)

@@ -1,4 +1,4 @@
-"""The calls that a window counts, as they are read from the database."""
+"""Reading the calls in a rate limit window from the database."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def ended(start: float, end: float, outcome: str = "ok") -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_each_rank_of_those_ahead_and_of_those_that_ended_is_told(kind: str, tmp_path: Path) -> None:
+def test_scheduled_and_ended_calls_are_found_by_rank(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), transaction():
         for second in range(5):
             Slot.create(route=Route.CREATE, holder=uuid4(), at=after(second))
@@ -56,7 +56,7 @@ def test_each_rank_of_those_ahead_and_of_those_that_ended_is_told(kind: str, tmp
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_most_that_went_through_is_a_whole_window_that_ended_not_long_ago(kind: str, tmp_path: Path) -> None:
+def test_busiest_window_counts_only_recently_ended_successful_calls(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), transaction():
         assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 0
         for number in range(20):
@@ -72,8 +72,8 @@ def test_the_most_that_went_through_is_a_whole_window_that_ended_not_long_ago(ki
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_three_calls_that_hang_hold_the_others_up_for_seconds(kind: str, tmp_path: Path) -> None:
-    """A 429 was learned from, so that few calls go at once: those whose answer may never come are not among them."""
+def test_hung_calls_block_others_only_briefly(kind: str, tmp_path: Path) -> None:
+    """After a 429 only a few calls may run at once. Hung calls stop counting toward that limit."""
     now = NOW
     limits = Limits({route: (Rate(50, 10),) for route in Route})
     with state_of(kind, tmp_path):
@@ -94,8 +94,8 @@ def test_three_calls_that_hang_hold_the_others_up_for_seconds(kind: str, tmp_pat
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_job_s_calls_stay_on_record_when_no_window_counts_them(kind: str, tmp_path: Path) -> None:
-    """For its story; the limiter's own table stays small."""
+def test_job_calls_are_archived_after_leaving_every_window(kind: str, tmp_path: Path) -> None:
+    """The timeline needs them, and archiving keeps the permit table small."""
     now, job_id = NOW, uuid4()
     with state_of(kind, tmp_path):
         limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: now)
@@ -114,7 +114,7 @@ def test_a_job_s_calls_stay_on_record_when_no_window_counts_them(kind: str, tmp_
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_an_ended_job_cost_is_not_asked_twice_at_once(kind: str, tmp_path: Path) -> None:
+def test_overlapping_cost_poll_of_a_finished_job_is_rescheduled(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path):
         job, holder = a_job(NOW), uuid4()
         end(job, JobState.RECEIVED, JobState.CANCELLED)

@@ -1,4 +1,4 @@
-"""Where questions to the provider are few, or far between, each job still gets the ones that it needs."""
+"""Every job still gets the provider reads it needs under a low read limit or a long poll interval."""
 
 from __future__ import annotations
 
@@ -18,15 +18,13 @@ from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts, records
 from tests.support.database import state_of
 from tests.support.orphan_jobs import letters
-from tests.support.provider.proxy import PARSE, Exchange, Hands, answering, nothing
+from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, answering, nothing
 from tests.support.worker import working
 from tests.support.world import World, world_of
 
 
-def test_a_question_after_listings_waits_for_its_slot_as_their_pages_do(
-    simulator: RunningSimulator, tmp_path: Path
-) -> None:
-    """Otherwise they would be made anew, and use up the pace again, for ever."""
+def test_read_after_a_listing_waits_for_its_permit(simulator: RunningSimulator, tmp_path: Path) -> None:
+    """Otherwise every retry would repeat the listing and exhaust the rate limit again."""
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, PARSEGATE_READ_LIMIT="1/10") as world:
 
         def sleep(seconds: float) -> None:
@@ -43,8 +41,8 @@ def test_a_question_after_listings_waits_for_its_slot_as_their_pages_do(
         assert attempts.for_job(job.job_id)[0].state == AttemptState.NEVER_MADE
 
 
-def test_a_result_is_asked_for_before_what_an_earlier_attempt_cost(world: World, hands: Hands) -> None:
-    """Only a message's first call is sure of a slot."""
+def test_result_is_fetched_before_the_cost_of_an_earlier_attempt(world: World, hands: ProxyHooks) -> None:
+    """Only a message's first call is guaranteed a permit."""
     world.faults(job_timeout=1, usage_never=1)
     (job,) = letters(world, 1)
     world.settle_simulator()
@@ -65,9 +63,9 @@ def _without_cost(each: Exchange) -> None:
         each.said["job"]["usage"] = {"credits": None}
 
 
-def test_a_cost_is_not_assumed_for_want_of_a_slot(world: World, hands: Hands) -> None:
+def test_cost_is_not_assumed_while_rate_limited(world: World, hands: ProxyHooks) -> None:
     hands.tell = _without_cost
-    job = world.run_until(world.order_sample())
+    job = world.run_until(world.submit_sample())
     hands.ask, hands.tell = answering("GET", PARSE, 429), nothing
     world.ahead += timedelta(seconds=world.services.settings.usage_wait_seconds)
     sweep(world.services)
@@ -81,9 +79,9 @@ def test_a_cost_is_not_assumed_for_want_of_a_slot(world: World, hands: Hands) ->
 
 
 @pytest.mark.parametrize("poll_s", [5000, 8000], ids=["the second", "the first"])
-def test_rare_polls_do_not_miss_the_time_in_which_a_stuck_job_is_sent_again(world: World, poll_s: int) -> None:
-    said = {"public_url": "https://parsegate.example", "poll_after_seconds": poll_s, "stuck_after_seconds": 7200}
-    world.services = replace(world.services, settings=world.services.settings.model_copy(update=said))
+def test_stuck_job_is_resubmitted_despite_a_long_poll_interval(world: World, poll_s: int) -> None:
+    overrides = {"public_url": "https://parsegate.example", "poll_after_seconds": poll_s, "stuck_after_seconds": 7200}
+    world.services = replace(world.services, settings=world.services.settings.model_copy(update=overrides))
     world.faults(job_stuck=1)
     (job,) = letters(world, 1)
     world.faults(job_stuck=0)

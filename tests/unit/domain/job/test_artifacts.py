@@ -20,7 +20,7 @@ def test_any_name_becomes_one_short_path_segment(name):
     assert not set(safe) & set("/\\:\0\r\n")
 
 
-def test_equal_names_are_told_apart_also_by_case():
+def test_duplicate_names_are_made_unique_ignoring_case():
     used = set()
     names = [
         describe((IMAGES_PART, "images", index), {"filename": filename}, used).name

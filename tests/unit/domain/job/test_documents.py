@@ -1,4 +1,4 @@
-"""Results: page by page, as a text, and as the store keeps them."""
+"""Parsed documents: pages, joined text and the stored format."""
 
 from __future__ import annotations
 
@@ -22,19 +22,19 @@ PARSED = ParsedDocument(
 )
 
 
-def test_a_text_has_every_readable_page() -> None:
+def test_joined_text_includes_every_readable_page() -> None:
     assert PARSED.markdown == "# Größe\n\n  plain\n\nend"
     assert PARSED.text == "Größe\n\n  plain"
     assert PARSED.failed_pages == (FAILED,)
     assert (ParsedPage(1).success, ParsedPage(1).markdown, ParsedPage(1).text) == (True, "", "")
 
 
-def test_a_stored_result_is_read_again() -> None:
+def test_stored_result_round_trips() -> None:
     stored = encode_pages(PARSED, Provenance.CACHED, True)
     assert decode_pages(stored) == PARSED
-    said = json.loads(stored)
-    assert (said["provenance"], said["truncated"], len(said["pages"])) == ("cached", True, 5)
-    assert said["pages"][2] == {
+    payload = json.loads(stored)
+    assert (payload["provenance"], payload["truncated"], len(payload["pages"])) == ("cached", True, 5)
+    assert payload["pages"][2] == {
         "page_number": 3,
         "markdown": "# not this",
         "text": "nor this",
@@ -54,7 +54,7 @@ def test_a_stored_result_is_read_again() -> None:
         (b"cut", "char 0"),
     ],
 )
-def test_what_is_no_result_is_said(stored: bytes, why: str) -> None:
+def test_malformed_stored_result_raises_value_error(stored: bytes, why: str) -> None:
     with pytest.raises(ValueError) as refused:
         decode_pages(stored)
     assert why in str(refused.value)

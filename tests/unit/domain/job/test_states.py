@@ -1,4 +1,4 @@
-"""The life of a job: what a state may become, and what it may never."""
+"""The allowed job state transitions."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from domain.job.states import ATTEMPT_FINAL, FINAL, JOB_TRANSITIONS, STATUS_003, AttemptState, JobState, can_transition
 
-DRAWN = """
+EXPECTED_TRANSITIONS = """
 received reserved deferred rejected
 deferred reserved rejected
 reserved submitting ingesting deferred rejected
@@ -19,22 +19,24 @@ ingesting completed reserved deferred
 """
 
 
-def test_only_the_drawn_steps_are_taken() -> None:
-    """And whatever is not final may fail or be cancelled."""
-    drawn = {(before, after) for before, *rest in map(str.split, DRAWN.strip().splitlines()) for after in rest}
-    drawn |= {(before, end) for before, _ in drawn for end in ("failed", "cancelled")}
-    taken = {
+def test_only_the_listed_transitions_are_allowed() -> None:
+    """In addition, any non-final state may fail or be cancelled."""
+    expected = {
+        (before, after) for before, *rest in map(str.split, EXPECTED_TRANSITIONS.strip().splitlines()) for after in rest
+    }
+    expected |= {(before, end) for before, _ in expected for end in ("failed", "cancelled")}
+    allowed = {
         (before.value, after.value) for before, after in product(JobState, repeat=2) if can_transition(before, after)
     }
-    assert taken == drawn
+    assert allowed == expected
 
 
 @pytest.mark.parametrize("state", sorted(FINAL))
-def test_nothing_leaves_an_end(state: JobState) -> None:
+def test_final_states_have_no_transitions(state: JobState) -> None:
     assert not JOB_TRANSITIONS[state]
 
 
-def test_every_state_has_its_older_name() -> None:
+def test_every_state_maps_to_a_003_status() -> None:
     assert set(STATUS_003) == set(JobState)
     assert set(STATUS_003.values()) == {"uploaded", "parse_queued", "parsed", "failed_parse"}
     assert {state for state, word in STATUS_003.items() if word in {"parsed", "failed_parse"}} == FINAL

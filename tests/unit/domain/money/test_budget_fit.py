@@ -1,4 +1,4 @@
-"""Looking ahead: what fits now, when the rest could start, and what never can."""
+"""Budget projection: which documents fit now, when the rest could start, and which never fit."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def fits(amounts: list[int], *rooms: BudgetCapacity) -> list[Fit]:
     return fit_all([Millicredits(amount) for amount in amounts], rooms, now=NOW, zone=ZONE)
 
 
-def test_what_fits_starts_now() -> None:
+def test_document_within_budget_starts_now() -> None:
     assert fits([4000], day(10_000, 6000)) == [Fit(True, NOW)]
     assert fits([10**12]) == [Fit(True, NOW)], "without a limit everything fits"
 
@@ -44,21 +44,21 @@ def dollars(fit: Fit) -> list[str]:
     return re.findall(r"\$[\d.]*\d", fit.reason)
 
 
-def test_what_does_not_fit_today_starts_tomorrow() -> None:
+def test_document_over_remaining_budget_starts_tomorrow() -> None:
     [fit] = fits([4001], day(10_000, 6000))
     assert (fit.fits, fit.starts_at) == (False, TOMORROW)
     assert dollars(fit) == ["$0.005", "$0.005"]
     assert "daily" in fit.reason
 
 
-def test_each_takes_its_part_before_the_next() -> None:
+def test_earlier_documents_use_up_budget_first() -> None:
     found = fits([4000, 4000, 4000, 4000, 2000], day(10_000, 3000))
     days = [None if fit.starts_at is None else (fit.starts_at - TOMORROW).days for fit in found]
     assert [fit.fits for fit in found] == [True, False, False, False, True]
     assert days == [-1, 0, 0, 1, -1], "what is small enough still fits today"
 
 
-def test_what_costs_more_than_a_whole_window_never_starts() -> None:
+def test_document_over_the_whole_limit_never_starts() -> None:
     [fit] = fits([10_001], day(10_000))
     assert (fit.fits, fit.starts_at) == (False, None)
     assert dollars(fit) == ["$0.01", "$0.01"]
@@ -67,15 +67,15 @@ def test_what_costs_more_than_a_whole_window_never_starts() -> None:
     assert fits([0], day(0))[0].fits
 
 
-def test_one_looks_ahead_only_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_projection_stops_at_the_horizon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(budget_fit, "HORIZON", timedelta(days=1))
     *near, far = fits([10_000] * 3, day(10_000))
     assert [fit.starts_at for fit in near] == [NOW, TOMORROW]
     assert (far.fits, far.starts_at, bool(far.reason)) == (False, None, True)
 
 
-def test_thousands_that_fill_a_day_each_are_placed_at_once() -> None:
-    """Each is looked for from where the one before it had room, and what can't be said in time is not said."""
+def test_thousands_of_documents_are_projected_with_bounded_work() -> None:
+    """Each search resumes where the previous one ended. Documents beyond the work limit get no start time."""
     found = fits([10_000] * 3000, day(10_000))
     assert found[-1].starts_at == window_at(Period.DAY, NOW + timedelta(days=2999), ZONE).starts_at
     falling = fits([10_000 - number for number in range(3000)], day(10_000))
@@ -98,13 +98,13 @@ def test_a_temporary_increase_counts_while_it_lasts() -> None:
     assert fits([15_000], day(10_000, 0, 5000, NOW))[0].starts_at is None, "it has ended"
 
 
-def test_a_budget_lowered_below_what_is_spent_lets_nothing_new_start() -> None:
+def test_budget_lowered_below_spending_blocks_new_documents() -> None:
     [fit] = fits([1000], day(2000, 9000))
     assert (fit.fits, fit.starts_at) == (False, TOMORROW)
     assert dollars(fit) == ["$0.00125", "$0.00"]
 
 
-def test_a_tokens_budget_is_named_without_its_numbers() -> None:
+def test_token_budget_reason_hides_its_amounts() -> None:
     later, never = fits([4000, 10_001], BudgetCapacity(UPLOADS, Millicredits(10_000), Millicredits(9000)))
     assert (dollars(later), dollars(never)) == (["$0.005"], ["$0.01"]), "only the document's own cost"
     for fit in (later, never):
@@ -136,8 +136,8 @@ def test_no_window_is_ever_promised_beyond_its_limit(
 
 
 @given(st.lists(st.integers(0, 10_000), max_size=40), st.integers(0, 5000))
-def test_what_is_skipped_had_no_room(amounts: list[int], taken: int) -> None:
-    """As if each had been looked for from today on."""
+def test_projection_matches_naive_first_fit(amounts: list[int], taken: int) -> None:
+    """The result equals searching from today for every document."""
     used: dict[int, int] = {0: taken}
     for amount, fit in zip(amounts, fits(amounts, day(10_000, taken)), strict=True):
         first = next(number for number in range(len(amounts) + 1) if used.get(number, 0) + amount <= 10_000)

@@ -1,4 +1,4 @@
-"""Budgets by name: whose, how long, which of them an order must fit into, and limits as people write them."""
+"""Budget keys, the budgets that apply to a submission, and limit parsing."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ USER = UUID("11111111-2222-4333-8444-555555555555")
         ("tenant:" + "x" * 255, "tenant:" + "x" * 255 + "/day", ["daily", "tenant", "x" * 255]),
     ],
 )
-def test_a_budget_has_a_name_and_words(text: str, full: str, named: list[str]) -> None:
+def test_budget_key_is_parsed_and_described(text: str, full: str, named: list[str]) -> None:
     key = parse_budget_key(text)
     assert str(key) == full
     assert set(named) <= set(key.description.split())
@@ -46,21 +46,21 @@ def test_a_budget_has_a_name_and_words(text: str, full: str, named: list[str]) -
 @pytest.mark.parametrize(
     "text", ["", "acme", "tenant:", "tenant", "global:x", "tenant:a/week", "tenant:" + "x" * 256, "/day", "Global"]
 )
-def test_what_names_no_budget_is_refused(text: str) -> None:
+def test_invalid_budget_key_is_rejected(text: str) -> None:
     with pytest.raises(OrderRefused) as refused:
         parse_budget_key(text)
     assert repr(text[:80]) in str(refused.value)
     assert "tenant:NAME" in str(refused.value)
 
 
-def test_a_user_is_no_name() -> None:
+def test_user_budget_key_requires_a_uuid() -> None:
     with pytest.raises(OrderRefused) as refused:
         parse_budget_key("user:bob/day")
     assert "'bob'" in str(refused.value)
     assert "UUID" in str(refused.value)
 
 
-def test_an_order_must_fit_into_all_that_apply_always_in_one_order() -> None:
+def test_applicable_budgets_are_listed_in_a_fixed_order() -> None:
     by_message = [str(key) for key in applicable_budgets("acme", USER, None)]
     assert by_message == [
         "global/day",
@@ -88,7 +88,7 @@ def test_an_order_must_fit_into_all_that_apply_always_in_one_order() -> None:
         ("Unlimited", None),
     ],
 )
-def test_a_limit_is_written_by_people(text: str, limit: int | None) -> None:
+def test_limit_is_parsed_from_dollars_or_credits(text: str, limit: int | None) -> None:
     assert parse_limit(text) == limit
 
 
@@ -103,7 +103,7 @@ def test_a_limit_is_written_by_people(text: str, limit: int | None) -> None:
         ("800000001credits", "800,000,000 credits"),
     ],
 )
-def test_what_is_no_limit_is_refused(text: str, hint: str) -> None:
+def test_invalid_limit_is_rejected(text: str, hint: str) -> None:
     with pytest.raises(OrderRefused) as refused:
         parse_limit(text)
     assert repr(text) in str(refused.value)
@@ -117,7 +117,7 @@ def test_a_threshold_is_reached_exactly() -> None:
 
 
 @pytest.mark.parametrize(("day", "hours"), [(24, 24), (25, 25)])
-def test_a_day_has_its_hours(day: int, hours: int) -> None:
+def test_hour_starts_cover_the_whole_day(day: int, hours: int) -> None:
     """The 25th of October 2026 is an hour longer in Berlin."""
     window = window_at(Period.DAY, datetime(2026, 10, day, 12, tzinfo=UTC), ZoneInfo("Europe/Berlin"))
     found = hour_starts(window)

@@ -1,4 +1,4 @@
-"""Days and months of a budget, where clocks are set forward and back, and where midnight is skipped or comes twice."""
+"""Daily and monthly budget windows across daylight saving changes, including a skipped or repeated midnight."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ HOUR = timedelta(hours=1)
         ("Pacific/Apia", "2011-12-31T12:00", "2011-12-31", 24),
     ],
 )
-def test_a_day_is_as_long_as_it_is(zone: str, moment: str, name: str, hours: int) -> None:
+def test_day_length_follows_time_zone_changes(zone: str, moment: str, name: str, hours: int) -> None:
     at = datetime.fromisoformat(moment).replace(tzinfo=ZoneInfo(zone)).astimezone(UTC)
     window = window_at(Period.DAY, at, ZoneInfo(zone))
     assert (window.name, window.ends_at - window.starts_at) == (name, hours * HOUR)

@@ -1,4 +1,4 @@
-"""Prices have dates: a later list never changes what an earlier day cost; settings go on top; bad ones are refused."""
+"""Dated price lists, overrides from settings, and their validation."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ def overrides(draw: st.DrawFn, since: st.SearchStrategy[date] = days) -> Overrid
     return Override(draw(since), draw(named), usd)  # type: ignore[arg-type]
 
 
-def test_the_first_list_holds_from_the_beginning() -> None:
+def test_first_price_list_applies_to_all_earlier_dates() -> None:
     assert PROVIDER_LISTS[0].since == date.min
     assert [prices.since for prices in PROVIDER_LISTS] == sorted({prices.since for prices in PROVIDER_LISTS})
     assert prices_at(date(1999, 12, 31)) == PROVIDER_LISTS[0]
 
 
-def test_the_providers_prices() -> None:
+def test_latest_prices_match_the_providers() -> None:
     assert dict(LATEST_PRICES.tiers) == {
         "fast": 1000,
         "cost_effective": 3000,
@@ -60,24 +60,24 @@ def test_a_later_price_does_not_rewrite_history(known: list[Override], later: Ov
 
 
 @given(st.lists(overrides(), max_size=5), days)
-def test_what_is_not_named_stays_the_providers(changes: list[Override], day: date) -> None:
+def test_tiers_without_an_override_keep_the_provider_price(changes: list[Override], day: date) -> None:
     prices = prices_at(day, changes)
-    in_force = [change for change in changes if change.since <= day]
+    effective = [change for change in changes if change.since <= day]
     for tier, amount in LATEST_PRICES.tiers.items():
-        if not any(tier in change.credits for change in in_force):
+        if not any(tier in change.credits for change in effective):
             assert prices.tiers[tier] == amount
     assert set(prices.tiers) == set(TIER_NAMES)
     assert prices.since <= day
 
 
 @given(st.lists(overrides(), max_size=5), days, days)
-def test_between_dollar_days_a_credit_costs_the_same(changes: list[Override], first: date, second: date) -> None:
+def test_credit_price_is_constant_between_change_days(changes: list[Override], first: date, second: date) -> None:
     first, second = min(first, second), max(first, second)
     if not any(first < day <= second for day in price_change_days(changes)):
         assert prices_at(first, changes).usd_per_credit == prices_at(second, changes).usd_per_credit
 
 
-def test_a_new_list_of_the_provider_holds_from_its_day() -> None:
+def test_new_price_list_applies_from_its_start_date() -> None:
     newer = Prices(
         DAY,
         {**LATEST_PRICES.tiers, "fast": LATEST_PRICES.tiers["agentic"]},
@@ -93,7 +93,7 @@ def test_a_new_list_of_the_provider_holds_from_its_day() -> None:
 
 
 @given(st.lists(overrides(since=st.just(date.min) | days), min_size=1, max_size=4, unique_by=lambda one: one.since))
-def test_what_is_shown_can_be_read_again(changes: list[Override]) -> None:
+def test_overrides_round_trip_through_text(changes: list[Override]) -> None:
     credits_only = [Override(change.since, change.credits) for change in changes if change.credits]
     shown = "; ".join(str(change) for change in credits_only)
     if shown:
@@ -104,7 +104,7 @@ def test_what_is_shown_can_be_read_again(changes: list[Override]) -> None:
         assert sorted(parse_usd_per_credit(shown), key=str) == sorted(dollars, key=str)
 
 
-def test_settings_may_name_the_day() -> None:
+def test_price_settings_accept_a_start_date() -> None:
     settings = read_settings(
         {
             "PARSEGATE_PRICES": "fast=1.5, high_confidence=4; 2026-11-25: fast=2",
@@ -128,7 +128,7 @@ def test_a_fraction_of_a_credit_is_priced_to_the_millicredit() -> None:
     assert price(3, "fast", high, prices).amount == 3 * 834
 
 
-def test_the_dearest_is_found_by_the_prices_of_the_day() -> None:
+def test_most_expensive_tier_is_chosen_by_current_prices() -> None:
     options = {"processing_options": {"auto_mode_configuration": [{"parsing_conf": {"tier": "agentic"}}]}}
     assert price(1, "fast", options, prices_at(DAY, parse_prices("fast=20"))).page_price == 20_000
 
@@ -159,7 +159,7 @@ FORM = ["TIER=CREDITS"]
         ],
     ],
 )
-def test_what_is_no_price_stops_with_one_clear_line(name: str, text: str, named: list[str]) -> None:
+def test_invalid_price_setting_gives_a_one_line_error(name: str, text: str, named: list[str]) -> None:
     with pytest.raises(BadSetting) as caught:
         read_settings({name: text}, None)
     [line] = str(caught.value).splitlines()

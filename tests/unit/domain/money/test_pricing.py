@@ -1,4 +1,4 @@
-"""The price is a ceiling: the dearest that the options can reach; what has no price is refused."""
+"""A quote is an upper bound: the highest price the options can reach. Options that can't be priced are rejected."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_each_tier_has_its_price(tier: str, credits_a_page: int) -> None:
         ),
     ],
 )
-def test_the_dearest_that_can_be_reached_is_priced(options: dict[str, Any], credits_a_page: int) -> None:
+def test_most_expensive_reachable_option_is_priced(options: dict[str, Any], credits_a_page: int) -> None:
     assert price(2, "cost_effective", options).amount == 2 * credits_a_page * 1000
 
 
@@ -67,7 +67,7 @@ def test_the_dearest_that_can_be_reached_is_priced(options: dict[str, Any], cred
         ({"webhook_configurations": [], "source_url": ""}, ["'source_url'", "page_ranges"]),
     ],
 )
-def test_what_is_not_the_orders_to_say_is_refused(options: dict[str, Any], named: list[str]) -> None:
+def test_reserved_options_are_rejected(options: dict[str, Any], named: list[str]) -> None:
     with pytest.raises(OrderRefused) as refused:
         price(5, "cost_effective", options)
     assert all(name in str(refused.value) for name in named)
@@ -91,20 +91,20 @@ def test_what_is_not_the_orders_to_say_is_refused(options: dict[str, Any], named
         ({"pages": 3}, ["page_ranges", "'pages'"]),
     ],
 )
-def test_pages_that_can_not_be_counted_are_refused(ranges: dict[str, Any], named: list[str]) -> None:
+def test_invalid_page_ranges_are_rejected(ranges: dict[str, Any], named: list[str]) -> None:
     with pytest.raises(OrderRefused) as refused:
         price(5, "cost_effective", {"page_ranges": ranges})
     assert all(name in str(refused.value) for name in named)
 
 
-def test_what_costs_nothing_is_let_through() -> None:
+def test_free_options_are_accepted() -> None:
     harmless = {"forms": None, "specialized_chart_parsing": False, "confidence_score_effort": None}
     options = {"processing_options": harmless | {"auto_mode_configuration": None}, "page_ranges": None}
     assert price(5, "fast", options) == Quote("fast", 5, Millicredits(1000))
     assert price(5, "fast", {"processing_options": {"forms": "default"}}).amount == 5000
 
 
-def test_what_was_counted_is_not_cut_again() -> None:
+def test_page_range_is_not_applied_twice() -> None:
     """A document of ten pages of which three were asked for was counted as three."""
     assert price_counted(3, "fast", {"page_ranges": {"target_pages": "8-10"}}, LATEST_PRICES).amount == 3000
 
@@ -156,7 +156,7 @@ def test_money_keeps_every_millicredit(amount: int) -> None:
     assert from_usd(to_usd(amount)) == amount
 
 
-def test_a_fraction_of_a_millicredit_is_held_in_full_and_never_granted() -> None:
+def test_fractional_millicredits_round_up_for_costs_and_down_for_limits() -> None:
     assert from_credits("0.0001") == 1
     assert from_usd(Decimal("0.0000019")) == 1
     assert (format_credits(1_234_500), format_usd(to_usd(3000))) == ("1,234.5", "$0.00375")
@@ -169,7 +169,7 @@ def test_a_fraction_of_a_millicredit_is_held_in_full_and_never_granted() -> None
 
 
 @pytest.mark.parametrize("amount", ["NaN", "-1", "Infinity"])
-def test_what_is_no_amount_is_refused(amount: str) -> None:
+def test_invalid_amount_is_rejected(amount: str) -> None:
     with pytest.raises(ValueError) as refused:
         from_credits(amount)
     assert amount in str(refused.value)

@@ -1,4 +1,4 @@
-"""What an attempt is settled at, and what about a bill is odd."""
+"""Settlement amounts and billing discrepancies."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from domain.money.prices import LATEST_PRICES
 from domain.money.settlement import Bill, DriftKind, decide_settlement
 
 TIERS = LATEST_PRICES.tiers.values()
-HELD, PAGE = Millicredits(30_000), Millicredits(10_000)
+RESERVED, PAGE = Millicredits(30_000), Millicredits(10_000)
 
 
 def bill(told: int | None, pages: int | None = 3, *, cached: bool = False, price_varies: bool = False) -> Bill:
@@ -34,17 +34,19 @@ def bill(told: int | None, pages: int | None = 3, *, cached: bool = False, price
         (bill(12_000, price_varies=True), 12_000, False, None),
     ],
 )
-def test_a_bill_is_judged(said: Bill, amount: int, assumed: bool, drift: DriftKind | None) -> None:
-    settled = decide_settlement(said, reserved=HELD, page_price=PAGE, overdue=False, tier_prices=TIERS)
+def test_bill_determines_settled_amount_and_drift(
+    said: Bill, amount: int, assumed: bool, drift: DriftKind | None
+) -> None:
+    settled = decide_settlement(said, reserved=RESERVED, page_price=PAGE, overdue=False, tier_prices=TIERS)
     assert settled is not None
     assert (settled.amount, settled.assumed, settled.drift) == (amount, assumed, drift)
 
 
-def test_the_tier_is_told_by_the_prices_of_the_order() -> None:
-    """A price list of one's own: 9 credits are another tier's three pages at three credits, or at four nobody's."""
+def test_wrong_tier_is_detected_with_the_jobs_own_prices() -> None:
+    """With custom prices, 9 credits for 3 pages match another tier at 3 credits a page, but no tier at 4."""
     wrong, odd = (
         decide_settlement(
-            bill(9_000), reserved=HELD, page_price=PAGE, overdue=False, tier_prices=[Millicredits(amount), PAGE]
+            bill(9_000), reserved=RESERVED, page_price=PAGE, overdue=False, tier_prices=[Millicredits(amount), PAGE]
         )
         for amount in (3_000, 4_000)
     )
@@ -53,8 +55,8 @@ def test_the_tier_is_told_by_the_prices_of_the_order() -> None:
     assert (wrong.drift, odd.drift) == (DriftKind.WRONG_TIER, DriftKind.UNDER_PRICE)
 
 
-def test_who_is_not_told_waits_and_assumes_in_the_end() -> None:
-    assert decide_settlement(bill(None), reserved=HELD, page_price=PAGE, overdue=False, tier_prices=TIERS) is None
-    settled = decide_settlement(bill(None), reserved=HELD, page_price=PAGE, overdue=True, tier_prices=TIERS)
+def test_unreported_bill_is_awaited_then_assumed() -> None:
+    assert decide_settlement(bill(None), reserved=RESERVED, page_price=PAGE, overdue=False, tier_prices=TIERS) is None
+    settled = decide_settlement(bill(None), reserved=RESERVED, page_price=PAGE, overdue=True, tier_prices=TIERS)
     assert settled is not None
-    assert (settled.amount, settled.assumed, settled.drift) == (HELD, True, DriftKind.NEVER_TOLD)
+    assert (settled.amount, settled.assumed, settled.drift) == (RESERVED, True, DriftKind.NEVER_TOLD)

@@ -1,4 +1,4 @@
-"""Dead letters: whose word on the reason counts, and what people are shown of them."""
+"""Dead letters: where the reason comes from, and how they are redacted for display."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ DIED = datetime(2026, 12, 1, 8, tzinfo=UTC)
 DEATH = {"reason": "delivery_limit", "queue": "submit", "count": 1, "time": DIED}
 
 
-def test_parsegates_own_reason_and_the_senders_headers() -> None:
+def test_reason_header_is_read_and_sender_headers_are_kept() -> None:
     letter = read_dead_letter("submit", b"{}", {REASON_HEADER: "kwargs: missing", "mine": "1"}, int(DIED.timestamp()))
     assert (letter.reason, letter.at, letter.headers) == ("kwargs: missing", DIED, {"mine": "1"})
 
@@ -36,20 +36,20 @@ def test_headers_that_can_not_be_written_again_are_left_out() -> None:
     assert len(string_headers({str(number): "" for number in range(1000)})) == MAX_HEADERS
 
 
-def test_a_long_word_is_shown_at_once() -> None:
+def test_redacting_a_very_long_word_is_fast() -> None:
     began = time.process_time()
     assert read_dead_letter("submit", b"a" * 1_000_000, {}).redacted_body()
     assert time.process_time() - began < 5
 
 
-def test_rabbitmqs_word_counts_where_it_moved_the_message_last() -> None:
+def test_x_death_reason_overrides_the_reason_header() -> None:
     letter = read_dead_letter("submit", b"{}", {"x-death": [DEATH], REASON_HEADER: "forged", "x-delivery-count": 50})
     assert letter.reason.startswith("delivery_limit: ")
     assert (letter.at, letter.headers) == (DIED, {})
 
 
 @pytest.mark.parametrize("headers", [None, {}, {"x-death": "odd"}, {"x-death": []}, {"x-death": [7]}])
-def test_what_somebody_put_there_has_no_reason(headers: dict[str, object] | None) -> None:
+def test_letter_without_valid_reason_headers_has_unknown_reason(headers: dict[str, object] | None) -> None:
     assert read_dead_letter("submit", b"{}", headers).reason.startswith("unknown")
 
 
@@ -57,16 +57,16 @@ def test_an_impossible_time_is_none() -> None:
     assert read_dead_letter("submit", b"{}", {}, 2**63).at is None
 
 
-def test_an_id_tells_messages_and_reasons_apart_and_begins_with_the_queue() -> None:
-    said = [("a", "r"), ("a", "r"), ("b", "r"), ("a", "s")]
-    ids = [read_dead_letter("budget-check", body.encode(), {REASON_HEADER: why}).letter_id for body, why in said]
+def test_letter_id_depends_on_body_and_reason_and_names_the_queue() -> None:
+    cases = [("a", "r"), ("a", "r"), ("b", "r"), ("a", "s")]
+    ids = [read_dead_letter("budget-check", body.encode(), {REASON_HEADER: why}).letter_id for body, why in cases]
     assert ids[0] == ids[1]
     assert len(set(ids)) == 3
     assert {dead_letter_queue(letter_id) for letter_id in ids} == {"budget-check"}
 
 
 @pytest.mark.parametrize("letter_id", ["", "submit", "nowhere-0123", "submit.XQ-0123", "\0"])
-def test_what_is_no_id_names_no_queue(letter_id: str) -> None:
+def test_invalid_letter_id_is_not_found(letter_id: str) -> None:
     with pytest.raises(NotFound):
         dead_letter_queue(letter_id)
 
@@ -83,13 +83,13 @@ SIGNED = "https://user:hush@files.example/a b.pdf?X-Signature=hush&x=1#hush"
         f"\xff GET {SIGNED}".encode("latin-1"),
     ],
 )
-def test_a_body_is_shown_without_what_may_be_a_secret(body: bytes) -> None:
+def test_urls_in_the_body_are_redacted(body: bytes) -> None:
     shown = read_dead_letter("submit", body, {}).redacted_body()
     assert "files.example/a b.pdf" in shown
     assert "hush" not in shown
 
 
-def test_a_reason_is_shown_without_what_may_be_a_secret() -> None:
+def test_urls_in_the_reason_are_redacted() -> None:
     letter = read_dead_letter("submit", b"", {REASON_HEADER: f"LookupError: no '{SIGNED}'"})
     assert letter.reason.startswith("LookupError: no 'https://user:")
     assert "hush" not in letter.reason
@@ -102,21 +102,21 @@ def test_each_rabbitmq_reason_has_its_own_explanation() -> None:
     assert len({explanation for _, explanation in reasons}) == len(codes)
 
 
-def test_a_death_without_a_word_is_unknown() -> None:
+def test_x_death_without_a_reason_is_unknown() -> None:
     letter = read_dead_letter("submit", b"{}", {"x-death": [{}]}, 7)
     assert (letter.reason.partition(": ")[0], letter.at) == ("unknown", None)
     assert read_dead_letter("submit", b"{}", {}).reason.startswith("unknown: ")
 
 
-def test_people_see_a_body_in_lines_and_not_all_of_a_long_one() -> None:
-    said = {"source": "https://u:hush@a/b?c", "tags": ["ftp://a?b"], "priority": 1, "name": "Größe"}
-    shown = read_dead_letter("submit", json.dumps(said).encode(), {}).redacted_body()
-    told = said | {"source": "https://u:********@a/b?********", "tags": ["ftp://a?********"]}
-    assert shown == json.dumps(told, indent=2, ensure_ascii=False)
+def test_displayed_body_is_indented_and_truncated() -> None:
+    payload = {"source": "https://u:hush@a/b?c", "tags": ["ftp://a?b"], "priority": 1, "name": "Größe"}
+    shown = read_dead_letter("submit", json.dumps(payload).encode(), {}).redacted_body()
+    redacted = payload | {"source": "https://u:********@a/b?********", "tags": ["ftp://a?********"]}
+    assert shown == json.dumps(redacted, indent=2, ensure_ascii=False)
     assert len(read_dead_letter("submit", b"x" * 100_000, {}).redacted_body()) == MAX_SHOWN_CHARS
 
 
-def test_only_what_would_be_let_in_is_a_message() -> None:
+def test_only_a_valid_body_yields_a_message() -> None:
     message = Message("check_budget", {"job_id": "11111111-2222-4333-8444-555555555555"}, "m", 1)
     assert read_dead_letter("budget-check", message.encode(), {}).message() == message
     assert read_dead_letter("submit", message.encode(), {}).message() is None

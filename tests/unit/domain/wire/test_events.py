@@ -1,4 +1,4 @@
-"""CloudEvents as they go out."""
+"""Outgoing CloudEvents."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ NOW = datetime(2026, 12, 17, tzinfo=UTC)
 
 
 def test_every_event_has_a_correlation_id() -> None:
-    """Its order's, or its own where no order has caused it."""
-    order = str(uuid4())
-    ordered = cloud_event(EventType.PARSED, uuid4(), {"correlation_id": order}, instance="i", now=NOW)
-    by_itself = cloud_event(EventType.DEGRADED, "create", {"why": "it is down"}, instance="i", now=NOW)
-    assert ordered["data"]["correlation_id"] == order
-    assert by_itself["data"] == {"correlation_id": by_itself["id"], "why": "it is down"}
+    """It is the submission's correlation id, or the event's own id if no submission caused it."""
+    correlation_id = str(uuid4())
+    document_event = cloud_event(EventType.PARSED, uuid4(), {"correlation_id": correlation_id}, instance="i", now=NOW)
+    service_event = cloud_event(EventType.DEGRADED, "create", {"why": "it is down"}, instance="i", now=NOW)
+    assert document_event["data"]["correlation_id"] == correlation_id
+    assert service_event["data"] == {"correlation_id": service_event["id"], "why": "it is down"}
 
 
 def test_an_event_is_a_cloud_event() -> None:

@@ -1,4 +1,4 @@
-"""Only well-formed messages of a queue's own actors are let in; everything else is refused with its reason."""
+"""Message validation: a queue accepts only well-formed messages for its own actors."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_the_example_of_the_interface_is_admitted() -> None:
     assert (admitted.actor_name, admitted.queue_name) == ("submit_document", "submit")
 
 
-def test_options_are_built_anew() -> None:
+def test_sender_supplied_options_are_discarded() -> None:
     smuggled = {"pipe_target": {"actor_name": "check_budget"}, "max_retries": 9999, "eta": 1, "throws": "x"}
     admitted = validate_message(encoded(submit_body(options=smuggled)), "submit")
     assert json.loads(admitted.encode())["options"] == {}
@@ -97,11 +97,11 @@ def test_anything_else_is_refused_with_its_reason(changes: dict[str, Any], named
     assert refused.value.reason == "message_refused"
 
 
-def test_a_message_may_leave_out_what_has_one_right_value() -> None:
-    said = submit_body(message_id="x" * 200)
+def test_args_options_and_timestamp_are_optional() -> None:
+    payload = submit_body(message_id="x" * 200)
     for name in ("args", "options", "message_timestamp"):
-        del said[name]
-    admitted = validate_message(encoded(said), "submit")
+        del payload[name]
+    admitted = validate_message(encoded(payload), "submit")
     assert (admitted.message_id, admitted.message_timestamp) == ("x" * 200, 0)
 
 
@@ -120,13 +120,13 @@ def test_a_body_that_is_too_large_or_no_object_is_refused() -> None:
 @pytest.mark.parametrize(
     "body", [b"", b"not json", b"[]", b"null", b'"text"', b"\xff\xfe", b"[" * 100_000, b"{}" + b" " * MAX_BODY_BYTES]
 )
-def test_what_is_no_json_object_is_refused(body: bytes) -> None:
+def test_body_that_is_not_a_json_object_is_rejected(body: bytes) -> None:
     with pytest.raises(MessageRefused):
         validate_message(body, "submit")
 
 
 def with_options(options: str) -> bytes:
-    """An order whose `options` are this text."""
+    """Build a submission with this raw JSON text inside its `options`."""
     kwargs = {"document_id": DOCUMENT, "source": "file:///srv/a.pdf", "options": {"version": "HERE"}}
     return encoded(submit_body(kwargs=kwargs)).replace(b'"HERE"', options.encode())
 
@@ -151,7 +151,7 @@ UNSTORABLE = {
 
 
 @pytest.mark.parametrize(("options", "why"), UNSTORABLE.values(), ids=UNSTORABLE)
-def test_what_the_database_or_the_provider_can_not_take_is_refused(options: str, why: str) -> None:
+def test_unstorable_json_is_rejected(options: str, why: str) -> None:
     with pytest.raises(MessageRefused, match=why):
         validate_message(with_options(options), "submit")
 
@@ -167,8 +167,8 @@ def test_a_payload_that_is_no_json_is_refused(value: object) -> None:
         check_payload(ACTORS["submit_document"], {"document_id": DOCUMENT, "source": "file:///a", "options": value})
 
 
-def let_in_or_refused(body: bytes, queue: str) -> None:
-    """What is let in is an actor of the queue, and can be written, stored and sent again."""
+def assert_valid_or_rejected(body: bytes, queue: str) -> None:
+    """An accepted message targets an actor of the queue and can be encoded, stored and republished."""
     try:
         admitted = validate_message(body, queue)
     except MessageRefused as error:
@@ -184,8 +184,8 @@ def let_in_or_refused(body: bytes, queue: str) -> None:
 @given(
     st.binary(max_size=300) | st.text(st.sampled_from('[]{}",:0e-\\u\ud800NaI'), max_size=99), st.sampled_from(QUEUES)
 )
-def test_no_bytes_raise_anything_else(body: bytes | str, queue: str) -> None:
-    let_in_or_refused(body.encode(errors="surrogatepass") if isinstance(body, str) else body, queue)
+def test_arbitrary_bytes_raise_only_message_refused(body: bytes | str, queue: str) -> None:
+    assert_valid_or_rejected(body.encode(errors="surrogatepass") if isinstance(body, str) else body, queue)
 
 
 texts = st.text() | st.text(st.characters(codec=None)) | st.sampled_from(["\0", "\ud800", DOCUMENT, "submit"])
@@ -197,18 +197,20 @@ json_values = st.recursive(
 
 
 @given(st.sampled_from(sorted(submit_body())), json_values)
-def test_no_value_of_a_field_raises_anything_else(field: str, value: Any) -> None:
-    let_in_or_refused(encoded(submit_body(**{field: value})), "submit")
+def test_arbitrary_field_values_raise_only_message_refused(field: str, value: Any) -> None:
+    assert_valid_or_rejected(encoded(submit_body(**{field: value})), "submit")
 
 
 @given(st.data(), st.sampled_from(sorted(ACTORS)))
-def test_no_payload_raises_anything_else(data: st.DataObject, actor_name: str) -> None:
+def test_arbitrary_payloads_raise_only_message_refused(data: st.DataObject, actor_name: str) -> None:
     spec = ACTORS[actor_name]
     names = st.sampled_from(sorted(spec.payload.model_fields) or ["job_id"]) | texts
     known = {"job_id": DOCUMENT, "delivery_id": DOCUMENT, "document_id": DOCUMENT, "source": "file:///srv/a.pdf"}
-    said: dict[str, Any] = {name: value for name, value in known.items() if name in spec.payload.model_fields}
-    said |= dict(data.draw(st.lists(st.tuples(names, json_values), max_size=3)))
-    let_in_or_refused(encoded(submit_body(actor_name=actor_name, queue_name=spec.queue, kwargs=said)), spec.queue)
+    payload: dict[str, Any] = {name: value for name, value in known.items() if name in spec.payload.model_fields}
+    payload |= dict(data.draw(st.lists(st.tuples(names, json_values), max_size=3)))
+    assert_valid_or_rejected(
+        encoded(submit_body(actor_name=actor_name, queue_name=spec.queue, kwargs=payload)), spec.queue
+    )
 
 
 def test_a_delay_queue_counts_as_its_own_queue() -> None:
@@ -219,19 +221,19 @@ def test_a_delay_queue_counts_as_its_own_queue() -> None:
 
 
 @pytest.mark.parametrize("name", [name for name in ACTORS if name not in {"submit_document", "ingest_003", "notify"}])
-def test_what_we_write_ourselves_is_admitted(name: str) -> None:
-    said = dict.fromkeys(ACTORS[name].payload.model_fields.keys() & {"job_id", "document_id"}, DOCUMENT)
-    message = Message(name, said, "m-2", 1)
+def test_internal_messages_pass_validation(name: str) -> None:
+    payload = dict.fromkeys(ACTORS[name].payload.model_fields.keys() & {"job_id", "document_id"}, DOCUMENT)
+    message = Message(name, payload, "m-2", 1)
     assert validate_message(message.encode(), ACTORS[name].queue) == message
 
 
-def test_dead_letters_are_declared_before_what_points_to_them() -> None:
+def test_dead_letter_queues_are_declared_before_their_source_queues() -> None:
     declared = [arguments.get("queue") for method, arguments in declarations() if method == "queue_declare"]
     for queue in QUEUES:
         assert declared.index(f"{queue}.XQ") < declared.index(queue) < declared.index(f"{queue}.DQ")
 
 
-def test_a_nudge_says_when_it_was_made_and_what_it_is_about() -> None:
+def test_actor_message_has_timestamp_headers_and_unique_id() -> None:
     now = datetime(2026, 12, 1, tzinfo=UTC)
     made = [Message.for_actor("start_parse", now, {"tenant": "acme"}, job_id=UUID(DOCUMENT)) for _ in range(2)]
     assert made[0].message_id != made[1].message_id
@@ -248,7 +250,7 @@ def test_a_nudge_says_when_it_was_made_and_what_it_is_about() -> None:
     assert Message.for_actor("check_waiting", now).headers == {}
 
 
-def test_how_everything_is_declared() -> None:
+def test_queue_and_exchange_declarations_are_unchanged() -> None:
     """RabbitMQ refuses to declare a queue again with other arguments: a change needs a migration."""
     declared = list(declarations())
     assert [arguments["queue"] for method, arguments in declared if method == "queue_declare"] == [

@@ -1,4 +1,4 @@
-"""What is sealed is read by whoever has the key, and by nobody else."""
+"""Sealed values can be decrypted only with the right key and purpose."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ KEY, OLD = bytes(range(32)), bytes(range(32, 64))
 
 
 @given(st.text(max_size=200))
-def test_every_key_in_force_opens_what_it_sealed(text: str) -> None:
+def test_any_active_key_unseals_its_own_values(text: str) -> None:
     sealed = seal([OLD], {"secret": text})
     assert unseal([KEY, OLD], sealed) == {"secret": text}
     assert sealed != seal([OLD], {"secret": text}), "each time with another nonce"
@@ -28,7 +28,7 @@ def test_every_key_in_force_opens_what_it_sealed(text: str) -> None:
 
 
 @given(st.integers(0, 10_000), st.integers(1, 255))
-def test_nothing_changed_is_opened(place: int, change: int) -> None:
+def test_tampered_value_is_rejected(place: int, change: int) -> None:
     raw = bytearray(b64decode(seal([KEY], "value")))
     raw[place % len(raw)] ^= change
     with pytest.raises(BadSetting):
@@ -36,7 +36,7 @@ def test_nothing_changed_is_opened(place: int, change: int) -> None:
 
 
 @pytest.mark.parametrize("sealed", ["", "?", "AAAA", "é"])
-def test_what_is_none_is_refused(sealed: str) -> None:
+def test_malformed_sealed_value_is_rejected(sealed: str) -> None:
     with pytest.raises(BadSetting):
         unseal([KEY], sealed)
 
@@ -47,7 +47,7 @@ def test_nothing_is_sealed_without_a_key() -> None:
     assert "PARSEGATE_SECRET_KEY" in str(refused.value)
 
 
-def test_what_an_earlier_version_sealed_is_opened() -> None:
+def test_values_sealed_by_earlier_versions_can_be_unsealed() -> None:
     """By the key that is derived as documented, with the newest key first."""
     box = SecretBox(blake2b(b"parsegate-seal", key=KEY, digest_size=32).digest())
     assert unseal([KEY], b64encode(box.encrypt(b'["secret"]')).decode()) == ["secret"]

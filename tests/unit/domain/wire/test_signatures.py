@@ -1,4 +1,4 @@
-"""The webhook secret's derivation is fixed for outsiders; nothing but the exact signature verifies."""
+"""Webhook signatures: secret derivation is a public contract, and only an exact signature verifies."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_the_secret_is_derived_as_the_interface_says() -> None:
     assert job_secret(KEY, JOB) == expected
 
 
-def test_the_right_signature_verifies_under_each_key_in_force() -> None:
+def test_valid_signature_verifies_under_each_active_key() -> None:
     verify_lc([KEY], JOB, [signed(job_secret(KEY, JOB))], BODY)
     verify_lc([KEY, OLD_KEY], JOB, [signed(job_secret(OLD_KEY, JOB))], BODY)
     assert lc_signature(job_secret(KEY, JOB), BODY).encode() == signed(job_secret(KEY, JOB))
@@ -68,7 +68,7 @@ def test_the_right_signature_verifies_under_each_key_in_force() -> None:
         [b"sha256=\xc2\xb2" + b"0" * 62],
     ],
 )
-def test_nothing_else_verifies(headers: list[bytes]) -> None:
+def test_invalid_signature_headers_are_rejected(headers: list[bytes]) -> None:
     with pytest.raises(BadSignature):
         verify_lc([KEY], JOB, headers, BODY)
 
@@ -92,7 +92,7 @@ def test_no_other_body_or_header_verifies(body: bytes, header: bytes) -> None:
 SECRETS = ["new-secret", "old-secret"]
 
 
-def test_a_003_signature_verifies_under_each_secret_in_force() -> None:
+def test_003_signature_verifies_under_each_active_secret() -> None:
     for secret in SECRETS:
         right = hmac.new(secret.encode(), BODY, sha256).hexdigest().encode()
         verify_003(SECRETS, [right], BODY)
@@ -135,7 +135,7 @@ def test_outgoing_events_verify_with_the_public_key() -> None:
     now = datetime(2026, 11, 24, 12, 0, tzinfo=UTC)
     headers = standard_webhook_headers([KEY, OLD_KEY], "acme", "event-1", now, BODY)
     text = f"event-1.{int(now.timestamp())}.".encode() + BODY
-    signatures = [said for said in headers["webhook-signature"].split(" ") if said.startswith("v1a,")]
+    signatures = [entry for entry in headers["webhook-signature"].split(" ") if entry.startswith("v1a,")]
     for key, signature in zip([KEY, OLD_KEY], signatures, strict=True):
         public = VerifyKey(b64decode(event_public_key(key).removeprefix("whpk_")))
         assert public.verify(text, b64decode(signature.removeprefix("v1a,")))
@@ -145,20 +145,22 @@ def test_outgoing_events_verify_with_the_public_key() -> None:
 
 @pytest.mark.parametrize("keys", [[KEY], [KEY, OLD_KEY], [OLD_KEY, KEY]])
 def test_the_reference_package_verifies_outgoing_events(keys: list[bytes]) -> None:
-    """With the secret of every key in force; with no other tenant's, and no other body or id."""
+    """Every active key's secret verifies. Another tenant's secret, body or event id does not."""
     headers = standard_webhook_headers(keys, "acme", "event-1", datetime.now(UTC), BODY)
     for key in keys:
         Webhook(callback_secret(key, "acme")).verify(BODY, headers)
         for foreign in (callback_secret(key, "globex"), callback_secret(bytes(32), "acme")):
             with pytest.raises(WebhookVerificationError):
                 Webhook(foreign).verify(BODY, headers)
-        for said, body in ((headers, BODY + b" "), (headers | {"webhook-id": "event-2"}, BODY)):
+        for sent_headers, body in ((headers, BODY + b" "), (headers | {"webhook-id": "event-2"}, BODY)):
             with pytest.raises(WebhookVerificationError):
-                Webhook(callback_secret(key, "acme")).verify(body, said)
+                Webhook(callback_secret(key, "acme")).verify(body, sent_headers)
 
 
 @pytest.mark.parametrize(("check", "right"), [(check_lc_format, b"sha256=" + b"0" * 64), (check_003_format, b"0" * 64)])
-def test_what_can_not_verify_is_known_before_the_body(check: Callable[[Sequence[bytes]], None], right: bytes) -> None:
+def test_malformed_signature_is_rejected_before_reading_the_body(
+    check: Callable[[Sequence[bytes]], None], right: bytes
+) -> None:
     check([right])
     for headers, fault in (
         ([], "signature_missing"),

@@ -1,4 +1,4 @@
-"""JSON that is let in is read the same by everybody; what is written can always be read."""
+"""Strict JSON: input that parsers could disagree on is rejected, and output is always parseable."""
 
 from __future__ import annotations
 
@@ -38,16 +38,16 @@ def nested(levels: int) -> str:
         (r'[{"a": ["\ud800"]}]', "surrogate"),
         ('"\ud800"', "surrogate"),
     ],
-    ids=lambda said: repr(said)[:30],
+    ids=lambda value: repr(value)[:30],
 )
-def test_what_others_would_read_otherwise_is_refused(body: bytes | str, why: str) -> None:
+def test_invalid_or_ambiguous_json_is_rejected(body: bytes | str, why: str) -> None:
     with pytest.raises(ValueError) as refused:
         parse_json(body)
     assert why in str(refused.value)
 
 
 @pytest.mark.parametrize("text", [str(2**63), "1e999", "NaN"])
-def test_a_number_without_end_is_told_apart(text: str) -> None:
+def test_out_of_range_number_raises_not_finite(text: str) -> None:
     with pytest.raises(NotFinite):
         parse_json(text)
 
@@ -63,18 +63,18 @@ def test_a_number_without_end_is_told_apart(text: str) -> None:
         (r'{"\u0061": [null, true]}', {"a": [None, True]}),
     ],
 )
-def test_everything_else_is_read(body: bytes | str, value: object) -> None:
+def test_valid_json_is_parsed(body: bytes | str, value: object) -> None:
     assert parse_json(body) == value
 
 
-def test_the_deepest_that_is_let_in() -> None:
+def test_maximum_nesting_depth_is_accepted() -> None:
     value: Any = parse_json(nested(MAX_DEPTH))
     for _ in range(MAX_DEPTH - 1):
         [value] = value
     assert value == []
 
 
-def test_a_text_is_checked_by_itself() -> None:
+def test_check_text_rejects_nul_and_surrogates() -> None:
     check_text("Grüße 🙂")
     for text, why in (("a\0", "NUL"), ("\udfff", "surrogate")):
         with pytest.raises(ValueError) as refused:
@@ -92,11 +92,11 @@ texts = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\0"
         max_leaves=10,
     )
 )
-def test_what_is_written_is_read_again(value: object) -> None:
+def test_written_json_round_trips(value: object) -> None:
     assert parse_json(write_json(value)) == value
 
 
-def test_what_has_no_form_in_json_is_shown() -> None:
+def test_unserializable_values_are_written_as_strings() -> None:
     assert write_json({"a": [1, "é"]}) == '{"a":[1,"é"]}'.encode()
     assert write_json({"a": 1j}) == b'{"a":"1j"}'
     assert write_json({"a": ["\ud800", 1j]}) == b'{"a":["\\ud800","1j"]}', "an escape can say half of a pair"

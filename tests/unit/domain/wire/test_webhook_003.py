@@ -1,4 +1,4 @@
-"""Events of the "003" pipeline: every form that there was is understood, and nothing raises anything unexpected."""
+"""Parsing of "003" pipeline events: all historical formats are accepted, and bad input raises only Malformed003."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ MARKDOWN = "# Policy\n\nGrüße, 保険 🙂\n"
 
 def artifact(content: str = MARKDOWN, kind: str = "markdown", **changes: Any) -> dict[str, Any]:
     raw = content.encode()
-    said = {"type": kind, "content": content, "sha256": sha256(raw).hexdigest(), "bytes": len(raw)}
-    return {**said, **changes}
+    fields = {"type": kind, "content": content, "sha256": sha256(raw).hexdigest(), "bytes": len(raw)}
+    return {**fields, **changes}
 
 
-def body(**said: Any) -> bytes:
-    return json.dumps({"job_id": JOB, **said}).encode()
+def body(**fields: Any) -> bytes:
+    return json.dumps({"job_id": JOB, **fields}).encode()
 
 
 def test_the_documented_form_is_understood() -> None:
-    said = {
+    fields = {
         "document_id": DOCUMENT,
         "parse_job_id": "pjb-1",
         "status": "parsed",
@@ -36,7 +36,7 @@ def test_the_documented_form_is_understood() -> None:
         "meta": {"parser_name": "llamaparse", "parser_version": "1"},
         "correlation_id": DOCUMENT,
     }
-    event = parse_003(body(**said))
+    event = parse_003(body(**fields))
     assert (event.status, event.job_id, event.document_id) == (Status003.PARSED, UUID(JOB), UUID(DOCUMENT))
     assert event.parse_job_id == "pjb-1"
     assert event.result is not None
@@ -71,7 +71,7 @@ def test_the_mocks_forms_are_understood(
         assert (event.result.markdown, event.result.text, len(event.result.pages)) == (markdown, text, pages)
 
 
-def test_what_carries_no_result_says_so() -> None:
+def test_event_without_content_has_no_result() -> None:
     assert parse_003(body()).result is None
     assert parse_003(body(status="processing", md="# A")).result is None
     failed = parse_003(body(status="failed", error="x" * 900, md="# A"))
@@ -113,7 +113,7 @@ EMPTY = "character 0"
         (body(result=[{"page": 1}, {"page": 1}]), "twice"),
     ],
 )
-def test_what_can_t_be_meant_is_refused(raw: bytes, why: str) -> None:
+def test_malformed_event_is_rejected(raw: bytes, why: str) -> None:
     with pytest.raises(Malformed003) as refused:
         parse_003(raw)
     assert refused.value.reason == "malformed_event"
@@ -154,7 +154,7 @@ NAMES = ["job_id", "document_id", "parse_job_id", "status", "artifacts", "result
 
 
 @given(st.dictionaries(st.sampled_from(NAMES), JSON_VALUES, max_size=4))
-def test_nothing_raises_anything_else(said: dict[str, Any]) -> None:
+def test_arbitrary_events_raise_only_malformed_003(said: dict[str, Any]) -> None:
     try:
         event = parse_003(json.dumps(said).encode())
     except Malformed003:
@@ -166,13 +166,13 @@ def test_nothing_raises_anything_else(said: dict[str, Any]) -> None:
     "result", [{"md": ""}, {"txt": ""}, [{}], [{"md": ""}, {"text": ""}], {"json": [{"page": 1}], "md": "# A"}]
 )
 def test_a_result_without_text_is_none(result: object) -> None:
-    """What was paid for is fetched from the provider instead."""
+    """The paid result is fetched from the provider instead."""
     assert parse_003(body(job_id=JOB, result=result)).result is None
 
 
-def test_a_result_has_not_too_many_pages() -> None:
-    most = parse_003(body(result=[{"md": "a"}] * 10_000))
-    assert most.result is not None
+def test_result_page_count_is_limited() -> None:
+    largest = parse_003(body(result=[{"md": "a"}] * 10_000))
+    assert largest.result is not None
     with pytest.raises(Malformed003) as refused:
         parse_003(body(result=[{"md": "a"}] * 10_001))
     assert "10,000" in str(refused.value)

@@ -1,4 +1,4 @@
-"""Reading documents: what kind it is, how pages are cut, and that nothing hostile gets further than a reason."""
+"""The simulator's document reader: type detection, pagination, and rejection of hostile files."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ READER = DocumentReader(max_pages=50, max_page_text_bytes=64 * 1024)
 
 
 def read(
-    path: Path, content: bytes | str | None = None, reader: DocumentReader = READER, **order: Any
+    path: Path, content: bytes | str | None = None, reader: DocumentReader = READER, **params: Any
 ) -> ExtractedDocument:
     if content is not None:
         path.write_bytes(content.encode() if isinstance(content, str) else content)
-    return reader.read(path, path.name, ParseParams.model_validate({"tier": "fast", "version": "latest", **order}))
+    return reader.read(path, path.name, ParseParams.model_validate({"tier": "fast", "version": "latest", **params}))
 
 
 def reason(path: Path, content: bytes | str) -> str:
@@ -48,7 +48,7 @@ def reason(path: Path, content: bytes | str) -> str:
     return unreadable.value.reason
 
 
-def test_the_bytes_count_for_more_than_the_name(tmp_path: Path) -> None:
+def test_file_type_is_detected_from_content_not_name(tmp_path: Path) -> None:
     pdf = FPDF()
     pdf.add_page()
     pdf.set_font("Helvetica")
@@ -75,7 +75,7 @@ def test_text_in_the_usual_encodings(tmp_path: Path, content: bytes, text: str) 
 
 @pytest.mark.parametrize("name", ["a.txt", "a.csv", "a.html", "a.md", "a.docx", "a"])
 @pytest.mark.parametrize("content", [b"\x00\x01\x02", b"text with a \x00 in it", b"PK\x03\x04 cut off"])
-def test_binary_that_is_nothing_known(tmp_path: Path, name: str, content: bytes) -> None:
+def test_unknown_binary_is_unsupported(tmp_path: Path, name: str, content: bytes) -> None:
     assert reason(tmp_path / name, content) == "UNSUPPORTED_FILE_TYPE"
 
 
@@ -104,7 +104,7 @@ def test_the_text_of_a_page_is_cut_at_64_kilobytes(tmp_path: Path) -> None:
     assert page.text == "ü" * 50
 
 
-def test_a_csv_repeats_its_head_on_each_page_of_markdown(tmp_path: Path) -> None:
+def test_csv_header_repeats_on_each_markdown_page(tmp_path: Path) -> None:
     rows = "".join(f"{number},{'x' * 100}\n" for number in range(40))
     first, second = read(tmp_path / "a.csv", "id,text\n" + rows).pages
     assert first.text.startswith("id\ttext\n0\t")
@@ -153,7 +153,7 @@ def test_a_part_that_unpacks_to_far_more_is_refused(tmp_path: Path) -> None:
         read(tmp_path / "a.docx")
 
 
-def test_a_file_that_is_gone_is_no_document(tmp_path: Path) -> None:
+def test_missing_file_raises_file_not_found(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError):
         read(tmp_path / "a.txt")
 

@@ -1,4 +1,4 @@
-"""Orders and dice: page selections, what tells two orders apart, prices that the provider publishes, seeded faults."""
+"""Simulator parse requests: page selection, fingerprints, auto mode rules and seeded faults."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from llamaparse.simulator.provider.auto_mode import page_tier
 from llamaparse.simulator.provider.prices import VERSIONS
 
 
-def order(**fields: Any) -> ParseParams:
+def parse_params(**fields: Any) -> ParseParams:
     return ParseParams.model_validate({"tier": "agentic", "version": "latest", **fields})
 
 
@@ -42,7 +42,7 @@ def test_a_huge_range_costs_no_memory() -> None:
     assert list(selection.page_numbers(3)) == [1, 2, 3]
 
 
-def test_the_order_has_the_fields_of_the_sdk() -> None:
+def test_parse_params_have_the_sdk_fields() -> None:
     in_the_query = {"organization_id", "project_id"}
     assert set(ParseParams.model_fields) == set(ParsingCreateParams.__annotations__) - in_the_query
     assert set(OurProcessingOptions.model_fields) == set(ProcessingOptions.__annotations__)
@@ -66,8 +66,8 @@ def test_the_versions_are_those_of_the_sdk() -> None:
         {"version": "2026-10-16"},
     ],
 )
-def test_what_does_not_change_the_result_does_not_change_the_fingerprint(fields: dict[str, Any]) -> None:
-    assert order(**fields).fingerprint() == order().fingerprint()
+def test_fingerprint_ignores_fields_that_do_not_affect_the_result(fields: dict[str, Any]) -> None:
+    assert parse_params(**fields).fingerprint() == parse_params().fingerprint()
 
 
 @pytest.mark.parametrize(
@@ -81,8 +81,8 @@ def test_what_does_not_change_the_result_does_not_change_the_fingerprint(fields:
         {"agentic_options": {"custom_prompt": "Be brief."}},
     ],
 )
-def test_what_changes_the_result_changes_the_fingerprint(fields: dict[str, Any]) -> None:
-    assert order(**fields).fingerprint() != order().fingerprint()
+def test_fingerprint_covers_fields_that_affect_the_result(fields: dict[str, Any]) -> None:
+    assert parse_params(**fields).fingerprint() != parse_params().fingerprint()
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,7 @@ def test_what_changes_the_result_changes_the_fingerprint(fields: dict[str, Any])
 )
 def test_auto_mode_rules(triggers: dict[str, Any], holds: bool) -> None:
     rule = {**triggers, "parsing_conf": {"tier": "agentic_plus", "version": "latest"}}
-    found = order(processing_options={"auto_mode_configuration": [rule]})
+    found = parse_params(processing_options={"auto_mode_configuration": [rule]})
     assert page_tier(found, "a.pdf", Page(1, text="an apple")) == ("agentic_plus" if holds else "agentic")
 
 

@@ -1,4 +1,4 @@
-"""Whatever a page holds, its outputs can be made and have the SDK's shapes."""
+"""Any page content renders to outputs that match the SDK's models."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -32,9 +32,9 @@ JOB = {"id": "pjb-1", "project_id": "project", "status": "COMPLETED"}
 @given(text=st.lists(st.sampled_from(PIECES), max_size=20).map("".join), as_pipes=st.booleans())
 def test_any_page_renders_in_the_sdks_shapes(text, as_pipes):
     output = {**RICH["output_options"], "markdown": {"tables": {"output_tables_as_markdown": as_pipes}}}
-    order = ParseParams.model_validate({**RICH, "output_options": output})
+    params = ParseParams.model_validate({**RICH, "output_options": output})
     reading = ExtractedDocument(2, (Page(1, text, text), Page(2, error="damaged")))
-    outputs = Outputs(Result(order, reading, compute_bill(order, "a.pdf", reading)))
+    outputs = Outputs(Result(params, reading, compute_bill(params, "a.pdf", reading)))
     inline = {name: getattr(outputs, name) for name in ("markdown", "text", "items", "forms", "metadata")}
     result = ParsingGetResponse.model_validate({"job": JOB, **inline})
     assert [page.success for page in result.items.pages] == [True, False]

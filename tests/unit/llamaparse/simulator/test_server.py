@@ -1,4 +1,4 @@
-"""The simulator as a program: it says when it is ready, takes no port twice, and ends cleanly on a signal."""
+"""The simulator as a server: startup, shutdown and temporary file cleanup."""
 
 from __future__ import annotations
 
@@ -110,14 +110,14 @@ def connected(server: RunningSimulator) -> socket.socket:
     return socket.create_connection((str(address.hostname), address.port or 0), timeout=10)
 
 
-def test_a_file_that_says_it_is_too_large_is_refused_before_it_comes() -> None:
+def test_oversized_content_length_is_rejected_before_the_body() -> None:
     with serve(SimulatorSettings()) as server, connected(server) as connection:
         connection.sendall(LARGE_UPLOAD + b"--b\r\n")
         assert connection.recv(100).startswith(b"HTTP/1.1 413 ")
 
 
 @pytest.mark.parametrize("sent", [LARGE_UPLOAD, LARGE_UPLOAD + b"--b\r\n"])
-def test_a_client_that_goes_away_harms_nobody(sent: bytes, caplog: pytest.LogCaptureFixture) -> None:
+def test_client_disconnect_logs_no_errors(sent: bytes, caplog: pytest.LogCaptureFixture) -> None:
     with serve(SimulatorSettings(max_file_mb=1000)) as server:
         with connected(server) as connection:
             connection.sendall(sent)
@@ -127,7 +127,7 @@ def test_a_client_that_goes_away_harms_nobody(sent: bytes, caplog: pytest.LogCap
     assert [record.getMessage() for record in caplog.records if record.levelname in ("WARNING", "ERROR")] == []
 
 
-def test_the_app_runs_without_a_server_of_ours() -> None:
+def test_app_runs_as_a_plain_asgi_app() -> None:
     async def status() -> int:
         simulator = create_simulator(SimulatorSettings())
         transport = httpx.ASGITransport(simulator.app)  # type: ignore[arg-type] # httpx asks for a looser scope
