@@ -39,7 +39,7 @@ def test_without_a_key_nothing_is_sent_and_the_job_says_what_is_missing(world: W
     job, original = until(world, actor, world.submit_sample()), world.services
     before = world.stats()["requests"]
     world.services = replace(original, provider=None)
-    step(world.services, job.job_id)
+    step(world.services, get_snapshot(job.job_id))
     waiting = records.get_job(job.job_id)
     assert (waiting.state, waiting.tries) == (JobState.RESERVED, 0)
     assert "LLAMA_CLOUD_API_KEY" in str(waiting.message)
