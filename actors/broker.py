@@ -119,11 +119,12 @@ class RabbitBroker(RabbitmqBroker):
         super().close()
         self._pool.close()
 
-    def queue_depth(self, queue: str) -> int:
-        """Return the number of messages waiting in a queue. Raises `StoreUnavailable` if that is unknown."""
+    def unattended_messages(self, queue: str) -> int:
+        """Return how many messages wait in a queue, or 0 if it has a consumer. Raises `StoreUnavailable`."""
         try:
             with self._pool.channel() as channel:
-                return int(channel.queue_declare(queue, passive=True).method.message_count)
+                status = channel.queue_declare(queue, passive=True).method
+                return 0 if status.consumer_count else int(status.message_count)
         except CONNECTION_ERRORS as error:
             raise classify_broker_error(error) from error
 
@@ -321,9 +322,9 @@ class EmbeddedBroker(StubBroker):
         """Put a message on its queue."""
         self.queues[message.queue_name].put(message.encode())
 
-    def queue_depth(self, queue: str) -> int:
-        """Return the number of messages waiting in a queue."""
-        return int(self.queues[queue].qsize())
+    def unattended_messages(self, queue: str) -> int:
+        """Return 0: in-process queues always have their consumers."""
+        return 0
 
 
 class _DiscardingConsumer(_StubConsumer):

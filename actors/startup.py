@@ -71,7 +71,7 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         instance=instance,
         limiter=limiter,
         random=Random(),  # noqa: S311 - only for jitter
-        backlog=Backlog(broker.queue_depth),
+        backlog=Backlog(broker.unattended_messages),
     )
 
 

@@ -33,11 +33,12 @@ class Backlog:
     the message is sent again. If it is stalled, a copy would only wait behind the original.
 
     Args:
-        queue_depth: returns the number of messages waiting in a queue, or raises `StoreUnavailable`.
+        unattended_messages: returns the number of messages that wait in a queue without consumers, or raises
+            `StoreUnavailable`. A queue with a consumer counts as empty: it may grow while its messages are consumed.
     """
 
-    def __init__(self, queue_depth: Callable[[str], int]) -> None:
-        self._queue_depth = queue_depth
+    def __init__(self, unattended_messages: Callable[[str], int]) -> None:
+        self._unattended_messages = unattended_messages
         self._queues: dict[str, _Queue] = {}
 
     def sample(self, now: datetime) -> None:
@@ -46,7 +47,7 @@ class Backlog:
             if abs(now - queue.sampled_at) < SAMPLE_INTERVAL:
                 continue
             try:
-                depth = self._queue_depth(name)
+                depth = self._unattended_messages(name)
             except StoreUnavailable:
                 self._queues.clear()  # the broker may have lost any of the messages
                 return

@@ -78,7 +78,7 @@ class SharedEnvironment:
             raise StoreUnavailable("the broker did not confirm it")
         self.events.append((routing_key, body))
 
-    def queue_depth(self, queue: str) -> int:
+    def unattended_messages(self, queue: str) -> int:
         """The number of messages that are ready in a queue."""
         self.network.must_be_there()
         ready = (letter for letter in self.network.letters if letter.comes_at <= self.fibers.now)
@@ -106,7 +106,7 @@ class SharedEnvironment:
             parsers=cast(ParserPool, Parsers()),
             parser_bulkhead=Bulkhead(monotonic=lambda: 0.0),  # no document is slow
             flags=flags,
-            backlog=Backlog(self.queue_depth),
+            backlog=Backlog(self.unattended_messages),
         )
         breakers = Cached(lambda: list_breakers(fibers.clock()), fibers.monotonic)
         object.__setattr__(services, "endpoints", breakers)

@@ -435,12 +435,15 @@ def test_idle_connections_keep_their_heartbeat(fresh_amqp_url: str, monkeypatch:
     broker.close()
 
 
-def test_queue_depth_counts_waiting_messages(fresh_amqp_url: str, channel: Any) -> None:
+def test_only_messages_without_a_consumer_count_as_unattended(fresh_amqp_url: str, channel: Any) -> None:
     broker = rabbit(fresh_amqp_url, never)
     for _ in range(3):
         broker.send(job_message())
-    assert (broker.queue_depth("budget-check"), broker.queue_depth("parse")) == (3, 0)
+    assert (broker.unattended_messages("budget-check"), broker.unattended_messages("parse")) == (3, 0)
+    channel.basic_qos(prefetch_count=1)
+    channel.basic_consume("budget-check", lambda *delivery: None)
+    assert broker.unattended_messages("budget-check") == 0, "a queue with a consumer is busy, not stalled"
     channel.queue_delete("parse")
     with pytest.raises(StoreUnavailable):
-        broker.queue_depth("parse")
+        broker.unattended_messages("parse")
     broker.close()
