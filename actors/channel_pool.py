@@ -67,7 +67,7 @@ class ChannelPool:
             _close(connection)
             raise
         with self._lock:
-            if self._poller is None:
+            if self._poller is None or not self._poller[0].is_alive():
                 stop = threading.Event()
                 thread = threading.Thread(target=self._keep_alive, args=(stop,), name="heartbeats", daemon=True)
                 thread.start()

@@ -154,7 +154,7 @@ def _changed(before: Snapshot, change: Change) -> Snapshot:
 def _row_writes(before: Snapshot, change: Change, after: Snapshot) -> list[Write]:
     """One write per row. The job comes first: it is the compare-and-set, and its lock guards the other rows."""
     job, known = before.job, {attempt.attempt_id for attempt in before.attempts}
-    # The state is compared too, because a process of an earlier release does not count versions.
+    # The state is compared too, in case it was changed by hand without a new version.
     writes = [update(Job, change.job, job_id=job.job_id, version=job.version, state=job.state)]
     if change.document:
         writes.append(update(Document, change.document, document_id=job.document_id))

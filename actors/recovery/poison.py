@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from typing import Any, Final
 from uuid import UUID
 
+from dramatiq.middleware import SkipMessage
+
 from actors.context import Context, log
 from actors.steps.notify import MAX_WAIT_S
 from actors.transitions import apply
@@ -37,7 +39,7 @@ def attribute_errors_to(job_id: UUID) -> Iterator[None]:
     """Re-raise unexpected exceptions as `JobCrash`, so that they count against this job."""
     try:
         yield
-    except ParsegateError:
+    except (ParsegateError, SkipMessage):
         raise
     except Exception as error:
         raise JobCrash(job_id, error) from error

@@ -25,6 +25,7 @@ from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
 from llamaparse.provider import JobStatus, Provider, ProviderJob, ProviderResult
+from models.admin.runtime_settings import read_flags
 from models.jobs import attempts, records
 from models.jobs.snapshot import get_snapshot
 from models.leases import LEASE
@@ -59,8 +60,8 @@ def salvage_paid_result(
     confirmed = [other.attempt_id for other in (*own, *abandoned) if _confirm_hint(salvage, other)]
     if confirmed and records.get_job(job.job_id).state != JobState.RESERVED:
         return True  # the webhook named this attempt's own provider job, which is now adopted
-    # A confirmed hint may have recorded an orphan just now, which the cached flag need not show yet.
-    if (confirmed or context.flags().may_have_orphans) and _adopt_orphan(salvage):
+    # Not the cached flags, which would miss an orphan that was recorded just now.
+    if read_flags().may_have_orphans and _adopt_orphan(salvage):
         return True
     if any(_take_result(salvage, paid) for paid in _paid_attempts(salvage, abandoned, confirmed)):
         return True

@@ -46,6 +46,7 @@ from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
 from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob
 from llamaparse.router import Engine
+from models.db.database import transaction
 from models.jobs import attempts, records
 from models.jobs.attempts import FILE_GONE
 from models.jobs.snapshot import Snapshot, locked
@@ -147,9 +148,10 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
     event = events.Uploaded(
         attempt_id, provider.base_url, file.id, file.project_id, file.server_date or context.clock()
     )
-    if apply(context, started.snapshot, event).snapshot.get(attempt_id).state != AttemptState.OPEN:
-        # If the document was deleted during the upload, this file must be deleted too.
-        erasures.reopen_erasure(document.document_id, context.clock())
+    with transaction():
+        if apply(context, started.snapshot, event).snapshot.get(attempt_id).state != AttemptState.OPEN:
+            # If the document was deleted during the upload, this file must be deleted too.
+            erasures.reopen_erasure(document.document_id, context.clock())
 
 
 def _claim(
