@@ -104,6 +104,8 @@ def draw(random: Random) -> Profile:
     struck_at = random.choice(MOMENTS)
     # A freeze only matters with a second worker, and a cost can only arrive twice if it is fetched again.
     struck_s = random.uniform(LONG_S, 2 * LONG_S) if struck_at == BILL or random.random() < 0.5 else 0.0
+    if struck_at == JobState.SUBMITTING:
+        struck_s *= 2  # Long enough for another worker to prove the job absent and send it again.
     embedded = not struck_s and random.random() < 0.7
     return Profile(
         embedded=embedded,
