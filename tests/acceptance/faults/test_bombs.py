@@ -30,7 +30,7 @@ LOOK_S = 0.05
 
 @pytest.fixture(scope="module")
 def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Target]:
-    sooner = f"from llamaparse import parser_pool as p; p.ParserPool.__init__.__kwdefaults__['parse_s'] = {PARSE_S}"
+    sooner = f"from llamaparse.local import pool as p; p.ParserPool.__init__.__kwdefaults__['parse_s'] = {PARSE_S}"
     with running_target(tmp_path_factory.mktemp("bombs"), first=sooner) as running:
         with running.http() as http:
             for number in range(20):

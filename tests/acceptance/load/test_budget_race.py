@@ -35,7 +35,8 @@ RACE = {
     "PARSEGATE_BUDGET_TIMEZONE": noon_zone(),
 }
 WITH_SIXTEEN_WORKERS = """
-from parsegate import cli, stack
+from parsegate import cli
+from parsegate.runtime import stack
 
 stack.WORKER_THREADS = 16
 cli.main()
