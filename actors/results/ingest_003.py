@@ -66,6 +66,6 @@ def _complete(context: Context, snapshot: Snapshot, attempt: Attempt, path: str)
         provenance=Provenance.REAL,
         bill=Bill(None),
         is_paged=is_paged,
-        who="ingest_003",
+        is_003=True,
         why=why,
     )

@@ -33,7 +33,7 @@ def complete_job(
     bill: Bill,
     is_paged: bool = True,
     webhook_event: str | None = None,
-    who: str = "ingest_result",
+    is_003: bool = False,
     why: str | None = None,
 ) -> Outcome:
     """Store an attempt's result and complete its job. If the job has ended meanwhile, only the cost is recorded.
@@ -63,7 +63,8 @@ def complete_job(
         # It does so before the transition, which locks budget rows that every job needs.
         completes = current.is_active(attempt.attempt_id) and current.job.state in _AWAITING_RESULT
         result = {"provenance": provenance, **staged.move_into_place(job.document, path)} if completes else {}
-        outcome = apply(context, current, events.ResultStored(attempt.attempt_id, why, cost, job_columns, result, who))
+        event = events.ResultStored(attempt.attempt_id, why, cost, job_columns, result, is_003)
+        outcome = apply(context, current, event)
     if completes:
         log.info("job completed", job_id=str(job.job_id), provenance=provenance.value, pages=pages)
     return outcome

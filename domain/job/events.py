@@ -237,7 +237,7 @@ class ResultStored(Event):
     cost: Cost | CostPending
     job_columns: Mapping[str, Any]
     result_columns: Mapping[str, Any]
-    who: str = "ingest_result"
+    is_003: bool = False
 
 
 class AttemptEnded(Event):

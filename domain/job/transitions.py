@@ -233,10 +233,12 @@ def _copy_failed(event: events.CopyFailed, change: Change) -> None:
 def _result_stored(event: events.ResultStored, change: Change) -> None:
     attempt = change.attempt(event.attempt_id, AttemptState.SENT, AttemptState.OPEN)
     _require(attempt.state == AttemptState.SENT or change.state is JobState.INGESTING)
+    if event.is_003 and change.state is JobState.PARSING:  # Its history shows this before the attempt's end.
+        change.move_job(JobState.INGESTING, "ingest_003", event.why, change.now)
     change.move_attempt(event.attempt_id, AttemptState.COMPLETED, "result stored")
     _settle(change, attempt, event.cost)
     if change.state is JobState.PARSING:
-        change.move_job(JobState.INGESTING, event.who, event.why, change.now)
+        change.move_job(JobState.INGESTING, "ingest_result", event.why, change.now)
     if change.state is JobState.INGESTING:  # Otherwise it has ended, and only the cost is recorded.
         change.move_job(JobState.COMPLETED, "ingest_result", "result stored", None, message=None, **event.job_columns)
         change.result = {**event.result_columns, "attempt": event.attempt_id, "created_at": change.now}

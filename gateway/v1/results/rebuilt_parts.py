@@ -66,7 +66,7 @@ PART_BUILDERS: Final[Mapping[str, Callable[[Json], Any]]] = {
     "markdown_full": _markdown_full,
     "text_full": _text_full,
 }
-"""Builders by part name. Each takes the pages as `models.results.read_pages` returns them."""
+"""Builders by part name. Each takes the pages as `read_pages` returns them."""
 
 
 def _split_items(markdown: str) -> list[Json]:
