@@ -163,7 +163,7 @@ class ConnectorError(Exception):
         (None, "NoneType: None"),
         (ValueError("it is\n  so"), "ValueError: it is so"),
         (WorkflowError(ValueError("first"), ConnectorError(KeyError("last"))), "KeyError: 'last'"),
-        (ConnectorError("no error"), "One: one"),
+        (ConnectorError("no error"), "ConnectorError: one"),
         (RuntimeError(OSError("inside"), ValueError("beside")), "OSError: inside"),
     ],
 )
