@@ -9,7 +9,7 @@ from tests.support.samples.fifty_documents import submit_message
 from tests.support.system.installation import installation
 from tests.support.system.sql_proxy import sql_proxy
 
-MAX_STATEMENTS = 165
+MAX_STATEMENTS = 75
 SIMULATOR = ("simulator", "--port", "0", "--latency", "0.2")
 
 
