@@ -46,6 +46,7 @@ class TcpProxy:
     def stop(self) -> None:
         """Cut it for good."""
         self.cut()
+        self._run(_cancel_other_tasks())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join(10)
         self._loop.close()
@@ -86,6 +87,15 @@ class TcpProxy:
             with suppress(ConnectionError):
                 return await asyncio.open_connection(HOST, port)
         return None
+
+
+async def _cancel_other_tasks() -> None:
+    if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+        # Aborted connections end by themselves; cancelling them at once makes asyncio log an error for each.
+        _, pending = await asyncio.wait(tasks, timeout=1)
+        for task in pending:
+            task.cancel()
+        await asyncio.gather(*pending, return_exceptions=True)
 
 
 async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
