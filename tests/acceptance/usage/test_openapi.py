@@ -90,13 +90,13 @@ def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
     """Jobs in several states, files, drifts and a link, by the names that the configuration has for them."""
     limit(GLOBAL_DAY, 8000)
     # Some of each, since they are also cancelled and deleted.
-    waiting, parsing, done, failed = ([submit(http) for _ in range(4)] for _ in range(4))
+    waiting, parsing, done, failed, retryable = ([submit(http) for _ in range(4)] for _ in range(5))
     for job_id in parsing:
         walk(get_job(uuid_of(job_id)), JobState.RESERVED, JobState.SUBMITTING, JobState.PARSING)
     for job_id in done:
         complete(gateway, job_id, PAGES)
         add_image(gateway, get_job(uuid_of(job_id)))
-    for job_id in failed:
+    for job_id in failed + retryable:
         end(get_job(uuid_of(job_id)), JobState.RECEIVED, JobState.FAILED, reason="PDF_IS_BROKEN", message="Broken.")
     files = [
         http.post("/api/v1/beta/files", files={"file": ("a.txt", b"A text.")}, data={"purpose": "parse"}).json()["id"]
@@ -113,6 +113,7 @@ def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
         "image_job": [done[1]],
         **{f"image_{name}": [image_link.params[name]] for name in ("ends", "signature")},
         "ended": failed[2:],
+        "retryable": retryable,
         "unstarted": [submit(http) for _ in range(4)],
         "batches": [http.post("/v1/batches", json={"documents": URLS}).raise_for_status().json()["batch_id"]],
         "deliveries": completed_deliveries(http),
