@@ -11,6 +11,14 @@ from typing import Any, Final
 import click
 
 from domain.money.budgets import MAX_USD
+from domain.spelling import canonical_name
+
+
+class Choice(click.Choice[str]):
+    """One of several names, in any case and with spaces, hyphens or underscores between its words."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        return super().convert(canonical_name(value, self.choices), param, ctx)
 
 
 class DocumentFile(click.Path):

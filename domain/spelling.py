@@ -1,0 +1,40 @@
+"""Accept the ways in which people spell a name from a fixed list, such as a tier, a mode or a state."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Final, TypeVar
+
+_T = TypeVar("_T")
+_SEPARATORS: Final = re.compile(r"[\s_\-\u2010-\u2015]+")
+_SYNONYMS: Final = {"canceled": "cancelled", "daily": "day", "monthly": "month"}
+_BOOLEANS: Final = {
+    **dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True),
+    **dict.fromkeys(("false", "no", "off", "0", "f", "n"), False),
+}
+_MAX_CHARS: Final = 100
+
+
+def canonical_name(value: _T, names: Iterable[str]) -> _T | str:
+    """Return the name that `value` spells, ignoring case, spaces, hyphens and underscores.
+
+    Any other value is returned unchanged, so that the caller's own validation reports it as it was typed.
+    """
+    if not isinstance(value, str) or len(value) > _MAX_CHARS:
+        return value
+    folded = _fold(value)
+    return next((str(name) for name in names if name == value or _fold(name) == folded), value)
+
+
+def parse_boolean(text: str) -> bool:
+    """Parse true or false, yes or no, on or off, or 1 or 0, in any case. Raise `ValueError` for anything else."""
+    value = _BOOLEANS.get(text.strip().lower())
+    if value is None:
+        raise ValueError("must be true or false")
+    return value
+
+
+def _fold(text: str) -> str:
+    folded = _SEPARATORS.sub("", text).lower()
+    return _SYNONYMS.get(folded, folded)
