@@ -1,4 +1,4 @@
-"""Usage reports: settled spending by day, tenant, user, token, tag, tier or provenance.
+"""Usage reports: settled spending by day, month, tenant, user, token, tag, tier or provenance.
 
 The database computes the sums. Settlements are bucketed by the budget's own day boundaries, so a report's day matches
 the budget's day even when the clocks change.
@@ -20,7 +20,7 @@ from zoneinfo import ZoneInfo
 from peewee import JOIN, SQL, Case, Value, fn
 
 from domain.clock import format_utc
-from domain.job.states import JobState, Provenance
+from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import to_usd
 from domain.money.budgets import Period, Window, window_at
 from models.db.database import database, is_postgres, reading
@@ -37,12 +37,17 @@ class GroupBy(StrEnum):
     """How the rows of a usage report are grouped."""
 
     DAY = "day"
+    MONTH = "month"
     TENANT = "tenant"
     USER = "user"
     TOKEN = "token"
     TAG = "tag"
     TIER = "tier"
     PROVENANCE = "provenance"
+
+    @property
+    def is_period(self) -> bool:
+        return self in {GroupBy.DAY, GroupBy.MONTH}
 
 
 @dataclass(frozen=True)
@@ -77,6 +82,7 @@ class UsageRow:
         documents: the number of distinct documents.
         billed: millicredits.
         usd: at the price of each settlement's day.
+        saved, saved_usd: what the results served from a cache would have cost, in millicredits and dollars.
     """
 
     key: str
@@ -84,6 +90,14 @@ class UsageRow:
     pages: int = 0
     billed: int = 0
     usd: Decimal = Decimal(0)
+    saved: int = 0
+    saved_usd: Decimal = Decimal(0)
+
+    def add_amounts(self, billed: int, saved: int, usd_per_credit: Decimal) -> None:
+        self.billed += billed
+        self.usd += to_usd(billed, usd_per_credit)
+        self.saved += saved
+        self.saved_usd += to_usd(saved, usd_per_credit)
 
 
 @dataclass(frozen=True)
@@ -92,7 +106,7 @@ class Usage:
 
     Args:
         total: counts each document once, even if it appears in several rows.
-        rows: in date order for days, otherwise most expensive first.
+        rows: in date order for days and months, otherwise most expensive first.
         omitted: the number of rows beyond `MAX_ROWS`.
     """
 
@@ -110,6 +124,11 @@ class _Buckets:
 
     def day(self, bucket: int) -> date:
         return self.days[bucket - 1] if bucket else date.min
+
+    def months(self) -> _Buckets:
+        """Merge the days of each month into one bucket."""
+        firsts = [index for index, day in enumerate(self.days) if index == 0 or day.day == 1]
+        return _Buckets([self.days[index] for index in firsts], [self.bounds[index] for index in firsts])
 
 
 # A hit in the provider's cache is a real attempt that cost nothing.
@@ -130,34 +149,46 @@ _PAGES: Final = Case(
     [(Job.parsed_pages.is_null(False), Job.parsed_pages), (Job.state == JobState.COMPLETED, fn.coalesce(Job.pages, 0))],
     0,
 )
+_ORIGINAL: Final[Any] = Job.alias()
+# A cached result saved what its original cost. If that is not known, it saved the price of its pages.
+_SAVED: Final = Case(
+    None,
+    [
+        (
+            (Job.provenance == Provenance.CACHED) & (Attempt.state == AttemptState.COMPLETED) & (Attempt.billed == 0),
+            fn.coalesce(
+                _ORIGINAL.select(fn.nullif(_ORIGINAL.cost, 0)).where(_ORIGINAL.job_id == Job.reused_from),
+                _PAGES * fn.coalesce(Attempt.page_price, Job.estimate / fn.nullif(Job.pages, 0)),
+                0,
+            ),
+        )
+    ],
+    0,
+)
 
 
 def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage:
     """Build a usage report. A document with several tags counts in the row of each."""
     where = _conditions(filters)
     with reading():
-        buckets = _days_with_usage(where, calendar.zone) if by is GroupBy.DAY else _price_buckets(calendar)
-        key = _bucket_expression(buckets) if by is GroupBy.DAY else _KEYS[by]
-        billed = _sum_billed(where, key, buckets)
+        buckets = _days_with_usage(where, calendar.zone) if by.is_period else _price_buckets(calendar)
+        key = _period_expression(by, buckets) if by.is_period else _KEYS[by]
+        amounts = _sum_amounts(where, key, buckets)
         counts = _count_documents(where, key)
-        total_counts = _count_documents(where, Value(1))
+        total = UsageRow(TOTAL, *_count_documents(where, Value(1)).get(1, (0, 0)))
     rows: dict[str, UsageRow] = {}
-    for (raw, bucket), amount in billed.items():
+    for (raw, bucket), (billed, saved) in amounts.items():
+        usd_per_credit = calendar.usd_per_credit(buckets.day(bucket))
+        total.add_amounts(billed, saved, usd_per_credit)
         for name in _row_keys(by, raw, buckets):
-            row = rows.setdefault(name, UsageRow(name))
-            row.billed += amount
-            row.usd += to_usd(amount, calendar.usd_per_credit(buckets.day(bucket)))
+            rows.setdefault(name, UsageRow(name)).add_amounts(billed, saved, usd_per_credit)
     for raw, (documents, pages) in counts.items():
         for name in _row_keys(by, raw, buckets):
             # A settlement that commits between the two queries appears only in the second.
             row = rows.setdefault(name, UsageRow(name))
             row.documents += documents
             row.pages += pages
-    documents, pages = total_counts.get(1, (0, 0))
-    total = UsageRow(TOTAL, documents, pages, sum(billed.values()))
-    for (_, bucket), amount in billed.items():
-        total.usd += to_usd(amount, calendar.usd_per_credit(buckets.day(bucket)))
-    ordered = sorted(rows.values(), key=lambda row: row.key if by is GroupBy.DAY else (-row.billed, row.key))
+    ordered = sorted(rows.values(), key=lambda row: row.key if by.is_period else (-row.billed, row.key))
     return Usage(total, ordered[:MAX_ROWS], max(0, len(ordered) - MAX_ROWS))
 
 
@@ -186,12 +217,12 @@ def _select_attempts(where: Sequence[Any], *columns: Any) -> Any:
     return Attempt.select(*columns).join(Job, JOIN.LEFT_OUTER).join(Document, JOIN.LEFT_OUTER).where(*where)
 
 
-def _sum_billed(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple[Any, int], int]:
-    """Return millicredits by key and bucket."""
-    bucket = _bucket_expression(buckets)
-    columns = (key.alias("report_key"), bucket.alias("bucket"))
-    query = _select_attempts(where, *columns, fn.sum(Attempt.billed)).group_by(SQL("report_key"), SQL("bucket"))
-    return {(raw, int(number)): int(amount) for raw, number, amount in query.tuples()}
+def _sum_amounts(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple[Any, int], tuple[int, int]]:
+    """Return the millicredits billed and saved, by key and bucket."""
+    columns = (key.alias("report_key"), _bucket_expression(buckets).alias("bucket"))
+    query = _select_attempts(where, *columns, fn.sum(Attempt.billed), fn.sum(_SAVED))
+    rows = query.group_by(SQL("report_key"), SQL("bucket")).tuples()
+    return {(raw, int(number)): (int(billed), int(saved)) for raw, number, billed, saved in rows}
 
 
 def _count_documents(where: Sequence[Any], key: Any) -> dict[Any, tuple[int, int]]:
@@ -222,8 +253,16 @@ def _price_buckets(calendar: Calendar) -> _Buckets:
     return _Buckets(calendar.dollar_days, [window_at(Period.DAY, noon, calendar.zone).starts_at for noon in noons])
 
 
-def _bucket_expression(buckets: _Buckets) -> Any:
-    """Return the SQL expression for the number of the bucket in which an attempt was settled."""
+def _period_expression(by: GroupBy, days: _Buckets) -> Any:
+    return _bucket_expression(days) if by is GroupBy.DAY else _bucket_expression(days.months(), "month_of")
+
+
+def _bucket_expression(buckets: _Buckets, function: str = "bucket_of") -> Any:
+    """Return the SQL expression for the number of the bucket in which an attempt was settled.
+
+    Args:
+        function: names the SQLite function. Different buckets in one statement need different names.
+    """
     bounds = [format_utc(bound) for bound in buckets.bounds]
     if not bounds:
         return Value(0)
@@ -231,14 +270,16 @@ def _bucket_expression(buckets: _Buckets) -> Any:
         return fn.width_bucket(Attempt.settled_at, Value(bounds, unpack=False).cast("timestamptz[]"))
     # SQLite stores times as sortable text. Each thread has its own connection, and so its own function.
     connection: Any = database.connection()
-    connection.create_function("bucket_of", 1, lambda text: bisect_right(bounds, text), deterministic=True)
-    return fn.bucket_of(Attempt.settled_at)
+    connection.create_function(function, 1, lambda text: bisect_right(bounds, text), deterministic=True)
+    return getattr(fn, function)(Attempt.settled_at)
 
 
 def _row_keys(by: GroupBy, raw: Any, buckets: _Buckets) -> Iterable[str]:
     match by:
         case GroupBy.DAY:
             return (buckets.day(int(raw)).isoformat(),)
+        case GroupBy.MONTH:
+            return (f"{buckets.months().day(int(raw)):%Y-%m}",)
         case GroupBy.TAG:
             tags = json.loads(raw) if isinstance(raw, str) else raw
             return set(tags) or {NO_TAG}

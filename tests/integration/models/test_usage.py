@@ -174,3 +174,39 @@ def test_a_very_long_report_is_cut_and_says_so(monkeypatch: pytest.MonkeyPatch) 
     settled(a_job(tags=["a", "b", "c"]), 1_000)
     report = usage_report(GroupBy.TAG, UsageFilter(), CALENDAR)
     assert ([row.key for row in report.rows], report.omitted) == (["a", "b"], 1)
+
+
+def test_months_follow_the_budget_time_zone_and_count_a_document_once(state: str) -> None:
+    twice = a_job()
+    settled(twice, 1_000)
+    settled(twice, 2_000, datetime(2026, 11, 30, 22, 59, tzinfo=UTC))
+    settled(a_job(), 4_000, datetime(2026, 11, 30, 23, 0, tzinfo=UTC))
+    settled(a_job(), 8_000, datetime(2027, 2, 2, tzinfo=UTC))
+    doubles = Calendar(BERLIN, lambda day: PRICE * (2 if day >= date(2026, 11, 30) else 1), [date(2026, 11, 30)])
+
+    report = usage_report(GroupBy.MONTH, UsageFilter(), doubles)
+
+    assert list(rows_of(report).items()) == [
+        ("2026-11", (1, 2, 3_000)),
+        ("2026-12", (1, 2, 4_000)),
+        ("2027-02", (1, 2, 8_000)),
+    ]
+    assert report.rows[0].usd == 5 * PRICE
+
+
+def test_a_cached_result_saves_the_cost_of_its_original_or_the_price_of_its_pages(state: str) -> None:
+    original, copy, provider_hit = a_job(tier="fast"), a_job(tier="agentic"), a_job(tier="cost_effective")
+    settled(original, 7_000)
+    settled(copy, 0, provenance=Provenance.CACHED)
+    settled(provider_hit, 0)
+    Attempt.update(state=AttemptState.NEVER_MADE).where(Attempt.job == provider_hit.job_id).execute()
+    settled(provider_hit, 0)
+    Attempt.update(page_price=3_000).execute()
+    Job.update(cost=7_000, provenance=Provenance.REAL).where(Job.job_id == original.job_id).execute()
+    Job.update(provenance=Provenance.CACHED, reused_from=original.job_id).where(Job.job_id == copy.job_id).execute()
+    Job.update(provenance=Provenance.CACHED).where(Job.job_id == provider_hit.job_id).execute()
+
+    report = usage_report(GroupBy.TIER, UsageFilter(), CALENDAR)
+
+    assert {row.key: row.saved for row in report.rows} == {"fast": 0, "agentic": 7_000, "cost_effective": 6_000}
+    assert (report.total.saved, report.total.saved_usd) == (13_000, 13 * PRICE)
