@@ -14,6 +14,7 @@ from gateway.dashboard.session import current_session
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
+from gateway.http.urls import url
 from gateway.openapi.description import Operation
 from models.admin.tokens import Bearer, Scope
 from models.money import drifts
@@ -81,9 +82,10 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
     }
 
 
-def redirect(resp: falcon.asgi.Response, location: str) -> None:
+def redirect(resp: falcon.asgi.Response, path: str) -> None:
+    """Redirect to a route path, which may have a query."""
     resp.status = falcon.HTTP_303
-    resp.set_header("Location", location)
+    resp.set_header("Location", url(path))
 
 
 def single_param(req: falcon.asgi.Request, name: str) -> str | None:

@@ -12,6 +12,7 @@ import falcon.asgi
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from gateway.dashboard.static import asset_url
+from gateway.http.urls import url
 
 HEADERS: Final[Mapping[str, str]] = {
     "Content-Security-Policy": "; ".join(
@@ -58,7 +59,7 @@ _TEMPLATES: Final = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_TEMPLATES.globals.update(asset=asset_url, navigation=NAVIGATION)
+_TEMPLATES.globals.update(asset=asset_url, url=url, navigation=NAVIGATION)
 
 
 def render(name: str, **context: Any) -> str:

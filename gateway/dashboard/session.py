@@ -16,7 +16,7 @@ from hashlib import blake2b
 from ipaddress import ip_address
 from math import ceil
 from typing import Any, Final
-from urllib.parse import parse_qsl, quote
+from urllib.parse import parse_qsl
 from uuid import UUID
 
 import falcon
@@ -29,6 +29,7 @@ from domain.wire.strict_json import check_text
 from gateway.http.bodies import media_type, read_body
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
+from gateway.http.urls import route_path, url
 from models.admin.tokens import Bearer
 
 COOKIE: Final = "parsegate_session"
@@ -76,7 +77,7 @@ class Sessions:
             COOKIE,
             sealed,
             max_age=int(SESSION_LIFETIME.total_seconds()),
-            path=HOME,
+            path=url(HOME),
             secure=req.scheme == "https",
             http_only=True,
             same_site="Strict",
@@ -84,7 +85,7 @@ class Sessions:
 
     def end(self, resp: falcon.asgi.Response) -> None:
         """Clear the session cookie."""
-        resp.set_cookie(COOKIE, "", expires=EPOCH, path=HOME, secure=False, http_only=True, same_site="Strict")
+        resp.set_cookie(COOKIE, "", expires=EPOCH, path=url(HOME), secure=False, http_only=True, same_site="Strict")
 
     def from_request(self, req: falcon.asgi.Request) -> Session | None:
         """Return the request's session, or None if it is missing, invalid or expired."""
@@ -162,11 +163,11 @@ def login_redirect(req: falcon.asgi.Request) -> falcon.HTTPStatus:
     """Return a redirect to the login page, which then leads back to the requested page."""
     if header_text(req, "HX-Request") == "true":
         location = (header_text(req, "HX-Current-URL") or "").partition("#")[0].partition("://")[2]
-        next_path = f"/{location.partition('/')[2]}"
+        next_path = route_path(f"/{location.partition('/')[2]}")
     else:
         next_path = req.relative_uri if req.method == "GET" else HOME
     next_path = safe_next_path(next_path)
-    location = LOGIN_PATH if next_path == HOME else f"{LOGIN_PATH}?next={quote(next_path, safe='/')}"
+    location = url(LOGIN_PATH, next=None if next_path == HOME else next_path)
     if header_text(req, "HX-Request") == "true":
         return falcon.HTTPStatus(204, headers={"HX-Redirect": location})
     return falcon.HTTPStatus(303, headers={"Location": location})

@@ -11,6 +11,7 @@ from typing import Final
 import falcon.asgi
 
 from domain.errors import NotFound
+from gateway.http.urls import url
 from gateway.openapi.description import Operation
 from models.admin.tokens import Scope
 
@@ -47,7 +48,7 @@ ASSETS: Final[Mapping[str, Asset]] = {name: _read(name) for name in TYPES}
 
 
 def asset_url(name: str) -> str:
-    return f"/dashboard/static/{ASSETS[name].digest}/{name}"
+    return url("/dashboard/static", ASSETS[name].digest, name)
 
 
 class StaticFile:
