@@ -29,8 +29,8 @@ from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
 from domain.ratelimit.policy import configured_limits
 from domain.wire.messages import EventMessage
+from gateway.dashboard.job.timeline import load_timeline
 from gateway.dashboard.money import Formatter, load_overview
-from gateway.dashboard.timeline import load_timeline
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.admin import tokens
 from models.admin.tokens import Bearer

@@ -1,4 +1,4 @@
-"""The job list, the job detail page, and their actions."""
+"""The job list and its upload form."""
 
 from __future__ import annotations
 
@@ -16,33 +16,25 @@ import falcon.asgi
 
 from domain.errors import OrderConflict, OrderRefused
 from domain.job.completeness import Completeness
-from domain.job.states import FINAL, JobState
+from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.money.pricing import TIERS
-from domain.ratelimit.policy import configured_limits
-from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from domain.wire.strict_json import check_text
-from gateway.dashboard.frame import NO_OPERATIONS, Page, redirect, single_param
+from gateway.dashboard.frame import Page, redirect, single_param
 from gateway.dashboard.money import Amount, Formatter, Viewer
-from gateway.dashboard.session import FOREIGN_FORM_MESSAGE, FORM_KEY, current_session, read_form
-from gateway.dashboard.timeline import load_timeline
+from gateway.dashboard.session import FOREIGN_FORM_MESSAGE, FORM_KEY, current_session
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.authorization import visible_job
 from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
-from gateway.v1.documents.actions import JobCancel, JobRetry
 from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, MAX_TEXT_LENGTH, decode_cursor, encode_cursor
 from gateway.v1.documents.resource import accept_upload, uploaded_fields
 from gateway.v1.documents.submission import FIELDS, SubmissionValidator, text_size
-from gateway.v1.results.resource import Result
 from models.admin.tokens import Bearer, Scope
 from models.jobs.listing import JobFilter, list_jobs
-from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted
-from models.jobs.redo import WITHOUT_RESULT, job_with_result
-from models.storage.completeness import completeness_by_job, completeness_of
+from models.storage.completeness import completeness_by_job
 from models.tables import Job
 
 PAGE_SIZE: Final = 50
@@ -155,59 +147,3 @@ class JobsPage(Page):
         # Text search scans every filename. Limit concurrent searches so that they do not block other requests.
         async with self._searches if filters["q"] else nullcontext():
             await self._render_page(req, resp, "jobs.html", load, form_error=form_error)
-
-
-class JobPage(Page):
-    """``GET /dashboard/jobs/{job_id}``."""
-
-    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        """Show a job's details and timeline."""
-
-        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            job = visible_job(job_id, viewer.bearer)
-            position = estimate_start(job, configured_limits(self._dependencies.settings), formatter.now)
-            state, may_change = JobState(job.state), viewer.bearer.has_scope(Scope.SUBMIT)
-            is_own = viewer.bearer.user_id in (None, job.document.user_id)
-            return {
-                "story": [
-                    (formatter.precise_time(entry.at), entry)
-                    for entry in load_timeline(job_id, formatter, is_admin=viewer.is_admin)
-                ],
-                "job": job,
-                "seen": JobView.from_job(job, formatter, completeness_of(job_with_result(job))),
-                "estimate": None if job.estimate is None else formatter.amount(job.estimate),
-                "before": position.jobs_ahead,
-                "starts": None if position.starts_at is None else formatter.time(position.starts_at),
-                "may_cancel": may_change and is_own and state not in FINAL,
-                "may_retry": may_change and is_own and state in WITHOUT_RESULT and job.reason != MALFORMED_SUBMISSION,
-            }
-
-        await self._render_page(req, resp, "job.html", load)
-
-
-class CancelJobAction(Page):
-    """``POST /dashboard/jobs/{job_id}/cancel``."""
-
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
-
-    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        await read_form(req, current_session(req))
-        await run_in(self._dependencies.pool, JobCancel(self._dependencies).cancel, job_id, bearer_of(req))
-        redirect(resp, f"{JOBS_PATH}/{job_id}?done=cancelled")
-
-
-class RetryJobAction(Page):
-    """``POST /dashboard/jobs/{job_id}/retry``."""
-
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
-
-    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        await read_form(req, current_session(req))
-        job = await JobRetry(self._dependencies).retry(job_id, bearer_of(req))
-        redirect(resp, f"{JOBS_PATH}/{job.job_id}?done=retried")
-
-
-class JobResult(Result):
-    """``GET /dashboard/jobs/{job_id}/result``: the ``/v1`` result, authenticated by the session."""
-
-    operations = NO_OPERATIONS

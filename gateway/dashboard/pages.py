@@ -13,7 +13,8 @@ import structlog
 from domain.errors import OrderRefused
 from gateway.dashboard.frame import NO_OPERATIONS, Page, PageLoader, layout_context, redirect, single_param
 from gateway.dashboard.html import render, send_html
-from gateway.dashboard.job_pages import JOBS_PATH, CancelJobAction, JobPage, JobResult, JobsPage, RetryJobAction
+from gateway.dashboard.job.routes import job_routes
+from gateway.dashboard.job_pages import JOBS_PATH, JobsPage
 from gateway.dashboard.money import Formatter, MoneyOverview, Viewer, drift_view, load_overview
 from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, WebhooksPage
 from gateway.dashboard.session import HOME, FailedLogins, Sessions, current_session, read_form, safe_next_path
@@ -39,10 +40,7 @@ def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections:
         "/dashboard/money": MoneyFragment(dependencies),
         "/dashboard/drifts/{drift_id:int(min=1,max=9223372036854775807)}": DriftPage(dependencies),
         JOBS_PATH: JobsPage(dependencies),
-        f"{JOBS_PATH}/{{job_id:uuid}}": JobPage(dependencies),
-        f"{JOBS_PATH}/{{job_id:uuid}}/cancel": CancelJobAction(dependencies),
-        f"{JOBS_PATH}/{{job_id:uuid}}/retry": RetryJobAction(dependencies),
-        f"{JOBS_PATH}/{{job_id:uuid}}/result": JobResult(dependencies),
+        **job_routes(dependencies),
         "/dashboard/service": ServicePage(dependencies),
         "/dashboard/dead-letters": DeadLettersPage(dependencies),
         "/dashboard/webhooks": WebhooksPage(dependencies, rejections),

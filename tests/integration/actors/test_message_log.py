@@ -20,8 +20,8 @@ from actors.registry import declare_actors
 from domain.errors import StoreUnavailable
 from domain.settings import Mode
 from domain.wire.messages import QUEUES, Message
+from gateway.dashboard.job.timeline import OUTCOME_LABELS, load_timeline
 from gateway.dashboard.money import Formatter
-from gateway.dashboard.timeline import OUTCOME_LABELS, load_timeline
 from llamaparse.simulator import RunningSimulator
 from models.db.database import close_connection, database, open_database
 from models.jobs.message_log import HandledMessage, MessageOutcome, messages_of, record_messages

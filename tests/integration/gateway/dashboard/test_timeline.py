@@ -12,9 +12,9 @@ from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
 from domain.ratelimit.policy import Outcome, Route, configured_limits
 from domain.wire.messages import EventMessage
+from gateway.dashboard.job.timeline import CALL_LABELS, load_timeline
+from gateway.dashboard.job.timeline import LEDGER_LABELS as ENTRY_LABELS
 from gateway.dashboard.money import Formatter
-from gateway.dashboard.timeline import CALL_LABELS, load_timeline
-from gateway.dashboard.timeline import LEDGER_LABELS as ENTRY_LABELS
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator
 from models.admin.rejected_webhooks import Rejection, record_rejections
