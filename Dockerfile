@@ -15,6 +15,7 @@ COPY models models
 COPY llamaparse llamaparse
 COPY actors actors
 COPY gateway gateway
+COPY parsegate_client parsegate_client
 COPY parsegate parsegate
 RUN /opt/parsegate/bin/pip install --no-deps --no-build-isolation .
 

@@ -1,0 +1,186 @@
+"""The objects that the client returns. Each keeps its JSON in `raw`, including fields added by a newer server."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+from datetime import datetime
+from typing import Any, Final, Literal, TypeVar
+
+FINAL_STATES: Final = frozenset({"completed", "failed", "rejected", "cancelled"})
+_RecordT = TypeVar("_RecordT", bound="Record")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Record:
+    raw: dict[str, Any] = field(default_factory=dict, repr=False, compare=False)
+
+    @classmethod
+    def from_json(cls: type[_RecordT], raw: Mapping[str, Any], **decoded: Any) -> _RecordT:
+        """Build a record. Absent and null fields take their defaults, and `decoded` overrides fields."""
+        values = {
+            # Python 3.10 does not read the suffix Z.
+            known.name: datetime.fromisoformat(value.replace("Z", "+00:00")) if known.type == _TIME else value
+            for known in fields(cls)
+            if (value := raw.get(known.name)) is not None
+        }
+        return cls(**{**values, **decoded, "raw": dict(raw)})
+
+
+_TIME: Final = "datetime | None"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Job(Record):
+    """A job at the time it was fetched. `reason` and `message` say why it waits or has no result."""
+
+    job_id: str
+    document_id: str
+    state: str
+    filename: str | None = None
+    reason: str | None = None
+    message: str | None = field(default=None, repr=False)
+    user_id: str | None = field(default=None, repr=False)
+    tenant: str | None = field(default=None, repr=False)
+    tier: str | None = field(default=None, repr=False)
+    tags: list[str] = field(default_factory=list, repr=False)
+    metadata: dict[str, str] = field(default_factory=dict, repr=False)
+    priority: int = field(default=0, repr=False)
+    pages: int | None = field(default=None, repr=False)
+    parsed_pages: int | None = field(default=None, repr=False)
+    estimate_credits: float | None = field(default=None, repr=False)
+    credits: float = field(default=0, repr=False)
+    usd: float = field(default=0, repr=False)
+    provenance: str | None = field(default=None, repr=False)
+    truncated: bool = field(default=False, repr=False)
+    failed_pages: list[int] = field(default_factory=list, repr=False)
+    warnings: list[str] = field(default_factory=list, repr=False)
+    reused_from: str | None = field(default=None, repr=False)
+    redoes: str | None = field(default=None, repr=False)
+    batch_id: str | None = field(default=None, repr=False)
+    queue_position: int | None = field(default=None, repr=False)
+    expected_start_at: datetime | None = field(default=None, repr=False)
+    created_at: datetime | None = field(default=None, repr=False)
+    updated_at: datetime | None = field(default=None, repr=False)
+    finished_at: datetime | None = field(default=None, repr=False)
+
+    @property
+    def finished(self) -> bool:
+        """Whether the job has ended, with or without a result."""
+        return self.state in FINAL_STATES or self.finished_at is not None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Page(Record):
+    """A page of a result. A failed page keeps its position. `items` is None unless it was included."""
+
+    page_number: int
+    success: bool = True
+    error: str | None = None
+    markdown: str = field(default="", repr=False)
+    text: str = field(default="", repr=False)
+    header: str | None = field(default=None, repr=False)
+    footer: str | None = field(default=None, repr=False)
+    items: list[dict[str, Any]] | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Artifact(Record):
+    """A file of a result, such as an image. `error` is set if the server could not get it from the provider."""
+
+    name: str
+    kind: str
+    content_type: str
+    size_bytes: int | None = None
+    sha256: str | None = field(default=None, repr=False)
+    attributes: dict[str, Any] = field(default_factory=dict, repr=False)
+    error: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Result(Record):
+    """A parsed document. `warnings` is empty unless something is missing from it.
+
+    `parts` has the JSON of the included `items`, `metadata` and `forms`. `artifacts` is None unless it was included.
+    """
+
+    job: Job
+    provenance: str
+    truncated: bool = False
+    failed_pages: list[int] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    markdown: str = field(repr=False)
+    text: str = field(repr=False)
+    pages: list[Page] = field(repr=False)
+    parts: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)
+    artifacts: list[Artifact] | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class FileQuote(Record):
+    """A document's maximum cost. `error` is a reason code if it cannot be priced."""
+
+    filename: str
+    pages: int
+    pages_guessed: bool
+    credits: float
+    usd: float
+    fits: bool
+    reason: str | None = None
+    error: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Quote(Record):
+    """The maximum cost of some documents, and whether they fit the budgets now.
+
+    If they do not fit, `starts_at` is when they will, or None if they never will.
+    """
+
+    tier: str
+    pages: int
+    credits: float
+    usd: float
+    fits: bool
+    starts_at: datetime | None = None
+    files: list[FileQuote] = field(repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Budget(Record):
+    """A budget in its current day or month. `free_usd` and `free_credits` are None if it is unlimited."""
+
+    budget: str
+    name: str
+    limit_usd: float | Literal["unlimited"]
+    spent_usd: float
+    reserved_usd: float
+    free_usd: float | None = None
+    limit_credits: float | Literal["unlimited"] = field(repr=False)
+    spent_credits: float = field(repr=False)
+    reserved_credits: float = field(repr=False)
+    free_credits: float | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class UsageRow(Record):
+    """The settled usage of one group, such as a day or a tenant."""
+
+    key: str
+    documents: int
+    pages: int
+    credits: float
+    usd: float
+
+
+@dataclass(frozen=True, kw_only=True)
+class Usage(Record):
+    """Settled usage, in total and per group."""
+
+    by: str
+    documents: int
+    pages: int
+    credits: float
+    usd: float
+    rows: list[UsageRow] = field(repr=False)
+    rows_left_off: int = 0
