@@ -212,7 +212,7 @@ def _post(job: Job, posting: Posting, environment: Environment) -> None:
         if kind == "renew":
             refusal = ledger.move(attempt_id, amount, now=now, zone=zone, usd_per_credit=price)
         else:
-            keys = applicable_budgets(job.tenant, job.document.user_id, job.token)
+            keys = applicable_budgets(job.tenant, job.document.given_user_id, job.token)
             refusal = ledger.reserve(attempt_id, amount, keys, now=now, zone=zone, why=why, usd_per_credit=price)
         if refusal is not None:
             raise NoBudget(refusal)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from peewee import BigAutoField, BigIntegerField, CompositeKey, IntegerField, JSONField, TextField, UUIDField
 
+from domain.ids import CallerId
 from models.db.database import Base, OptionalUtcField, UtcField
 
 
@@ -124,6 +125,12 @@ class Token(Base):
     revoked_at = OptionalUtcField()
     last_used_at = OptionalUtcField()
     user_id = UUIDField(null=True)
+    external_user_id = TextField(null=True)
+
+    @property
+    def given_user_id(self) -> CallerId | None:
+        """The id of the user that the token is bound to, as the caller knows it."""
+        return self.external_user_id or self.user_id
 
 
 class Change(Base):

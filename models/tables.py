@@ -17,6 +17,7 @@ from peewee import (
     UUIDField,
 )
 
+from domain.ids import CallerId
 from models.db.database import Base, OptionalUtcField, UtcField
 from models.service_tables import (
     Change,
@@ -41,6 +42,8 @@ class Document(Base):
 
     `order_sha256` is the submission's fingerprint. `raw_sha256` and `raw_bytes` are None until the file is in the
     store.
+
+    `external_id` and `external_user_id` are the caller's ids if they are not UUIDs (`domain.ids`).
     """
 
     document_id = UUIDField(primary_key=True)
@@ -54,6 +57,19 @@ class Document(Base):
     raw_bytes = BigIntegerField(null=True)
     created_at = UtcField()
     deleted_at = OptionalUtcField()
+    external_id = TextField(null=True)
+    external_user_id = TextField(null=True)
+    metadata = JSONField(null=True)
+
+    @property
+    def given_id(self) -> CallerId:
+        """The document's id as the caller knows it."""
+        return self.external_id or self.document_id
+
+    @property
+    def given_user_id(self) -> CallerId:
+        """The user's id as the caller knows it."""
+        return self.external_user_id or self.user_id
 
 
 class Job(Base):

@@ -107,4 +107,4 @@ class AdmissionPass:
 
 def budget_keys(job: Job) -> tuple[BudgetKey, ...]:
     """The budgets that may apply to a job."""
-    return tuple(applicable_budgets(job.tenant, job.document.user_id, job.token))
+    return tuple(applicable_budgets(job.tenant, job.document.given_user_id, job.token))

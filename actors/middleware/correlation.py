@@ -8,6 +8,7 @@ from typing import Any, Final
 from dramatiq import Broker, MessageProxy, Middleware
 from structlog.contextvars import bind_contextvars, clear_contextvars
 
+from domain.ids import DEFAULT_TENANT, internal_id, parse_caller_id
 from domain.wire.dead_letters import string_headers
 
 IDS: Final = ("job_id", "document_id", "delivery_id")
@@ -30,7 +31,8 @@ class Correlation(Middleware):
         given = {name: message.kwargs[name] for name in LABELS if message.kwargs.get(name)}
         found = {} if "correlation_id" in given else self._labels(message)
         if message.actor_name == "submit_document" and "document_id" in message.kwargs:
-            found = {"correlation_id": str(message.kwargs["document_id"]), **found}  # the job's default
+            document_id = internal_id(given.get("tenant", DEFAULT_TENANT), parse_caller_id(ids["document_id"]))
+            found = {"correlation_id": str(document_id), **found}  # the job's default
         bind_contextvars(actor=message.actor_name, message_id=message.message_id, **ids, **{**found, **given})
 
     def after_process_message(self, broker: Broker, message: MessageProxy, **outcome: Any) -> None:

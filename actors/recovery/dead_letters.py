@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from threading import Event
 from typing import Final
+from uuid import UUID
 
 from peewee import DatabaseError
 
@@ -74,7 +75,8 @@ def fail_dead_submission(context: Context, letter: DeadLetter) -> bool:
         # The sender has since resubmitted or deleted the document, so reporting a failure would mislead.
         if malformed.document_id is not None and records.latest_job(malformed.document_id) is not None:
             return False
-        return _fail(context, malformed.placeholder, Permanent(malformed.message, reason=MALFORMED_SUBMISSION))
+        error = Permanent(malformed.message, reason=MALFORMED_SUBMISSION)
+        return _fail(context, malformed.placeholder, error, letter.placeholder_id)
     # Only the reason code is shown to the sender: the error text may contain paths and values.
     kind = letter.reason.partition(":")[0]
     # A conflicting message has another submission's id, even if a restored database does not know that one yet.
@@ -85,11 +87,13 @@ def fail_dead_submission(context: Context, letter: DeadLetter) -> bool:
     return _fail(context, Submission.model_validate(message.kwargs), error)
 
 
-def _fail(context: Context, submission: Submission, error: Permanent) -> bool:
+def _fail(context: Context, submission: Submission, error: Permanent, placeholder_id: UUID | None = None) -> bool:
     now = context.clock()
     try:
         with transaction():
-            accepted = records.accept_submission(submission, who=WHO, now=now, due_at=now + LEASE)
+            accepted = records.accept_submission(
+                submission, who=WHO, now=now, due_at=now + LEASE, placeholder_id=placeholder_id
+            )
             if accepted.created:
                 apply(context, accepted.snapshot, Failed(error, WHO))
             return accepted.created

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
+import unicodedata
 from hashlib import sha256
 from typing import Annotated, Any, Final
 from urllib.parse import unquote
@@ -12,12 +13,14 @@ from uuid import UUID
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints
 
+from domain.ids import DEFAULT_TENANT as DEFAULT_TENANT
+from domain.ids import CallerId, internal_id
+from domain.job.metadata import Metadata
 from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
 from domain.settings import Mode
 
 NO_USER: Final = UUID(int=0)
 """The `user_id` of submissions that have none."""
-DEFAULT_TENANT: Final = "default"
 MAX_NAME: Final = 255
 
 ShortText = Annotated[str, StringConstraints(min_length=1, max_length=MAX_NAME)]
@@ -54,14 +57,17 @@ CallbackText = Annotated[
 ]
 
 _EXTENSION = re.compile(r"[a-z0-9]{1,10}")
+_JOINERS: Final = "\u200c\u200d"
+"""Invisible, but part of the spelling of Persian and Indic words, and of emoji."""
 
 
 class Submission(BaseModel):
     """A request to parse one document.
 
     Args:
-        document_id: your id for the document. Repeating a request with the same id is safe and is not billed again.
-        user_id: the document's owner. It is part of the store paths of the file and its result.
+        document_id: your id for the document, of 1 to 128 characters. Repeating a request with the same id is safe and
+            is not billed again.
+        user_id: your id for the document's owner, of 1 to 128 characters. Budgets and usage can be per user.
         source: the document's URL (``file://``, ``https://``, or a URL in Parsegate's store). Not set for an upload.
         filename: the name to display and to detect the file type from. Defaults to the last segment of the source.
         tier: the LlamaParse tier.
@@ -70,14 +76,15 @@ class Submission(BaseModel):
         priority: from -100 to 100. Jobs with a higher priority start first.
         mode: overrides the active mode for this job. Requires an admin token.
         tags: labels of your choice for the usage report.
+        metadata: up to 50 string pairs of your own, returned on the job and its events. In a form, JSON text.
         correlation_id: an id that is included in the job's log lines and events.
         callback_url: the URL that receives this document's events.
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=False)
 
-    document_id: UUID
-    user_id: UUID = NO_USER
+    document_id: CallerId
+    user_id: CallerId = NO_USER
     source: UrlText | None = None
     filename: ShortText | None = None
     tier: ShortText = Field(default=DEFAULT_TIER, json_schema_extra={"enum": list(TIERS)})
@@ -91,6 +98,17 @@ class Submission(BaseModel):
     mode: Mode | None = None
     correlation_id: UUID | None = None
     callback_url: CallbackText | None = None
+    metadata: Metadata = Field(default_factory=dict)
+
+    @property
+    def document_uuid(self) -> UUID:
+        """The document's id in tables and store paths."""
+        return internal_id(self.tenant, self.document_id)
+
+    @property
+    def user_uuid(self) -> UUID:
+        """The user's id in tables and store paths."""
+        return internal_id(self.tenant, self.user_id)
 
     def fingerprint(self, content_sha256: str | None = None) -> str:
         """The SHA-256 of the request in hex, which tells a repeated submission from a conflicting one.
@@ -99,10 +117,18 @@ class Submission(BaseModel):
             content_sha256: the file's hash, for an upload, which has no `source`.
         """
         # Fields added in later releases are omitted when unset, so that stored fingerprints stay valid.
-        unset = {"mode"} if self.mode is None else set()
+        unset = {name for name in ("mode", "metadata") if not getattr(self, name)}
         fields = self.model_dump(mode="json", exclude={"document_id", "correlation_id"} | unset)
         fields["content_sha256"] = content_sha256
         return sha256(json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
+
+    def repeats(self, fingerprint: str, content_sha256: str | None = None) -> bool:
+        """Whether this is the same request as the one with a stored fingerprint."""
+        if fingerprint == self.fingerprint(content_sha256):
+            return True
+        # Release 0.1 removed special spaces and joiners from an upload's name before it took the fingerprint.
+        name = self.filename and safe_filename("".join(filter(str.isprintable, self.filename)))
+        return fingerprint == self.model_copy(update={"filename": name}).fingerprint(content_sha256)
 
     @property
     def display_name(self) -> str:
@@ -116,8 +142,13 @@ class Submission(BaseModel):
 def safe_filename(name: str) -> str:
     """A name without folders and control characters, at most 255 characters; ``document`` if nothing is left."""
     base = posixpath.basename(name.replace("\\", "/"))
-    kept = "".join(character for character in base if character.isprintable()).strip()
+    kept = "".join(character for character in base if is_displayable(character)).lstrip(" ").rstrip()
     return kept[-MAX_NAME:] if kept not in {"", ".", ".."} else "document"
+
+
+def is_displayable(character: str) -> bool:
+    """Like `str.isprintable`, but also true for joiners and for every kind of space, such as no-break."""
+    return character.isprintable() or character in _JOINERS or unicodedata.category(character) == "Zs"
 
 
 def describe_size_limit(max_bytes: int) -> str:

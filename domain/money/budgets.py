@@ -14,10 +14,11 @@ from enum import StrEnum
 from functools import lru_cache
 from math import ceil
 from typing import Final
-from uuid import UUID
+from urllib.parse import unquote
 from zoneinfo import ZoneInfo
 
 from domain.errors import OrderRefused
+from domain.ids import DEFAULT_TENANT, ID_RULE, CallerId, internal_id, is_derived, parse_caller_id
 from domain.money.amounts import MILLI, USD_PER_CREDIT, Millicredits, format_usd, from_usd
 
 MAX_USD: Final = Decimal(1_000_000)
@@ -42,19 +43,31 @@ class Period(StrEnum):
 
 @dataclass(frozen=True, order=True)
 class BudgetKey:
-    """Identifies a budget: ``global/day``, ``tenant:acme/month``, ``user:<uuid>/day``, ``token:uploads/day``.
+    """Identifies a budget: ``global/day``, ``tenant:acme/month``, ``user:12345/day``, ``token:uploads/day``.
+
+    A user id that is not a UUID belongs to a tenant. Unless that is the default one, the key is ``user@acme:12345/day``.
 
     Args:
-        subject: the tenant name, token name or user UUID; empty for the global budget.
+        subject: the tenant name, token name or user id as given; empty for the global budget.
+        tenant: the tenant of a user whose id is not a UUID; otherwise empty.
     """
 
     scope: Scope
     period: Period
     subject: str = ""
+    tenant: str = ""
 
     def __str__(self) -> str:
-        owner = f"{self.scope.value}:{self.subject}" if self.subject else self.scope.value
+        scope = self.scope.value
+        if self.tenant not in {"", DEFAULT_TENANT}:
+            scope += "@" + self.tenant.replace("%", "%25").replace(":", "%3A")
+        owner = f"{scope}:{self.subject}" if self.subject else scope
         return f"{owner}/{self.period.value}"
+
+    @property
+    def internal_subject(self) -> str:
+        """The subject as jobs store it: for a user, the internal UUID."""
+        return str(internal_id(self.tenant, self.subject)) if self.tenant else self.subject
 
     @property
     def description(self) -> str:
@@ -62,7 +75,8 @@ class BudgetKey:
         adjective = "daily" if self.period is Period.DAY else "monthly"
         if self.scope is Scope.GLOBAL:
             return f"the {adjective} budget"
-        return f"the {adjective} budget of {self.scope.value} {self.subject}"
+        where = "" if self.tenant in {"", DEFAULT_TENANT} else f" in tenant {self.tenant}"
+        return f"the {adjective} budget of {self.scope.value} {self.subject}{where}"
 
     @property
     def is_private(self) -> bool:
@@ -85,31 +99,45 @@ def parse_budget_key(text: str) -> BudgetKey:
     has_period = text.endswith(("/day", "/month"))
     owner, _, period = text.rpartition("/") if has_period else (text, "", Period.DAY.value)
     scope, _, subject = owner.partition(":")
-    is_known_scope = scope in {item.value for item in Scope}
+    tenant = DEFAULT_TENANT
+    if scope.startswith("user@"):
+        scope, tenant = Scope.USER, unquote(scope.removeprefix("user@"))
+    is_known_scope = scope in {item.value for item in Scope} and 0 < len(tenant) <= 255 and "\0" not in tenant
     is_bad_subject = len(subject) > 255 or ("/" in subject and not has_period)
     if not is_known_scope or is_bad_subject or (scope == Scope.GLOBAL) == bool(subject):
         raise OrderRefused(
             f"Invalid budget {text[:80]!r}. "
-            "Use global, tenant:NAME, user:UUID or token:NAME, optionally followed by /day or /month."
+            "Use global, tenant:NAME, token:NAME, user:ID or user@TENANT:ID, optionally followed by /day or /month. "
+            "A name or id that contains a slash needs the period."
         )
     if scope == Scope.USER:
         try:
-            subject = str(UUID(subject))
+            return user_budget(tenant, parse_caller_id(subject), Period(period))
         except ValueError:
-            raise OrderRefused(f"Invalid budget {text[:80]!r}. The user id {subject[:40]!r} must be a UUID.") from None
+            raise OrderRefused(f"Invalid budget {text[:80]!r}. The user id must be {ID_RULE}.") from None
     return BudgetKey(Scope(scope), Period(period), subject)
 
 
-def applicable_budgets(tenant: str, user_id: UUID, token: str | None) -> Sequence[BudgetKey]:
+def user_budget(tenant: str, user_id: CallerId, period: Period) -> BudgetKey:
+    """Return the key of a user's budget. A UUID names the same user in every tenant."""
+    if isinstance(user_id, str):
+        return BudgetKey(Scope.USER, period, user_id, tenant)
+    assert not is_derived(user_id), "a budget is named by the user's id as given"
+    return BudgetKey(Scope.USER, period, str(user_id))
+
+
+def applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Sequence[BudgetKey]:
     """Return the keys of all budgets that could limit an attempt, set or not, in lock order.
 
     Args:
+        user_id: as given by the caller.
         token: the name of the submitting token; None for a submission by message.
     """
-    owners = [(Scope.GLOBAL, ""), (Scope.TENANT, tenant), (Scope.USER, str(user_id))]
+    owners = [(Scope.GLOBAL, ""), (Scope.TENANT, tenant)]
     if token is not None:
         owners.append((Scope.TOKEN, token))
     keys = [BudgetKey(scope, period, subject) for scope, subject in owners for period in Period]
+    keys += [user_budget(tenant, user_id, period) for period in Period]
     return sorted(keys, key=str)
 
 

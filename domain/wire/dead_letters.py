@@ -20,6 +20,7 @@ from pydantic import ValidationError
 
 from domain.config.sources import redact_url
 from domain.errors import NotFound
+from domain.ids import DEFAULT_TENANT, external_id, internal_id, is_plain_text
 from domain.job.submission import Submission
 from domain.wire.messages import QUEUES, Message, MessageRefused, validate_message
 from domain.wire.strict_json import parse_json
@@ -39,7 +40,7 @@ _DEATH_REASONS: Final = {
     "expired": "the message expired in its queue",
     "maxlen": "the queue was full",
 }
-_OWNER_FIELDS: Final = ("document_id", "user_id", "tenant", "correlation_id", "callback_url")
+_OWNER_FIELDS: Final = ("document_id", "user_id", "tenant", "correlation_id", "callback_url", "metadata")
 _URL: Final = re.compile(r"[a-z][a-z0-9+.-]{0,30}://[^\"'<>\r\n]+", re.IGNORECASE)
 
 
@@ -93,8 +94,9 @@ class MalformedSubmission:
     """The recoverable parts of an invalid `submit` message.
 
     Args:
-        placeholder: a submission without a source, for the failed job that reports the error.
-        document_id: the id given in the message, if any.
+        placeholder: a submission without a source, for the failed job that reports the error. It is stored under the
+            letter's `placeholder_id`, and shows the given document id if that is not a UUID.
+        document_id: the internal id of the document that the message names, if any.
         message: the error description.
     """
 
@@ -106,13 +108,15 @@ class MalformedSubmission:
 def read_malformed(letter: DeadLetter, error: MessageRefused) -> MalformedSubmission:
     """Recover the owner and callback URL of a malformed submission from its valid fields."""
     overrides: dict[str, Any] = {"document_id": letter.placeholder_id, "filename": "malformed submission"}
-    fields, valid = _string_fields(letter.body), dict[str, Any]()
+    fields, valid = _readable_fields(letter.body), dict[str, Any]()
     for name in fields.keys() & _OWNER_FIELDS:
         with suppress(ValidationError):
             valid[name] = getattr(Submission.model_validate(overrides | {name: fields[name]}), name)
-    document_id = valid.get("document_id")
+    given_id = valid.get("document_id")
+    document_id = None if given_id is None else internal_id(valid.get("tenant", DEFAULT_TENANT), given_id)
+    overrides["document_id"] = external_id(given_id) or letter.placeholder_id
     valid["correlation_id"] = valid.get("correlation_id") or document_id
-    subject = "A submission" if document_id is None else f"The submission for document {document_id}"
+    subject = "A submission" if given_id is None else f"The submission for document {given_id}"
     # A URL truncated before its "@" makes the password look like a port, so hide whole URLs.
     detail = re.sub(r"://[^']*", "://...", str(error)[:MAX_HEADER_CHARS])
     return MalformedSubmission(
@@ -122,15 +126,19 @@ def read_malformed(letter: DeadLetter, error: MessageRefused) -> MalformedSubmis
     )
 
 
-def _string_fields(body: bytes) -> dict[str, str]:
-    """Return a submission's string fields. Parsing is lenient, so that the sender of invalid JSON is notified too."""
+def _readable_fields(body: bytes) -> dict[str, Any]:
+    """Return a submission's fields. Parsing is lenient, so that the sender of invalid JSON is notified too."""
     try:
         fields = json.loads(body.decode("utf-8-sig", "replace"), strict=False)
     except (ValueError, RecursionError):
         return {}
     match fields:
         case {"args": [dict(kwargs)]} | {"kwargs": dict(kwargs)} | dict(kwargs):
-            return {name: value for name, value in kwargs.items() if isinstance(value, str) and value.isprintable()}
+            return {
+                name: value
+                for name, value in kwargs.items()
+                if not isinstance(value, str) or is_plain_text(value, len(value))
+            }
     return {}
 
 

@@ -43,6 +43,7 @@ class DocumentData(TypedDict):
     correlation_id: str
     batch_id: str | None
     tenant: str
+    metadata: dict[str, str]
     state: str
     status_003: str
     tier: str

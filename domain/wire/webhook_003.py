@@ -13,7 +13,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.errors import OrderRefused
-from domain.ids import UUID_TEXT
+from domain.ids import ID_RULE, UUID_TEXT, CallerId, parse_caller_id
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.wire.strict_json import parse_json
 
@@ -57,7 +57,7 @@ class Event003:
 
     status: Status003
     job_id: UUID | None
-    document_id: UUID | None
+    document_id: CallerId | None
     parse_job_id: str | None
     result: ParsedDocument | None
     error: str | None
@@ -84,7 +84,7 @@ def parse_003(body: bytes) -> Event003:
     return Event003(
         status,
         _parse_uuid(payload, "job_id"),
-        _parse_uuid(payload, "document_id"),
+        _parse_document_id(payload.get("document_id")),
         _truncate(payload.get("parse_job_id")),
         _non_empty(_parse_result(payload)) if status is Status003.PARSED else None,
         _truncate(payload.get("error")),
@@ -108,6 +108,13 @@ def _parse_uuid(payload: Mapping[str, Any], name: str) -> UUID | None:
     if not isinstance(value, str) or not UUID_TEXT.fullmatch(value.lower()):
         raise Malformed003(f"{name} must be a UUID")
     return UUID(value)
+
+
+def _parse_document_id(value: object) -> CallerId | None:
+    try:
+        return None if value is None else parse_caller_id(value)
+    except ValueError:
+        raise Malformed003(f"document_id must be {ID_RULE}") from None
 
 
 def _parse_result(payload: Mapping[str, Any]) -> ParsedDocument | None:

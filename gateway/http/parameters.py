@@ -8,8 +8,9 @@ from typing import Annotated, Final, Generic, TypeVar
 from uuid import UUID
 
 import falcon.asgi
-from pydantic import Field
+from pydantic import Field, WithJsonSchema
 
+from domain.ids import ID_RULE, ID_SCHEMA, CallerId, parse_caller_id
 from gateway.http.problems import Problem
 from gateway.openapi.description import Parameter
 
@@ -98,6 +99,25 @@ class UuidParameter:
     @property
     def openapi(self) -> Parameter:
         return Parameter(self.name, UUID, self.description)
+
+
+@dataclass(frozen=True)
+class CallerIdParameter:
+    """An optional id of a document or user."""
+
+    name: str
+    description: str
+
+    def parse(self, req: falcon.asgi.Request) -> CallerId | None:
+        text = single_param(req, self.name)
+        try:
+            return None if text is None else parse_caller_id(text)
+        except ValueError:
+            raise Problem(400, "bad_parameter", f"{self.name} must be {ID_RULE}.") from None
+
+    @property
+    def openapi(self) -> Parameter:
+        return Parameter(self.name, Annotated[str, WithJsonSchema(ID_SCHEMA)], self.description)
 
 
 def single_param(req: falcon.asgi.Request, name: str) -> str | None:

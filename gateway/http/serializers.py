@@ -9,9 +9,12 @@ from typing import Annotated, overload
 from pydantic import Field
 
 from domain.clock import format_utc
+from domain.ids import MAX_ID_CHARS
 from domain.money.amounts import to_credits, to_usd
 
 Id = Annotated[str, Field(json_schema_extra={"format": "uuid"})]
+GivenId = Annotated[str, Field(min_length=1, max_length=MAX_ID_CHARS)]
+"""A caller's id for a document or user."""
 Time = Annotated[str, Field(json_schema_extra={"format": "date-time"})]
 
 

@@ -124,7 +124,7 @@ class Webhook003:
             "success": True,
             "message": f"event {status} received",
             "job_id": str(job.job_id),
-            "document_id": str(job.document_id),
+            "document_id": str(job.document_id),  # Not the caller's id: this response goes to the parser.
             "processed_at": format_utc(self._clock()),
         }
         resp.media = response
@@ -151,7 +151,8 @@ def _job_of(event: Event003, route_job_id: UUID | None) -> Job:
     job = find_job(job_id)
     if job is None:
         raise NotFound(f"job {job_id} not found", reason="unknown_job")
-    if event.document_id is not None and event.document_id != job.document_id:
+    # The sender may know the document by the caller's id or, from its store path, by the internal one.
+    if event.document_id not in (None, job.document.given_id, str(job.document_id)):
         raise Malformed003("document_id does not match the job's document", reason="document_mismatch")
     return job
 

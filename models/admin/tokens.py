@@ -15,6 +15,7 @@ from peewee import IntegrityError
 
 from domain.clock import format_utc
 from domain.errors import NotFound, OrderRefused
+from domain.ids import CallerId, external_id, internal_id
 from domain.job.submission import DEFAULT_TENANT
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
 from models.db.database import reading, transaction
@@ -48,6 +49,12 @@ class Bearer:
     scope: Scope
     tenant: str
     user_id: UUID | None = None
+    external_user_id: str | None = None
+
+    @property
+    def given_user_id(self) -> CallerId | None:
+        """`user_id` as the caller knows it."""
+        return self.external_user_id or self.user_id
 
     @property
     def visible_tenant(self) -> str | None:
@@ -65,7 +72,7 @@ def create_token(
     now: datetime,
     tenant: str = DEFAULT_TENANT,
     expires_at: datetime | None = None,
-    user_id: UUID | None = None,
+    user_id: CallerId | None = None,
     who: str = OPERATOR,
 ) -> str:
     """Create a token and return it. It cannot be retrieved later.
@@ -88,7 +95,8 @@ def create_token(
                 tenant=tenant,
                 created_at=now,
                 expires_at=expires_at,
-                user_id=user_id,
+                user_id=None if user_id is None else internal_id(tenant, user_id),
+                external_user_id=external_id(user_id),
             )
             expiry = None if expires_at is None else format_utc(expires_at)
             details = {
@@ -123,7 +131,7 @@ def _find(condition: Any, now: datetime) -> Bearer | None:
     if row.last_used_at is None or now - row.last_used_at >= LAST_USED_PRECISION:
         with transaction():
             Token.update(last_used_at=now).where(Token.token_id == row.token_id).execute()
-    return Bearer(row.token_id, row.name, Scope(row.scope), row.tenant, row.user_id)
+    return Bearer(row.token_id, row.name, Scope(row.scope), row.tenant, row.user_id, row.external_user_id)
 
 
 def list_tokens() -> Sequence[Token]:

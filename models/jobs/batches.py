@@ -73,7 +73,7 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime) -> Bat
                 )
             return batch
         # Insert in sorted order, so that two batches with the same documents cannot deadlock.
-        for document in sorted(submission.submissions, key=lambda document: document.document_id):
+        for document in sorted(submission.submissions, key=lambda document: document.document_uuid):
             if not accept_submission(
                 document, who=who, now=now, due_at=now, batch_id=submission.batch_id, token=who
             ).created:

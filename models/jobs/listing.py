@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
+from domain.ids import CallerId
 from domain.job.states import JobState
 from models.db.database import reading, without_plan_cache
 from models.tables import Document, Job
@@ -18,14 +19,15 @@ class JobFilter:
     """Conditions on jobs. None matches any value.
 
     Args:
+        document_id, user_id: a UUID matches the internal id, and text the id as given, in every selected tenant.
         text: part of the filename, in any case, or a complete job, document or correlation id.
         since, until: inclusive bounds on the creation time.
     """
 
     tenant: str | None = None
     states: Sequence[JobState] | None = None
-    document_id: UUID | None = None
-    user_id: UUID | None = None
+    document_id: CallerId | None = None
+    user_id: CallerId | None = None
     text: str | None = None
     job_ids: Sequence[UUID] | None = None
     since: datetime | None = None
@@ -63,9 +65,9 @@ def _conditions(filters: JobFilter) -> list[Any]:
     if filters.states is not None:
         conditions.append(Job.state.in_(list(filters.states)))
     if filters.document_id is not None:
-        conditions.append(Job.document == filters.document_id)
+        conditions.append(_has_id(filters.document_id, Job.document, Document.external_id))
     if filters.user_id is not None:
-        conditions.append(Document.user_id == filters.user_id)
+        conditions.append(_has_id(filters.user_id, Document.user_id, Document.external_user_id))
     if filters.text is not None:
         conditions.append(_matches_text(filters.text))
     if filters.job_ids is not None:
@@ -79,9 +81,13 @@ def _conditions(filters: JobFilter) -> list[Any]:
     return conditions
 
 
+def _has_id(given: CallerId, internal: Any, external: Any) -> Any:
+    return (internal if isinstance(given, UUID) else external) == given
+
+
 def _matches_text(text: str) -> Any:
     try:
         id_value = UUID(text)
     except ValueError:
-        return Document.filename.contains(text)
+        return Document.filename.contains(text) | (Document.external_id == text)
     return (Job.job_id == id_value) | (Job.document == id_value) | (Job.correlation_id == id_value)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cache
 from typing import Any, Final, NamedTuple
@@ -45,7 +45,7 @@ class Blocked:
 
     def exhausted_subjects(self, scope: Scope) -> list[str]:
         """The tenants, users or tokens whose budgets have run out."""
-        return [key.subject for key, free in self.room.items() if key.scope is scope and not free]
+        return [key.internal_subject for key, free in self.room.items() if key.scope is scope and not free]
 
 
 @contextmanager
@@ -160,7 +160,7 @@ def _first_of_each(query: Any, blocked: Blocked) -> Sequence[Job]:
     room = dict[str, int]()
     for key, free in blocked.room.items():
         for period in Period:  # A job that waits for one period's budget needs the other's too.
-            name = str(BudgetKey(key.scope, period, key.subject))
+            name = str(replace(key, period=period))
             room[name] = min(free, room.get(name, free))
     rows = ", ".join([f"({database.param}, {database.param})"] * len(room)) or "('', 0)"
     known = [value for row in room.items() for value in row]
@@ -232,7 +232,7 @@ def _is_outside(key: BudgetKey) -> Any:
         case Scope.TENANT:
             return Job.tenant != key.subject
         case Scope.USER:
-            return Document.user_id != key.subject
+            return Document.user_id != key.internal_subject
         case Scope.TOKEN:
             return Job.token.is_null() | (Job.token != key.subject)
 

@@ -9,6 +9,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.errors import NotFound, OrderConflict
+from domain.ids import external_id
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
 from models.db.compiled_queries import Prepared, PreparedUpdate, create_once
@@ -49,30 +50,35 @@ def accept_submission(
     user_metadata: Mapping[str, str] | None = None,
     batch_id: UUID | None = None,
     token: str | None = None,
+    placeholder_id: UUID | None = None,
 ) -> Accepted:
     """Create a submission's document and job, or return the job of an identical earlier submission.
 
     `content` is given if the file is already in the store; otherwise the source is fetched later. `token` names the
-    submitter's API token, whose budget applies too. Raises `OrderConflict` if the `document_id` was used for a
-    different submission or was deleted.
+    submitter's API token, whose budget applies too. With a `placeholder_id`, the document is stored under that id, and
+    its own stays free. Raises `OrderConflict` if the `document_id` was used for a different submission or was deleted.
     """
-    fingerprint = submission.fingerprint(content.sha256 if content else None)
+    document_id, user_id = placeholder_id or submission.document_uuid, submission.user_uuid
+    content_sha256 = content.sha256 if content else None
     with transaction():
         document = create_once(
             Document,
-            document_id=submission.document_id,
-            user_id=submission.user_id,
+            document_id=document_id,
+            user_id=user_id,
+            external_id=external_id(submission.document_id),
+            external_user_id=external_id(submission.user_id),
+            metadata=submission.metadata or None,
             tenant=submission.tenant,
-            order_sha256=fingerprint,
+            order_sha256=submission.fingerprint(content_sha256),
             source=submission.source,
             filename=submission.display_name,
-            raw_path=raw_path(submission.user_id, submission.document_id, submission.display_name),
-            raw_sha256=content.sha256 if content else None,
+            raw_path=raw_path(user_id, document_id, submission.display_name),
+            raw_sha256=content_sha256,
             raw_bytes=content.size if content else None,
             created_at=now,
         )
         if document is None:
-            return Accepted(_existing_job(submission, fingerprint), created=False)
+            return Accepted(_existing_job(document_id, submission, content_sha256), created=False)
         # A redo copies these columns too.
         columns = {
             "tenant": submission.tenant,
@@ -81,7 +87,7 @@ def accept_submission(
             "tags": list(submission.tags),
             "priority": submission.priority,
             "mode": submission.mode,
-            "correlation_id": submission.correlation_id or submission.document_id,
+            "correlation_id": submission.correlation_id or document_id,
             "callback_url": submission.callback_url,
             "user_metadata": None if user_metadata is None else dict(user_metadata),
             "batch_id": batch_id,
@@ -91,16 +97,16 @@ def accept_submission(
         return Accepted(Snapshot(job), created=True)
 
 
-def _existing_job(submission: Submission, fingerprint: str) -> Snapshot:
-    document = Document.get_by_id(submission.document_id)
+def _existing_job(document_id: UUID, submission: Submission, content_sha256: str | None) -> Snapshot:
+    document = Document.get_by_id(document_id)
     if document.deleted_at is not None:
         raise OrderConflict(f"Document {submission.document_id} was deleted. Submit it with a new document_id.")
-    if document.order_sha256 != fingerprint:
+    if not submission.repeats(document.order_sha256, content_sha256):
         raise OrderConflict(
-            f"Document {submission.document_id} was already submitted with different content or options. "
+            f"Document {submission.document_id} was already submitted with different content, options or metadata. "
             "Use another document_id."
         )
-    job: Job = Job.select().where(Job.document == submission.document_id).order_by(Job.created_at.desc()).get()
+    job: Job = Job.select().where(Job.document == document_id).order_by(Job.created_at.desc()).get()
     return get_snapshot(job.job_id)
 
 

@@ -198,7 +198,7 @@ def get_balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
 
 def is_known_subject(key: BudgetKey) -> bool:
     """Return whether any token or job belongs to the budget's subject. False suggests a mistyped name."""
-    subject = key.subject
+    subject = key.internal_subject
     queries: Sequence[Any]
     match key.scope:
         case Scope.GLOBAL:
@@ -237,7 +237,7 @@ def _backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
     if key.scope is Scope.TENANT:
         in_scope = Job.tenant == key.subject
     elif key.scope is Scope.USER:
-        in_scope = Document.user_id == UUID(key.subject)
+        in_scope = Document.user_id == UUID(key.internal_subject)
     elif key.scope is Scope.TOKEN:
         in_scope = Job.token == key.subject
     # An attempt reserves the same amount in each of its budgets.

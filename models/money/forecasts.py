@@ -19,12 +19,14 @@ def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo)
     """Forecast each budget's current window from the settlements of the last eight days."""
     days = recent_days(now, WEEK_DAYS + 1, zone)
     spent = {
-        scope: spent_by_day(days, scope, {balance.key.subject for balance in balances if balance.key.scope is scope})
+        scope: spent_by_day(
+            days, scope, {balance.key.internal_subject for balance in balances if balance.key.scope is scope}
+        )
         for scope in Scope
     }
     by_budget = {}
     for balance in balances:
-        *past, today = spent[balance.key.scope][balance.key.subject]
+        *past, today = spent[balance.key.scope][balance.key.internal_subject]
         by_budget[balance.key] = forecast(
             balance.spent + balance.reserved,
             today + balance.reserved,

@@ -37,7 +37,7 @@ def _with_estimates() -> list[Attempt]:
 
 
 def _keys_of(job: Job) -> tuple[BudgetKey, ...]:
-    return tuple(applicable_budgets(job.tenant, job.document.user_id, job.token))
+    return tuple(applicable_budgets(job.tenant, job.document.given_user_id, job.token))
 
 
 def _headroom_of(attempt: Attempt) -> int:

@@ -31,11 +31,12 @@ def _event_data(snapshot: Snapshot) -> DocumentData:
     job = snapshot.job
     return {
         "job_id": str(job.job_id),
-        "document_id": str(job.document_id),
-        "user_id": str(job.document.user_id),
+        "document_id": str(job.document.given_id),
+        "user_id": str(job.document.given_user_id),
         "correlation_id": str(job.correlation_id),
         "batch_id": None if job.batch_id is None else str(job.batch_id),
         "tenant": job.tenant,
+        "metadata": job.document.metadata or {},
         "state": job.state,
         "status_003": STATUS_003[JobState(job.state)],
         "tier": job.tier,

@@ -74,10 +74,10 @@ class ProviderResource:
 def open_erasure(document_id: UUID, *, who: str, why: str, now: datetime, instance: str, exchange: bool) -> None:
     """Delete a document: cancel its unfinished jobs and hide it. Idempotent."""
     with transaction():
-        if lock_document(document_id).deleted_at is None:
+        if (document := lock_document(document_id)).deleted_at is None:
             for job in _lock_unfinished_jobs(document_id):
                 cancel_job(job.job_id, who=who, now=now, instance=instance, exchange=exchange)
-            record_change(ChangeKind.DOCUMENT_DELETED, str(document_id), who=who, now=now, after=why)
+            record_change(ChangeKind.DOCUMENT_DELETED, str(document.given_id), who=who, now=now, after=why)
             _delete(document_id, who=who, why=why, now=now)
 
 
@@ -109,7 +109,7 @@ def _delete(document_id: UUID, *, who: str, why: str, now: datetime) -> None:
 
 
 def _blank(document_id: UUID, now: datetime) -> None:
-    Document.update(deleted_at=now, filename=DELETED_FILENAME, source=None).where(
+    Document.update(deleted_at=now, filename=DELETED_FILENAME, source=None, metadata=None).where(
         Document.document_id == document_id
     ).execute()
     Job.update(erased_at=now, user_metadata=None, reader_format=None, callback_url=None, work_key=None).where(

@@ -13,6 +13,7 @@ import falcon.asgi
 from typing_extensions import TypedDict
 
 from domain.errors import NotFound
+from domain.ids import CallerId
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
 from domain.money.amounts import ZERO, Millicredits
@@ -21,7 +22,7 @@ from domain.wire.messages import QUEUES, Message
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import IntParameter
-from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
+from gateway.http.serializers import GivenId, Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from models.admin.audit_log import ChangeKind, record_change
@@ -51,7 +52,7 @@ class DeadLetterResponse(TypedDict):
     actor: str | None
     reason: str
     at: Time | None
-    document_id: Id | None
+    document_id: GivenId | None
     job_id: Id | None
     cost: ReplayCost
 
@@ -92,7 +93,7 @@ class ReplayEstimate:
 
     max_cost: Millicredits | None
     explanation: str
-    document_id: UUID | None = None
+    document_id: CallerId | None = None
     job_id: UUID | None = None
 
 
@@ -178,32 +179,32 @@ def estimate_replay(summary: LetterSummary) -> ReplayEstimate:
     message = summary.message
     if message is None:
         failed = latest_job(summary.stand_in_id)
-        return ReplayEstimate(
-            ZERO, "the message would be rejected again", job_id=None if failed is None else failed.job_id
-        )
+        ids = () if failed is None else (failed.document.external_id, failed.job_id)
+        return ReplayEstimate(ZERO, "the message would be rejected again", *ids)
     if message.actor_name == "submit_document":
         return _estimate_submission_replay(Submission.model_validate(message.kwargs))
     if "job_id" in message.kwargs:
         return _estimate_job_replay(summary.queue, UUID(message.kwargs["job_id"]))
-    document_id = message.kwargs.get("document_id")
-    return ReplayEstimate(
-        ZERO, "this type of message is never billable", None if document_id is None else UUID(document_id)
-    )
+    document_id = UUID(message.kwargs["document_id"]) if "document_id" in message.kwargs else None
+    job = None if document_id is None else latest_job(document_id)
+    return ReplayEstimate(ZERO, "this type of message is never billable", job.document.given_id if job else document_id)
 
 
 def _estimate_submission_replay(submission: Submission) -> ReplayEstimate:
-    job = latest_job(submission.document_id)
+    job = latest_job(submission.document_uuid)
     if job is None:
         return ReplayEstimate(None, "the document is priced when the request is accepted", submission.document_id)
     if job.document.deleted_at is not None or job.document.order_sha256 != submission.fingerprint():
         return ReplayEstimate(
             ZERO,
             "the request would be rejected again because its document_id was deleted or used for another request",
-            job.document_id,
+            job.document.given_id,
         )
     if job.reason == DEAD_SUBMISSION:
-        return ReplayEstimate(None, "the document is priced when the request is accepted", job.document_id, job.job_id)
-    return ReplayEstimate(ZERO, "the request was already accepted", job.document_id, job.job_id)
+        return ReplayEstimate(
+            None, "the document is priced when the request is accepted", job.document.given_id, job.job_id
+        )
+    return ReplayEstimate(ZERO, "the request was already accepted", job.document.given_id, job.job_id)
 
 
 def _estimate_job_replay(queue: str, job_id: UUID) -> ReplayEstimate:
@@ -211,16 +212,16 @@ def _estimate_job_replay(queue: str, job_id: UUID) -> ReplayEstimate:
     if job is None:
         return ReplayEstimate(ZERO, "the job does not exist", job_id=job_id)
     if job.state in FINAL:
-        return ReplayEstimate(ZERO, "the job has already finished", job.document_id, job_id)
+        return ReplayEstimate(ZERO, "the job has already finished", job.document.given_id, job_id)
     if queue in FREE_QUEUES or job.state in PAID_STATES:
-        return ReplayEstimate(ZERO, "this step is not billable", job.document_id, job_id)
+        return ReplayEstimate(ZERO, "this step is not billable", job.document.given_id, job_id)
     explanation = (
         "the job is priced once its pages are counted"
         if job.estimate is None
         else "this is the price of the job's next attempt"
     )
     return ReplayEstimate(
-        None if job.estimate is None else Millicredits(job.estimate), explanation, job.document_id, job_id
+        None if job.estimate is None else Millicredits(job.estimate), explanation, job.document.given_id, job_id
     )
 
 

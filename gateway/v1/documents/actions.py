@@ -86,7 +86,7 @@ class JobRetry:
         resp.location = f"/v1/documents/{job.job_id}"
         response: RetryResponse = {
             "job_id": str(job.job_id),
-            "document_id": str(job.document_id),
+            "document_id": str(job.document.given_id),
             "state": JobState(job.state),
             "redoes": str(job_id),
         }

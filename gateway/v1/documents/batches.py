@@ -152,12 +152,12 @@ class Batches:
         with idempotent_transaction(derived_id(req), f"batch {submission.batch_id}", now):
             batch = create_batch(submission, who=bearer_of(req).name, now=now)
         jobs = {job.document_id: job for job in list_batch_jobs(batch.batch_id)}
-        items = [_item(jobs[document.document_id]) for document in submission.submissions]
+        items = [_item(jobs[document.document_uuid], document) for document in submission.submissions]
         return {**self._view.serialize(batch), "items": items}
 
 
-def _item(job: Job) -> SubmissionResponse:
-    return {"job_id": str(job.job_id), "document_id": str(job.document_id), "state": JobState(job.state)}
+def _item(job: Job, submission: Submission) -> SubmissionResponse:
+    return {"job_id": str(job.job_id), "document_id": str(submission.document_id), "state": JobState(job.state)}
 
 
 class BatchItem:
@@ -248,7 +248,7 @@ def _parse_batch(req: falcon.asgi.Request, body: Mapping[str, Any], validator: S
     if len(json.dumps(shared)) * len(documents) > MAX_SHARED_BYTES:
         raise OrderRefused(
             f"The shared fields exceed {MAX_SHARED_BYTES // 1_000_000} MB when copied to every document. "
-            "Send smaller batches or shorter options.",
+            "Send smaller batches or shorter options and metadata.",
             reason="batch_too_large",
         )
     submissions = [

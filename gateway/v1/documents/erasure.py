@@ -12,7 +12,7 @@ from domain.errors import NotFound
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user, visible_or_deleted_job
-from gateway.http.serializers import Id, Time, time_text
+from gateway.http.serializers import GivenId, Id, Time, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from models.admin.runtime_settings import instance_id
@@ -34,7 +34,7 @@ class ErasureResponse(TypedDict):
     """A deletion record. Until the deletion is complete, `finished_at` is null and `waits_for` says why."""
 
     job_id: Id
-    document_id: Id
+    document_id: GivenId
     asked_at: Time
     asked_by: str
     why: str
@@ -117,7 +117,7 @@ def _erasure_of(job: Job) -> Erasure:
 def erasure_view(job: Job, erasure: Erasure) -> ErasureResponse:
     return {
         "job_id": str(job.job_id),
-        "document_id": str(job.document_id),
+        "document_id": str(job.document.given_id),
         "asked_at": time_text(erasure.asked_at),
         "asked_by": erasure.asked_by,
         "why": erasure.why,

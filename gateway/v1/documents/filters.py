@@ -13,7 +13,7 @@ from domain.clock import parse_utc
 from domain.job.states import JobState
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text
-from gateway.http.parameters import IntParameter, UuidParameter, single_param
+from gateway.http.parameters import CallerIdParameter, IntParameter, UuidParameter, single_param
 from gateway.http.problems import Problem
 from gateway.openapi.description import Parameter
 from models.admin.tokens import Scope
@@ -27,8 +27,8 @@ LIMIT: Final = IntParameter("limit", 50, 1, 1000, "Maximum number of jobs per pa
 Text = Annotated[str, Field(min_length=1, max_length=MAX_TEXT_LENGTH)]
 _STATE: Final = f"({'|'.join(JobState)})"
 States = Annotated[str, Field(pattern=f"^{_STATE}(,{_STATE})*$")]
-DOCUMENT: Final = UuidParameter("document_id", "Return only jobs for this document.")
-USER: Final = UuidParameter("user_id", "Return only this user's jobs.")
+DOCUMENT: Final = CallerIdParameter("document_id", "Return only jobs for this document.")
+USER: Final = CallerIdParameter("user_id", "Return only this user's jobs.")
 BATCH: Final = UuidParameter("batch_id", "Return only jobs in this batch.")
 LIST_PARAMETERS: Final = (
     Parameter("state", States, "Return only jobs in these states, comma-separated."),

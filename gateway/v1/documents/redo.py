@@ -107,7 +107,7 @@ class Redo:
             {
                 "job_id": str(job_id),
                 "redoes": str(job.job_id),
-                "document_id": str(job.document_id),
+                "document_id": str(job.document.given_id),
                 "state": JobState.RECEIVED,
             }
             for job, job_id in jobs
@@ -121,7 +121,7 @@ class Redo:
         plans, needed = [plan for _, plan in priced], Counter[BudgetKey]()
         for job, plan in priced:
             minimum = plan.amount(plan.minimum)
-            needed.update(dict.fromkeys(applicable_budgets(job.tenant, job.document.user_id, job.token), minimum))
+            needed.update(dict.fromkeys(applicable_budgets(job.tenant, job.document.given_user_id, job.token), minimum))
         total = Millicredits(sum(plan.amount(plan.wanted) for plan in plans))
         budgets = find_balances(list(needed), now, zone)
         return {

@@ -14,7 +14,7 @@ from typing_extensions import TypedDict
 
 from domain.job.completeness import Completeness
 from domain.job.states import STATUS_003, JobState, Provenance
-from domain.job.submission import Submission, raw_path
+from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode, Settings
 from gateway.dependencies import Dependencies
@@ -24,7 +24,7 @@ from gateway.http.bodies import media_type, read_body
 from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
 from gateway.http.middleware import raw_headers
 from gateway.http.problems import Problem
-from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
+from gateway.http.serializers import GivenId, Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
 from gateway.openapi.description import FORM, JSON, Operation, json_response
@@ -65,7 +65,7 @@ class SubmissionResponse(TypedDict):
     """The new job, or the existing job if the same request was submitted before."""
 
     job_id: Id
-    document_id: Id
+    document_id: GivenId
     state: JobState
 
 
@@ -77,8 +77,8 @@ class JobResponse(TypedDict):
     """
 
     job_id: Id
-    document_id: Id
-    user_id: Id
+    document_id: GivenId
+    user_id: GivenId
     tenant: str
     filename: str
     state: JobState
@@ -97,6 +97,7 @@ class JobResponse(TypedDict):
     reason: str | None
     message: str | None
     tags: list[str]
+    metadata: dict[str, str]
     priority: int
     correlation_id: Id
     due_at: Time | None
@@ -192,13 +193,13 @@ class Documents:
         """
         async with self._in_flight.lock(req):
             accepted = await self._accept(req)
-        document_id, job_id, state = accepted.job.document_id, accepted.job.job_id, JobState(accepted.job.state)
+        document, job_id, state = accepted.job.document, accepted.job.job_id, JobState(accepted.job.state)
         if not accepted.created and raw_headers(req, b"idempotency-key"):
             # Replay the key's first response, whatever has happened to the document since.
-            job_id, state = await run_in(self._pool, first_job_id, document_id), JobState.RECEIVED
+            job_id, state = await run_in(self._pool, first_job_id, document.document_id), JobState.RECEIVED
         resp.status = falcon.HTTP_202
         resp.location = f"/v1/documents/{job_id}"
-        response: SubmissionResponse = {"job_id": str(job_id), "document_id": str(document_id), "state": state}
+        response: SubmissionResponse = {"job_id": str(job_id), "document_id": str(document.given_id), "state": state}
         resp.media = response
 
     async def _accept(self, req: falcon.asgi.Request) -> Accepted:
@@ -228,12 +229,12 @@ class Documents:
 
     def _accept_upload(self, submission: Submission, key_id: UUID | None, upload: Upload, who: str) -> Accepted:
         now = self._clock()
-        with idempotent_transaction(key_id, f"document {submission.document_id}", now):
+        with idempotent_transaction(key_id, f"document {submission.document_uuid}", now):
             return accept_upload(submission, upload, self._store, who=who, now=now)
 
     def _accept_url(self, submission: Submission, key_id: UUID | None, who: str) -> Accepted:
         now = self._clock()
-        with idempotent_transaction(key_id, f"document {submission.document_id}", now):
+        with idempotent_transaction(key_id, f"document {submission.document_uuid}", now):
             return accept_submission(submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, token=who)
 
 
@@ -315,7 +316,7 @@ def accept_upload(
             token=who,
         )
         if accepted.created:
-            upload.move(store, raw_path(submission.user_id, submission.document_id, submission.display_name))
+            upload.move(store, accepted.job.document.raw_path)
     return accepted
 
 
@@ -324,8 +325,8 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobRes
     prices = settings.prices_at(job.finished_at or job.updated_at)
     return {
         "job_id": str(job.job_id),
-        "document_id": str(job.document_id),
-        "user_id": str(job.document.user_id),
+        "document_id": str(job.document.given_id),
+        "user_id": str(job.document.given_user_id),
         "tenant": job.tenant,
         "filename": job.document.filename,
         "state": JobState(job.state),
@@ -342,6 +343,7 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobRes
         "reason": job.reason,
         "message": job.message,
         "tags": job.tags,
+        "metadata": job.document.metadata or {},
         "priority": job.priority,
         "correlation_id": str(job.correlation_id),
         "due_at": time_text(job.due_at),

@@ -32,7 +32,7 @@ FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
 HttpUrl = Annotated[UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://"})]
 CallbackUrl = Annotated[HttpUrl, Field(max_length=MAX_CALLBACK_BYTES)]
 FILE = Annotated[str, Field(min_length=1, json_schema_extra={"contentMediaType": "application/octet-stream"})]
-_Options = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/json"})]
+_JsonText = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/json"})]
 # A form's numbers are parsed as JSON, where null means omitted.
 _Priority = Annotated[int, *Submission.model_fields["priority"].metadata] | Literal["null"]
 _Tags = Annotated[str, Field(description="Comma-separated, or repeated.")]
@@ -46,7 +46,14 @@ def json_fields() -> dict[str, Any]:
 def form_fields() -> dict[str, Any]:
     """Return a form submission's fields for `create_model`. Empty means omitted."""
     return _fields(
-        Literal[""], {"callback_url": CallbackUrl, "options": _Options, "priority": _Priority, "tags": _Tags}
+        Literal[""],
+        {
+            "callback_url": CallbackUrl,
+            "options": _JsonText,
+            "metadata": _JsonText,
+            "priority": _Priority,
+            "tags": _Tags,
+        },
     )
 
 
@@ -105,8 +112,10 @@ class SubmissionValidator:
         if unknown:
             raise OrderRefused(f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(FIELDS))}.")
         values["tenant"] = _tenant(req, values.get("tenant"))
-        values |= _user(req, values.get("user_id"))
-        if "mode" in values and not bearer_of(req).has_scope(Scope.ADMIN):
+        bearer = bearer_of(req)
+        if bearer.user_id is not None:
+            values.setdefault("user_id", bearer.given_user_id)
+        if "mode" in values and not bearer.has_scope(Scope.ADMIN):
             raise Problem(403, "mode_not_allowed", "Setting mode on a request requires the admin scope.")
         values.setdefault("correlation_id", correlation_id(req))
         values.setdefault("document_id", derived_id(req) or uuid4())
@@ -116,6 +125,10 @@ class SubmissionValidator:
             submission = Submission.model_validate(values)
         except ValidationError as error:
             raise OrderRefused(describe_validation_error(error)) from None
+        if bearer.user_id not in (None, submission.user_uuid):
+            raise Problem(
+                403, "foreign_user", "This token is bound to a user and cannot submit documents for another user."
+            )
         for url in (submission.source, submission.callback_url):
             if url is not None:
                 self._guard.check_url(url)
@@ -131,7 +144,7 @@ def text_size(fields: Mapping[str, Sequence[str]]) -> int:
 
 
 def form_values(fields: Mapping[str, Sequence[str]]) -> dict[str, Any]:
-    """Convert form fields to JSON values: `options` and `priority` are JSON, and `tags` is a list.
+    """Convert form fields to JSON values: `options`, `metadata` and `priority` are JSON, and `tags` is a list.
 
     Empty fields count as omitted, because browsers send them. Raise `OrderRefused` for a repeated or invalid field.
     """
@@ -163,7 +176,7 @@ def _form_value(name: str, texts: Sequence[str]) -> Any:
     try:
         for text in texts:
             check_text(text)
-        if name in {"options", "priority"}:
+        if name in {"options", "metadata", "priority"}:
             return parse_json(texts[0])
     except ValueError as error:
         raise OrderRefused(f"Invalid field {name!r}: {error}") from None
@@ -177,14 +190,3 @@ def _tenant(req: falcon.asgi.Request, requested: Any) -> Any:
     if requested is not None and requested != bearer.tenant and not bearer.has_scope(Scope.ADMIN):
         raise Problem(403, "foreign_tenant", "This token cannot submit documents for another tenant.")
     return bearer.tenant if requested is None else requested
-
-
-def _user(req: falcon.asgi.Request, requested: Any) -> dict[str, str]:
-    bound = bearer_of(req).user_id
-    if bound is None:
-        return {}
-    if requested is not None and str(requested).lower() != str(bound):
-        raise Problem(
-            403, "foreign_user", "This token is bound to a user and cannot submit documents for another user."
-        )
-    return {"user_id": str(bound)}

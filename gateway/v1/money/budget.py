@@ -179,9 +179,12 @@ def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> 
     hint = (
         "No token has this name" if key.scope is Whose.TOKEN else f"No token or job belongs to this {key.scope.value}"
     )
+    hint += " yet. Check the spelling."
+    if key.tenant:
+        hint += f" This budget applies in tenant {key.tenant}; for a user of another tenant, use user@TENANT:ID."
     for budget in budgets:
         if budget["budget"] == str(key):
-            budget["note"] = " ".join(filter(None, [budget["note"], f"{hint} yet. Check the spelling."]))
+            budget["note"] = " ".join(filter(None, [budget["note"], hint]))
 
 
 def _empty_summary(window: WindowResponse) -> BudgetSummary:
@@ -279,7 +282,7 @@ class _BudgetSerializer:
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
     """An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's."""
     own = {Whose.GLOBAL: "", Whose.TENANT: bearer.tenant, Whose.USER: str(bearer.user_id), Whose.TOKEN: bearer.name}
-    return bearer.has_scope(Scope.ADMIN) or entry.key.subject == own[entry.key.scope]
+    return bearer.has_scope(Scope.ADMIN) or entry.key.internal_subject == own[entry.key.scope]
 
 
 def _was_raised(before: Balance | None, after: Balance) -> bool:

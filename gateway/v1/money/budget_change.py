@@ -26,7 +26,8 @@ USAGE: Final = (
 
 
 _FORBID_EXTRA: Final = ConfigDict(extra="forbid")
-_UUID: Final = "[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}"
+_USER: Final = r"user(@[^:/\u0000]{1,250})?:[^/\u0000-\u001f\u007f-\u009f]{1,128}"
+_USER_WITH_SLASH: Final = r"user(@[^:\u0000]{1,250})?:[^\u0000-\u001f\u007f-\u009f]{1,128}(/day|/month)"
 
 Usd = Annotated[float, Field(ge=0, le=float(MAX_USD))]
 Credits = Annotated[float, Field(ge=0, le=float(MAX_CREDITS))]
@@ -35,8 +36,8 @@ PositiveCredits = Annotated[float, Field(gt=0, le=float(MAX_CREDITS))]
 BudgetName = Annotated[
     str,
     Field(
-        pattern=rf"^(global|(tenant|token):[^/\n]{{1,250}}|user:{_UUID})(/day|/month)?$",
-        examples=["global/day", "tenant:acme/month", "token:uploads/day"],
+        pattern=rf"^((global|(tenant|token):[^/\n]{{1,250}}|{_USER})(/day|/month)?|{_USER_WITH_SLASH})$",
+        examples=["global/day", "tenant:acme/month", "token:uploads/day", "user:12345/day", "user@acme:12345/day"],
     ),
 ]
 

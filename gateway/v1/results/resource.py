@@ -21,7 +21,7 @@ from gateway.http.authorization import visible_job
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.http.ranges import parse_range
-from gateway.http.serializers import Id
+from gateway.http.serializers import GivenId, Id
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from gateway.v1.results.completeness import HEADERS, completeness_headers
@@ -83,7 +83,7 @@ class ResultResponse(Completeness):
     """A result, page by page."""
 
     job_id: Id
-    document_id: Id
+    document_id: GivenId
     provenance: Provenance
     pages: list[PageResponse]
 
@@ -92,7 +92,7 @@ class ResultPart(Completeness):
     """A result's items, metadata or forms. `pages` and any further fields have the provider's shape."""
 
     job_id: Id
-    document_id: Id
+    document_id: GivenId
     provenance: Provenance
     pages: list[dict[str, Any]]
     document: NotRequired[dict[str, Any] | None]
@@ -199,7 +199,7 @@ def render(job: Job, format_name: str, store: Store) -> bytes:
         return pages_of(read_pages(store, job)).text.encode()
     job_fields = {
         "job_id": str(job.job_id),
-        "document_id": str(job.document_id),
+        "document_id": str(job.document.given_id),
         "provenance": job.provenance,
         **completeness_of(job),
     }
