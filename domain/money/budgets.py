@@ -45,7 +45,7 @@ class Period(StrEnum):
 class BudgetKey:
     """Identifies a budget: ``global/day``, ``tenant:acme/month``, ``user:12345/day``, ``token:uploads/day``.
 
-    A user id that is not a UUID belongs to a tenant. Unless that is the default one, the key is ``user@acme:12345/day``.
+    A user id that is not a UUID belongs to a tenant. Outside the default one, its key is ``user@acme:12345/day``.
 
     Args:
         subject: the tenant name, token name or user id as given; empty for the global budget.

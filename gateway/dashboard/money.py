@@ -156,7 +156,7 @@ class Viewer:
     def description(self) -> str:
         if self.is_admin:
             return "all tenants"
-        return f"tenant {self.bearer.tenant}" if self.user_id is None else f"user {self.user_id}"
+        return f"tenant {self.bearer.tenant}" if self.user_id is None else f"user {self.bearer.given_user_id}"
 
     def can_see(self, balance: Balance) -> bool:
         hidden = () if self.user_id is None else (BudgetScope.GLOBAL, BudgetScope.TENANT)

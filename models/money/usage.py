@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import json
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -138,7 +139,10 @@ _WAS_CACHED: Final = (
 # The SQL expression for each grouping. For tags, it is the job's whole tag list.
 _KEYS: Final[Mapping[GroupBy, Any]] = {
     GroupBy.TENANT: Job.tenant,
-    GroupBy.USER: Document.user_id,
+    # An id that is not a UUID is unique only in its tenant. It cannot contain a newline.
+    GroupBy.USER: fn.coalesce(
+        Document.tenant.concat("\n").concat(Document.external_user_id), Document.user_id.cast("TEXT")
+    ),
     GroupBy.TOKEN: fn.coalesce(Job.token, NO_TOKEN),
     GroupBy.TAG: Job.tags.cast("TEXT"),
     GroupBy.TIER: Job.tier,
@@ -188,6 +192,8 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
             row = rows.setdefault(name, UsageRow(name))
             row.documents += documents
             row.pages += pages
+    if by is GroupBy.USER:
+        _name_users(rows.values())
     ordered = sorted(rows.values(), key=lambda row: row.key if by.is_period else (-row.billed, row.key))
     return Usage(total, ordered[:MAX_ROWS], max(0, len(ordered) - MAX_ROWS))
 
@@ -284,10 +290,14 @@ def _row_keys(by: GroupBy, raw: Any, buckets: _Buckets) -> Iterable[str]:
             tags = json.loads(raw) if isinstance(raw, str) else raw
             return set(tags) or {NO_TAG}
         case GroupBy.USER:
-            return (_format_user_id(raw),)
+            return (raw if "\n" in raw else str(UUID(raw)),)
         case _:
             return (str(raw),)
 
 
-def _format_user_id(raw: Any) -> str:
-    return str(UUID(str(raw)))
+def _name_users(rows: Collection[UsageRow]) -> None:
+    """Show each user's id as given. If several tenants in the report use the same id, add the tenant."""
+    uses = Counter(row.key.rpartition("\n")[2] for row in rows)
+    for row in rows:
+        tenant, _, user_id = row.key.rpartition("\n")
+        row.key = user_id if uses[user_id] == 1 else f"{user_id} (tenant {tenant})"

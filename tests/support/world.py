@@ -95,7 +95,7 @@ class World:
     def submit(self, submission: Submission) -> Job:
         """Submit a document as a message would, without handling the follow-up messages."""
         submit_document(self.services, submission)
-        return Job.select().where(Job.document == submission.document_id).get()
+        return Job.select().where(Job.document == submission.document_uuid).get()
 
     def submit_file(self, path: Path, **fields: Any) -> Job:
         """Submit a local file."""

@@ -111,7 +111,7 @@ def show_budget(as_json: bool) -> None:
     "name",
     default="global/day",
     show_default=True,
-    help="global, tenant:NAME, user:UUID or token:NAME, followed by /day or /month.",
+    help="global, tenant:NAME, token:NAME, user:ID or user@TENANT:ID, followed by /day or /month.",
 )
 @click.option("--extra", default=None, metavar="AMOUNT", help="Grant a temporary increase instead; 0 ends it.")
 @click.option(

@@ -9,11 +9,11 @@ from contextlib import ExitStack
 from datetime import datetime, timedelta
 from decimal import Decimal
 from typing import Any, Final
-from uuid import UUID
 
 import click
 
 from domain.clock import parse_utc
+from domain.ids import CallerId
 from domain.job.submission import DEFAULT_TENANT
 from domain.money.amounts import from_usd
 from domain.money.budgets import BudgetKey, Period
@@ -27,7 +27,7 @@ from models.db.startup import database_url
 from models.migrations import migrate
 from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
-from parsegate.cli.commands.parameters import NAME, USD, confirm
+from parsegate.cli.commands.parameters import CALLER_ID, NAME, USD, confirm
 from parsegate.cli.commands.state import existing_database
 from parsegate.cli.formatting import format_dollars
 from parsegate.runtime.data_folder import lock_data_dir
@@ -48,11 +48,11 @@ def token() -> None:
 @click.option("--name", required=True, type=NAME, help="A unique name for the token.")
 @click.option("--scope", required=True, type=click.Choice([scope.value for scope in Scope]), help="Its permissions.")
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant that it belongs to.")
-@click.option("--user", "user_id", type=click.UUID, help="Attribute its jobs to this user and the user's budget.")
+@click.option("--user", "user_id", type=CALLER_ID, help="Attribute its jobs to this user and the user's budget.")
 @click.option("--expires", default=None, help="A lifetime (90d, 12h) or a time with a UTC offset. Default: never.")
 @click.option("--budget-usd", type=USD, help="Its daily budget. Change it later with 'parsegate budget set'.")
 def create(
-    name: str, scope: str, tenant: str, user_id: UUID | None, expires: str | None, budget_usd: Decimal | None
+    name: str, scope: str, tenant: str, user_id: CallerId | None, expires: str | None, budget_usd: Decimal | None
 ) -> None:
     """Create an API token and print it once.
 
@@ -113,7 +113,7 @@ def list_all(as_json: bool) -> None:
                 "revoked_at": _isoformat(row.revoked_at),
                 "expires_at": _isoformat(row.expires_at),
                 "last_used_at": _isoformat(row.last_used_at),
-                "user_id": None if row.user_id is None else str(row.user_id),
+                "user_id": None if row.user_id is None else str(row.given_user_id),
                 **budgets[row.name],
             }
             for row in tokens

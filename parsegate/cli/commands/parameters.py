@@ -7,9 +7,11 @@ import sys
 from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final
+from uuid import UUID
 
 import click
 
+from domain.ids import ID_RULE, parse_caller_id
 from domain.money.budgets import MAX_USD
 from domain.spelling import canonical_name
 
@@ -61,6 +63,18 @@ class Name(click.ParamType[str]):
         return text
 
 
+class CallerIdType(click.ParamType[UUID | str]):
+    """The caller's id for a user."""
+
+    name = "id"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> UUID | str:
+        try:
+            return parse_caller_id(value)
+        except ValueError:
+            self.fail(f"Use {ID_RULE}.", param, ctx)
+
+
 class Usd(click.ParamType[Decimal]):
     """An exact, non-negative dollar amount."""
 
@@ -78,6 +92,7 @@ class Usd(click.ParamType[Decimal]):
 
 DOCUMENT: Final = DocumentFile()
 PORT: Final = Port()
+CALLER_ID: Final = CallerIdType()
 NAME: Final = Name()
 USD: Final = Usd()
 

@@ -81,7 +81,7 @@ def test_invalid_messages_are_dead_lettered_without_blocking_others(system: Inst
         json.dumps(good | {"options": None}).encode(),
         json.dumps(good | {"actor_name": "start_parse"}).encode(),
         json.dumps(good | {"queue_name": "nowhere"}).encode(),
-        json.dumps(good | {"kwargs": {"document_id": "17", "source": "x"}}).encode(),
+        json.dumps(good | {"kwargs": {"document_id": "", "source": "x"}}).encode(),
         json.dumps(good | {"kwargs": {"source": "file:///x"}}).encode(),
     ]
     odd = json.dumps(good | {"kwargs": good["kwargs"] | {"options": {"version": "HERE"}}}).encode()

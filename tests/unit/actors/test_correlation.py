@@ -12,6 +12,7 @@ from structlog.contextvars import bind_contextvars, clear_contextvars, get_conte
 
 from actors.broker import DeliveredMessage
 from actors.middleware.correlation import Correlation
+from domain.job.submission import Submission
 
 JOB_LABELS: Final = {"correlation_id": "c-1", "tenant": "acme"}
 BROKER: Broker = StubBroker(middleware=[])
@@ -55,11 +56,13 @@ def test_the_ids_of_a_message_are_bound(
     assert bound(Correlation(labels_of), **said) == found
 
 
-def test_correlation_id_defaults_to_document_id() -> None:
+@pytest.mark.parametrize("document_id", ["12345", "11111111-2222-4333-8444-555555555555"])
+def test_correlation_id_defaults_to_document_uuid(document_id: str) -> None:
     """The job created from the submission uses the same default."""
-    proxy = MessageProxy(Message("submit", "submit_document", (), {"document_id": "d"}, {}))
+    kwargs = {"document_id": document_id, "tenant": "acme"}
+    proxy = MessageProxy(Message("submit", "submit_document", (), kwargs, {}))
     Correlation(no_labels).before_process_message(BROKER, proxy)
-    assert get_contextvars()["correlation_id"] == "d"
+    assert get_contextvars()["correlation_id"] == str(Submission(**kwargs).document_uuid)
 
 
 def test_log_context_is_cleared_after_a_message() -> None:

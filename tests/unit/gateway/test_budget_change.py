@@ -88,7 +88,7 @@ def test_invalid_amount_is_rejected(name: str, value: object) -> None:
         ({"limit_usd": 1, "budget": "acme"}, "'acme'"),
         ({"limit_usd": 1, "budget": "tenant:/day"}, "tenant:/day"),
         ({"limit_usd": 1, "budget": "tenant:acme/week"}, "tenant:acme/week"),
-        ({"limit_usd": 1, "budget": "user:bob/day"}, "bob.*UUID"),
+        ({"limit_usd": 1, "budget": "user:b\nob/day"}, "user id.*128"),
         *[
             ({"extra_usd": 1, "until": until}, "RFC 3339")
             for until in (None, 7, "", "tomorrow", "2026-11-25T18:00:00", "0001-01-01T00:00:00+23:00")

@@ -319,7 +319,7 @@ def test_commonly_malformed_submissions_keep_their_tenant(world: World, graves: 
 
 def test_arbitrary_dead_submissions_are_recorded_without_secrets(world: World, graves: DeadLetterQueues) -> None:
     odd: list[dict[str, Any]] = [
-        {"tenant": 7, "user_id": "nobody", "callback_url": "ftp://me:secret@example.org", "correlation_id": []},
+        {"tenant": 7, "user_id": "", "callback_url": "ftp://me:secret@example.org", "correlation_id": []},
         {"tenant": "a\0b"},
         {"tenant": "\ud800"},
         {"https://me:secret@example.org/" + "long" * 1000: 1},

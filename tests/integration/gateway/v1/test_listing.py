@@ -113,7 +113,7 @@ def test_a_token_sees_its_tenants_jobs(gateway: Gateway) -> None:
 @pytest.mark.parametrize(
     "query",
     [
-        *("limit=0", "limit=1001", "limit=many", "state=done", "state=", "document_id=1", "user_id=x", "page=2"),
+        *("limit=0", "limit=1001", "limit=many", "state=done", "state=", "document_id=", "user_id=%0A", "page=2"),
         *("cursor=", "cursor=%00", "cursor=%C3%A9", "cursor=abc", "q=", "q=%00", f"q={'a' * 201}"),
         f"cursor={urlsafe_b64encode(b'2026-01-01 ' + str(UUID(int=1)).encode()).decode()}",
         f"cursor={urlsafe_b64encode(b'0001-01-01T00:00:00+14:00 ' + str(UUID(int=1)).encode()).decode()}",

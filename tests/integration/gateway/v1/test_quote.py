@@ -175,7 +175,7 @@ def test_prices_come_from_settings(kind: str, tmp_path: Path) -> None:
         ({"documents": [{"pages": 1, "tier": "fast"}]}, 422, "object"),
         ({"documents": [{"pages": 1, "pages_guessed": "yes"}]}, 422, "pages_guessed"),
         ({"pages": 1, "tenant": "other"}, 403, "/problems/foreign_tenant"),
-        ({"pages": 1, "user_id": "bob"}, 422, "user_id"),
+        ({"pages": 1, "user_id": "b\nob"}, 422, "user_id"),
         *[({"pages": pages}, 422, f"{MAX_PAGES:,}") for pages in (0, -1, None, True, "3", 1.5, 10**9)],
     ],
 )

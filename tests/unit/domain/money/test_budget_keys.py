@@ -53,11 +53,10 @@ def test_invalid_budget_key_is_rejected(text: str) -> None:
     assert "tenant:NAME" in str(refused.value)
 
 
-def test_user_budget_key_requires_a_uuid() -> None:
+def test_user_budget_key_requires_a_valid_id() -> None:
     with pytest.raises(OrderRefused) as refused:
-        parse_budget_key("user:bob/day")
-    assert "'bob'" in str(refused.value)
-    assert "UUID" in str(refused.value)
+        parse_budget_key("user:b\nob/day")
+    assert "128" in str(refused.value)
 
 
 def test_applicable_budgets_are_listed_in_a_fixed_order() -> None:

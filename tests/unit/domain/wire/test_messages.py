@@ -81,7 +81,7 @@ ARGUMENTS = {"document_id": DOCUMENT, "source": "file:///a"}
         ({"kwargs": {"document_id": DOCUMENT}}, ["kwargs.source"]),
         ({"kwargs": ARGUMENTS | {"mode": "mock"}}, ["kwargs.mode"]),
         ({"kwargs": {"source": "file:///a"}}, ["document_id"]),
-        ({"kwargs": ARGUMENTS | {"document_id": "no-uuid"}}, ["document_id", "UUID"]),
+        ({"kwargs": ARGUMENTS | {"document_id": ""}}, ["document_id", "128"]),
         ({"kwargs": ARGUMENTS | {"shell": "rm"}}, ["shell"]),
         ({"kwargs": ARGUMENTS | {"priority": 1e9}}, ["priority"]),
         ({"kwargs": ARGUMENTS | {"tags": ["a", ""]}}, ["tags.1"]),
