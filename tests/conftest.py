@@ -25,7 +25,7 @@ from psycopg import sql
 from tests import tiers
 from tests.offline import sitecustomize
 from tests.support.decoy import decoy_server
-from tests.support.system import isolation, third_party
+from tests.support.system import isolation, object_store, third_party
 from tests.support.system.processes import Program
 from tests.support.system.raw_server import RawServer
 
@@ -40,7 +40,7 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugins, seed Hypothesis, and make SIGTERM act like Ctrl-C so that fixtures still clean up."""
-    for plugin in (third_party, isolation):
+    for plugin in (third_party, object_store, isolation):
         config.pluginmanager.register(plugin)
     # The same examples on every run, unless --hypothesis-seed asks for others. No deadline: it measures the machine.
     has_seed = config.getoption("hypothesis_seed") is not None

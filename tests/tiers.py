@@ -77,8 +77,8 @@ BY_NAME = {
     "unit/llamaparse/test_local_child.py::test_a_document_that_takes_too_long_fails": FULL,
 }
 
-# These download packages: see third_party.py.
-FULL_FIXTURES = {"reader_python", "node_modules"}
+# These download packages: see third_party.py and conda.py.
+FULL_FIXTURES = {"seaweedfs", "reader_python", "node_modules"}
 
 # Parameter values that choose the backend.
 WITHOUT_SERVERS = {"sqlite", "embedded"}

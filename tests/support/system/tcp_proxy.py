@@ -72,7 +72,7 @@ class TcpProxy:
         theirs, ours = found
         self._open |= {writer, ours}
         try:
-            await asyncio.gather(self.pump_requests(reader, ours), _pump(theirs, writer))
+            await asyncio.gather(self.pump_requests(reader, ours), self.pump_responses(theirs, writer))
         finally:
             self._open -= {writer, ours}
             for end in (writer, ours):
@@ -80,6 +80,10 @@ class TcpProxy:
 
     async def pump_requests(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Forward what a client sends."""
+        await _pump(reader, writer)
+
+    async def pump_responses(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Forward what the server sends."""
         await _pump(reader, writer)
 
     async def _first(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:

@@ -178,6 +178,14 @@ def missing(*tiers: str, **environment: str) -> list[str]:
     return subprocess.run(command, cwd=ROOT, env=settings, capture_output=True, text=True, check=True).stdout.split()
 
 
+def test_missing_micromamba_gives_a_one_line_error(tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "tests.support.system.conda"]
+    settings = os.environ | {"PATH": str(tmp_path), "XDG_CACHE_HOME": str(tmp_path)}
+    done = subprocess.run(command, cwd=ROOT, env=settings, capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert re.fullmatch("scripts/test: .*install micromamba.*\n", done.stderr)
+
+
 def test_servers_that_are_given_need_nothing_installed() -> None:
     assert missing() == []
 
@@ -307,6 +315,8 @@ def test_tiers_run_in_parallel_and_paths_in_one_process(
 ) -> None:
     (checkout / "tests").mkdir()
     (checkout / "tests/__init__.py").touch()
+    (checkout / "tests/support/system").mkdir(parents=True)
+    (checkout / "tests/support/system/conda.py").touch()
     (checkout / "tests/with_servers.py").write_text("import sys\nif '--missing' not in sys.argv: print(*sys.argv[1:])")
     done = library(f"'{checkout}/scripts/test' {arguments}", checkout)
     assert done.returncode == 0, done.stderr
