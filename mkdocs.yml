@@ -21,6 +21,7 @@ nav:
       - go-live.md
   - Parse documents:
       - submit.md
+      - ids.md
       - sdk.md
       - file-types.md
       - results.md
