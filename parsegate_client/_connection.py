@@ -11,12 +11,14 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from email.utils import mktime_tz, parsedate_tz
+from functools import partial
 from typing import Any, Final
 
 import httpx
 
 from parsegate_client import errors
 from parsegate_client._steps import Operation, Receive, Send, Sleep, T, blocking
+from parsegate_client._uploads import UploadStream
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
 TIMEOUT_S: Final = 60.0
@@ -89,10 +91,10 @@ class Connection:
             yield from self.identify()
         authorized = {"Authorization": f"Bearer {self._token}", **(headers or {})}
 
-        def build() -> httpx.Request:
-            return self._build(method, path, authorized, timeout or self._timeout, **content)
-
+        build = partial(self._build, method, path, authorized, timeout or self._timeout, **content)
         request = (yield from blocking(build)) if content.get("files") else build()
+        if content.get("files") and "Content-Length" in request.headers:
+            request.stream = UploadStream(request)
         response = yield from self._exchange(request)
         if response.is_error or not _is_from_parsegate(response):
             yield from self.receive(response)

@@ -41,6 +41,8 @@ def query(parameters: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _query_value(value: object) -> object:
+    if isinstance(value, list | tuple | set | frozenset):
+        return ",".join(map(str, value))
     if isinstance(value, datetime):
         value = value.astimezone()
     return value.isoformat() if isinstance(value, date) else value

@@ -57,9 +57,10 @@ def _read(connection: Connection, job: Job, include: set[str]) -> Operation[Resu
     try:
         markdown = yield from connection.request("GET", path)
     except APIError as error:
-        if error.code == "no_result" and job.finished:
-            raise JobFailed(job) from None
+        if error.code == "no_result":
+            raise JobFailed((yield from _finished(connection, job))) from None
         raise
+    job = yield from _finished(connection, job)
     parts = {}
     for name in sorted(include - {"artifacts"}):
         try:
@@ -76,12 +77,17 @@ def _read(connection: Connection, job: Job, include: set[str]) -> Operation[Resu
             Page.from_json(page, items=(items.get(page["page_number"]) or []) if "items" in include else None)
             for page in body["pages"]
         ]
-        text = "\n\n".join(page.text for page in pages if page.success)
+        text = "\n\n".join(filter(None, (page.text.strip("\n") for page in pages if page.success)))
         return Result.from_json(
             body, job=job, markdown=markdown.text, text=text, pages=pages, parts=parts, artifacts=files
         )
 
     return (yield from connection.json("GET", path, decode, params={"format": "json"}))
+
+
+def _finished(connection: Connection, job: Job) -> Operation[Job]:
+    """Return the final state of a job that has ended, perhaps only since it was fetched."""
+    return job if job.finished else (yield from _jobs.get(connection, job))
 
 
 def artifacts(connection: Connection, job_id: JobId) -> Operation[list[Artifact]]:

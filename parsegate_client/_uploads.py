@@ -7,14 +7,34 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from pathlib import PurePath
 from typing import IO, Any
 from uuid import UUID
 
+import httpx
+
 Source = str | os.PathLike[str] | bytes | bytearray | memoryview | IO[bytes] | io.IOBase
 """A path, an http(s) URL, a document's content, or a binary file."""
+
+
+class UploadStream(httpx.SyncByteStream):
+    """A request's multipart body. Iterating reads files, and raises `OSError` if one has changed its size."""
+
+    def __init__(self, request: httpx.Request) -> None:
+        assert isinstance(request.stream, httpx.SyncByteStream)
+        self._chunks, self._length = request.stream, int(request.headers["Content-Length"])
+
+    def __iter__(self) -> Iterator[bytes]:
+        remaining = self._length
+        for chunk in self._chunks:
+            remaining -= len(chunk)
+            if remaining < 0:
+                break
+            yield chunk
+        if remaining:
+            raise OSError("The file changed during the upload. Submit it again once it is complete.")
 
 
 def is_url(source: object) -> bool:

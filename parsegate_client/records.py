@@ -184,3 +184,13 @@ class Usage(Record):
     usd: float
     rows: list[UsageRow] = field(repr=False)
     rows_left_off: int = 0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Event(Record):
+    """A verified callback, such as `document.parsed`. A repeated delivery has the same `id`."""
+
+    id: str
+    type: str
+    time: datetime | None = None
+    data: dict[str, Any] = field(default_factory=dict, repr=False)
