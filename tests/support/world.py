@@ -42,6 +42,7 @@ from models.storage.store import Store
 from models.tables import Job
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.samples.parsers import shared_parsers
+from tests.support.time_zone import noon_zone
 from tests.support.waiting import poll_ticks, until
 
 KEY = "llx-test"
@@ -173,6 +174,7 @@ def world_of(
             "PARSEGATE_SOURCE_ROOTS": str(folder),
             "PARSEGATE_DOUBT_SECONDS": "5",
             "PARSEGATE_DAILY_BUDGET_USD": "unlimited",
+            "PARSEGATE_BUDGET_TIMEZONE": noon_zone(),
             "LLAMA_CLOUD_API_KEY": KEY,
             "LLAMA_CLOUD_BASE_URL": simulator.base_url,
             **environment,

@@ -60,6 +60,7 @@ class WorldFactory:
         self.stack.enter_context(state_of(self.kind, self.folder))
         usd = f"{credits_a_day * 0.00125:.6f}"
         environment["PARSEGATE_DAILY_BUDGET_USD"] = usd
+        environment.setdefault("PARSEGATE_BUDGET_TIMEZONE", "UTC")
         world = self.stack.enter_context(world_of(self.simulator, self.folder, mode=Mode.REAL, **environment))
         world.ahead = NOON - datetime.now(UTC)
         return world

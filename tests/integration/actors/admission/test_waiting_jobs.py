@@ -32,7 +32,8 @@ CREDITS = 3000
 def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
     """At noon, so that no test runs over midnight unless it means to; from tomorrow on a page costs a credit more."""
     prices = f"cost_effective=3; {TOMORROW}: cost_effective=4"
-    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, PARSEGATE_PRICES=prices) as built:
+    settings = {"PARSEGATE_PRICES": prices, "PARSEGATE_BUDGET_TIMEZONE": "UTC"}
+    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, **settings) as built:
         built.ahead = NOON - datetime.now(UTC)
         yield built
         assert ledger_check.find_ledger_inconsistencies() == []
