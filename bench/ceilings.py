@@ -48,7 +48,7 @@ COUNT_A_S: Final = 160
 def commit(_: UUID) -> None:
     """A row and nothing else: what the disk and PostgreSQL's log allow."""
     with transaction():
-        database.execute_sql("INSERT INTO bench_row (said) VALUES ('a row')")
+        database.execute_sql("INSERT INTO bench_row (note) VALUES ('a row')")
 
 
 def reserve_one(keys: Sequence[BudgetKey], attempt_id: UUID) -> None:
@@ -110,7 +110,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         open_database(postgres.url)
         stack.callback(close_connection)
         migrate()
-        database.execute_sql("CREATE TABLE bench_row (said text)")
+        database.execute_sql("CREATE TABLE bench_row (note text)")
         simulator = serve(SimulatorSettings(), "127.0.0.1", 0)
         stack.callback(simulator.stop)
         world = stack.enter_context(world_of(simulator, folder))

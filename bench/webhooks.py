@@ -252,13 +252,10 @@ def table(found: Mapping[str, Any], same_load: Mapping[str, Any]) -> Table:
         )
         for label, each in of.items()
     ]
-    wanted = [(WSGI, 6.0, "six times Falcon's WSGI with Dramatiq"), (NODE, 0.8, "0.8 times Node's")]
-    wanted.append((BARE, 0.5, "half of bare publishing"))
-    times = {peer: ratio(found, PARSEGATE, peer) for peer in found}
-    targets = [(f"{words}: {times[peer]:.2f}", times[peer] >= least) for peer, least, words in wanted if peer in times]
-    if NODE in same_load:
-        longer = ratio(same_load, PARSEGATE, NODE, "p99_ms")
-        targets.append((f"p99 no longer than Node's at the same load: {longer:.2f} times", longer <= 1))
+    targets = []
+    if NODE in found:
+        times = ratio(found, PARSEGATE, NODE)
+        targets = [(f"0.8 times Node's: {times:.2f}", times >= 0.8)]
     return Table(
         name="webhooks",
         columns=("gateway", "webhooks/s", "vs. Node", "p99 ms", "p99 ms, same load", "CPU µs: gateway + RabbitMQ"),

@@ -40,8 +40,8 @@ _MAY_ECHO_SECRETS: Final = frozenset({"error_message", "error", "name"})
 
 NOTHING_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.UnsupportedProtocol)
 
-# These statuses are accepted even from a proxy. None of them fails a document, except 413, which is about its size
-# whoever sends it. A proxy sends none of them after forwarding a request, except 408 and 409, which count as lost.
+# These statuses are accepted even from a proxy. None of them fails a document, except 413, which always means that it
+# is too large. A proxy sends none of them after forwarding a request, except 408 and 409, which count as lost.
 TRUSTED_STATUSES: Final = frozenset({401, 402, 408, 409, 413, 425, 429})
 
 

@@ -76,7 +76,7 @@ def _can_share(context: Context, provider: Provider, attempt: Attempt) -> bool:
         return False
     if attempt.state == AttemptState.SENT:
         return not attempt.borrowed and not is_overdue(context, attempt)
-    # After a key change the list may be another project's, and would be read in vain each time.
+    # After a key change the list may be another project's, so reading it again would not help.
     return is_in_doubt(attempt) and has_same_key(provider, attempt)
 
 

@@ -20,9 +20,9 @@ def signature(job_id: str, body: bytes) -> str:
     return "sha256=" + hmac.new(secret.encode(), body, sha256).hexdigest()
 
 
-def is_signed(job_id: str, said: str, body: bytes) -> bool:
+def is_signed(job_id: str, received: str, body: bytes) -> bool:
     """Compared in constant time."""
-    return hmac.compare_digest(signature(job_id, body), said)
+    return hmac.compare_digest(signature(job_id, body), received)
 
 
 def kwargs_of(job_id: str, body: bytes) -> dict[str, Any]:

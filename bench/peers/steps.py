@@ -187,7 +187,7 @@ def collect(document_id: str) -> bool:
     return True
 
 
-def publish_event(routing_key: str, said: dict[str, Any]) -> None:
+def publish_event(routing_key: str, payload: dict[str, Any]) -> None:
     """Publish an event, confirmed."""
     properties = pika.BasicProperties(delivery_mode=2, content_type="application/json")
-    mine().events.basic_publish(EVENTS, routing_key, json.dumps(said).encode(), properties)
+    mine().events.basic_publish(EVENTS, routing_key, json.dumps(payload).encode(), properties)

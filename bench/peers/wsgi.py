@@ -27,8 +27,8 @@ dramatiq.set_broker(broker)
 
 
 @dramatiq.actor(queue_name=QUEUE)
-def ingest_result(**said: str) -> None:
-    """Nobody works here: the queue is what is measured."""
+def ingest_result(**payload: str) -> None:
+    """No worker runs this: only publishing is measured."""
 
 
 broker.declare_queue(QUEUE, ensure=True)
