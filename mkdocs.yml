@@ -22,6 +22,7 @@ nav:
   - Parse documents:
       - submit.md
       - ids.md
+      - python.md
       - sdk.md
       - file-types.md
       - results.md

@@ -1,10 +1,8 @@
-"""An upload service that submits documents over HTTP and returns their text. It needs only an API token.
+"""An upload service that submits documents with the Python client and returns their text. It needs only an API token.
 
-    PARSEGATE_TOKEN=$(cat uploads-token) python examples/over_http.py
-    curl -T policy.pdf http://127.0.0.1:8001/documents/policy.pdf
-    curl http://127.0.0.1:8001/documents/JOB_ID
-
-It imports nothing from Parsegate, so the same approach works in any language.
+PARSEGATE_TOKEN=$(cat uploads-token) python examples/over_http.py
+curl -T policy.pdf http://127.0.0.1:8001/documents/policy.pdf
+curl http://127.0.0.1:8001/documents/JOB_ID
 """
 
 from __future__ import annotations
@@ -17,13 +15,14 @@ from hashlib import sha256
 from wsgiref.simple_server import make_server
 
 import falcon
-import httpx
+
+from parsegate_client import Client, InvalidRequest, NotFound, ParsegateError
 
 
 class Documents:
     """``PUT /documents/{name}`` submits a document. ``GET /documents/{job_id}`` returns its text or state."""
 
-    def __init__(self, parsegate: httpx.Client) -> None:
+    def __init__(self, parsegate: Client) -> None:
         self._parsegate = parsegate
 
     def on_put(self, req: falcon.Request, resp: falcon.Response, name: str) -> None:
@@ -31,28 +30,22 @@ class Documents:
         content = req.bounded_stream.read()
         # Derive the id from the upload, so that a client's retry gets the same job.
         document_id = uuid.uuid5(uuid.NAMESPACE_URL, f"{name} {sha256(content).hexdigest()}")
-        fields = {"document_id": str(document_id), "tier": "cost_effective"}
-        answer = self._parsegate.post("/v1/documents", files={"file": (name, content)}, data=fields).raise_for_status()
-        resp.status, resp.media = falcon.HTTP_202, {"job_id": answer.json()["job_id"]}
+        job = self._parsegate.submit(content, filename=name, document_id=document_id, tier="cost_effective")
+        resp.status, resp.media = falcon.HTTP_202, {"job_id": job.job_id}
 
     def on_get(self, req: falcon.Request, resp: falcon.Response, name: str) -> None:
         """Return the job's text, or its state if it has not completed."""
-        job = self._parsegate.get(f"/v1/documents/{name}").raise_for_status().json()
-        if job["state"] == "completed":
-            resp.text = self._parsegate.get(f"/v1/documents/{name}/result").raise_for_status().text
-            resp.content_type = "text/markdown; charset=utf-8"
+        job = self._parsegate.job(name)
+        if job.state == "completed":
+            resp.text, resp.content_type = self._parsegate.result(job).markdown, "text/markdown; charset=utf-8"
         else:
-            resp.media = {"state": job["state"], "message": job["message"]}
+            resp.media = {"state": job.state, "message": job.message}
 
 
-def on_refusal(req: falcon.Request, resp: falcon.Response, error: httpx.HTTPError, params: object) -> None:
+def on_error(req: falcon.Request, resp: falcon.Response, error: ParsegateError, params: object) -> None:
     """Forward errors about the document to the client, and report any other error as 503."""
-    answer = error.response if isinstance(error, httpx.HTTPStatusError) else None
-    if answer is not None and answer.status_code in {404, 413, 422}:
-        # A proxy in front of Parsegate may also reject the request, with a body that is not JSON.
-        is_json = answer.headers["content-type"].endswith("json")
-        detail = answer.json()["detail"] if is_json else answer.reason_phrase
-        raise falcon.HTTPError(answer.status_code, title="The document was rejected", description=detail)
+    if isinstance(error, InvalidRequest | NotFound):
+        raise falcon.HTTPError(error.status, title="The document was rejected", description=error.message)
     print(f"Parsegate: {error}", file=sys.stderr, flush=True)
     raise falcon.HTTPServiceUnavailable(title="Parsing is temporarily unavailable", retry_after=60)
 
@@ -60,12 +53,11 @@ def on_refusal(req: falcon.Request, resp: falcon.Response, error: httpx.HTTPErro
 if __name__ == "__main__":
     if "PARSEGATE_TOKEN" not in os.environ:
         sys.exit("Create a token and set PARSEGATE_TOKEN to it: parsegate token create --name uploads --scope submit")
-    url = os.environ.get("PARSEGATE_URL", "http://127.0.0.1:8080")
-    token = {"Authorization": f"Bearer {os.environ['PARSEGATE_TOKEN']}"}
-    with httpx.Client(base_url=url, headers=token, timeout=60) as parsegate:
+    # A request is waiting, so give up after a second or two.
+    with Client(max_retries=2) as parsegate:
         app = falcon.App()
         app.add_route("/documents/{name}", Documents(parsegate))
-        app.add_error_handler(httpx.HTTPError, on_refusal)
+        app.add_error_handler(ParsegateError, on_error)
         with make_server("127.0.0.1", int(os.environ.get("PORT", "8001")), app) as server, suppress(KeyboardInterrupt):
             print(f"ready on http://127.0.0.1:{server.server_port}", flush=True)
             server.serve_forever()

@@ -51,9 +51,8 @@ def _query_value(value: object) -> object:
 def create(connection: Connection, source: Source, fields: Mapping[str, Any]) -> Operation[Job]:
     """Submit a document, and return a job that has only its ids and state. `fields` may have an `idempotency_key`."""
     fields = dict(fields)
-    key = str(fields.pop("idempotency_key", None) or uuid4())
-    if not (key.isascii() and key.isprintable() and key == key.strip()):
-        raise ValueError("An idempotency key must be printable ASCII, without spaces at either end.")
+    key = _idempotency_key(fields.pop("idempotency_key", None), fields.get("document_id"))
+    headers = {} if key is None else {"Idempotency-Key": key}
     with ExitStack() as opened:
         if is_url(source):
             body: dict[str, Any] = {"json": {**json_fields(fields), "source_url": source}}
@@ -65,12 +64,23 @@ def create(connection: Connection, source: Source, fields: Mapping[str, Any]) ->
         try:
             return (
                 yield from connection.json(
-                    "POST", "/v1/documents", Job.from_json, repeatable=True, headers={"Idempotency-Key": key}, **body
+                    "POST", "/v1/documents", Job.from_json, repeatable=True, headers=headers, **body
                 )
             )
         except ParsegateError as error:
             error.idempotency_key = key
             raise
+
+
+def _idempotency_key(given: object, document_id: object) -> str | None:
+    if given is None or given == "":
+        # A document id makes the request repeatable by itself. A key would replay the document's first job, even if
+        # that has since been retried.
+        return str(uuid4()) if document_id is None or document_id == "" else None
+    key = str(given)
+    if not (key.isascii() and key.isprintable() and key == key.strip()):
+        raise ValueError("An idempotency key must be printable ASCII, without spaces at either end.")
+    return key
 
 
 def submit(connection: Connection, source: Source, fields: Mapping[str, Any]) -> Operation[Job]:

@@ -131,7 +131,8 @@ class Client:
         Args:
             source: a path, an http(s) URL, bytes, or a binary file. A file that can seek is sent from its start.
             filename: the name to show and to detect the file type from. Default: the source's name.
-            idempotency_key: makes repeated calls return the same job. Default: a new key for each call.
+            idempotency_key: makes repeated calls return the same job. So does a `document_id`; without either,
+                each call gets a new key.
             fields: as in ``POST /v1/documents``, such as `tier`, `options`, `document_id`, `tags` and `metadata`.
         """
         fields |= {"filename": filename, "idempotency_key": idempotency_key}

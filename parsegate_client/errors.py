@@ -32,7 +32,7 @@ class ParsegateError(Exception):
     job_id: str | None = None
     """Set if the job exists. Pass it to `wait` and `result` instead of submitting the document again."""
     idempotency_key: str | None = None
-    """Set if a submission failed. Submitting again with this key never creates a second job."""
+    """Set if a submission with a key failed. Submitting again with this key never creates a second job."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         # Process pools and task queues pickle errors, and the default would call __init__ with the message alone.
