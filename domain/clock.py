@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
+from typing import Final
 
 Clock = Callable[[], datetime]
 """Returns the current time as an aware UTC datetime."""
+
+_DURATION: Final = re.compile(r"([1-9][0-9]{0,5})\s*([A-Za-z]+)")
+_UNITS: Final = {
+    **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), timedelta(seconds=1)),
+    **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), timedelta(minutes=1)),
+    **dict.fromkeys(("h", "hr", "hrs", "hour", "hours"), timedelta(hours=1)),
+    **dict.fromkeys(("d", "day", "days"), timedelta(days=1)),
+    **dict.fromkeys(("w", "week", "weeks"), timedelta(weeks=1)),
+}
 
 
 def boot_seconds() -> float:
@@ -21,6 +32,24 @@ def parse_utc(text: str) -> datetime:
     if moment.tzinfo is None:
         raise ValueError(f"the time {text} has no UTC offset")
     return moment.astimezone(UTC)
+
+
+def parse_duration(text: str) -> timedelta | None:
+    """Parse a duration such as ``30m``, ``12h``, ``7d`` or ``2 weeks``. Return None for any other text."""
+    match = _DURATION.fullmatch(text.strip())
+    # A capital M means months in some tools and minutes in others.
+    if match is None or match[2] == "M" or match[2].lower() not in _UNITS:
+        return None
+    return int(match[1]) * _UNITS[match[2].lower()]
+
+
+def parse_deadline(text: str, now: datetime) -> datetime:
+    """Parse a duration from `now`, or an RFC 3339 time with an offset. Raise `ValueError` if it is neither."""
+    duration = parse_duration(text)
+    try:
+        return parse_utc(text.strip()) if duration is None else now + duration
+    except OverflowError:
+        raise ValueError("the time is out of range") from None
 
 
 def format_utc(moment: datetime) -> str:

@@ -36,16 +36,18 @@ from domain.config.values import (
     parse_networks,
     parse_percentages,
     parse_secrets,
+    parse_switch,
     parse_time_zone,
     split_commas,
 )
 from domain.errors import BadSetting
 from domain.money.prices import Override, Prices, parse_prices, parse_usd_per_credit, price_change_days, prices_at
+from domain.spelling import spelled_as
 
 SIMULATOR_KEY: Final = "llx-simulator"
 """The API key that `--simulator` uses. The real provider does not accept it."""
 DEFAULT_BASE_URL: Final = "https://api.cloud.llamaindex.ai"
-_RATE = re.compile(r"([0-9]{1,9})/([0-9]{1,9})")
+_RATE = re.compile(r"([0-9]{1,9}) */ *([0-9]{1,9})")
 
 
 class Mode(StrEnum):
@@ -131,7 +133,7 @@ class Settings(BaseModel):
     """Private hosts, addresses and networks that source, callback and webhook URLs may point to, comma-separated.
     Unset: none.
     """
-    mode: Mode | None = _setting("PARSEGATE_MODE", "SERVICE_MODE")
+    mode: Annotated[Mode | None, spelled_as(Mode)] = _setting("PARSEGATE_MODE", "SERVICE_MODE")
     """`real`, `mock` or `hybrid`. Unset: `real` with an API key or `--simulator`, else `mock`."""
     api_key: SecretStr | None = _setting("LLAMA_CLOUD_API_KEY", "LLAMAPARSE_API_KEY", secret=True)
     """The LlamaCloud API key. Unset: none."""
@@ -160,7 +162,9 @@ class Settings(BaseModel):
         "PARSEGATE_BUDGET_TIMEZONE", default=ZoneInfo("UTC")
     )
     """The time zone in which budget days and months begin, such as `Europe/Berlin`."""
-    on_budget_exhausted: OnExhausted = _setting("PARSEGATE_ON_BUDGET_EXHAUSTED", default=OnExhausted.DEFER)
+    on_budget_exhausted: Annotated[OnExhausted, spelled_as(OnExhausted)] = _setting(
+        "PARSEGATE_ON_BUDGET_EXHAUSTED", default=OnExhausted.DEFER
+    )
     """What happens to a job that does not fit the remaining budget: `defer`, `reject` or `mock`."""
     thresholds: Annotated[tuple[int, ...], BeforeValidator(parse_percentages)] = _setting(
         "PARSEGATE_BUDGET_THRESHOLDS", default=(50, 80, 100)
@@ -221,7 +225,9 @@ class Settings(BaseModel):
     """How long a result is reused, at no cost, for the same bytes with the same options. `0` turns reuse off. A request
     with `disable_cache` is always parsed again.
     """
-    reuse_across_tenants: bool = _setting("PARSEGATE_REUSE_ACROSS_TENANTS", default=False)
+    reuse_across_tenants: Annotated[bool, BeforeValidator(parse_switch)] = _setting(
+        "PARSEGATE_REUSE_ACROSS_TENANTS", default=False
+    )
     """Whether one tenant's results are reused for another tenant. The provider's own 48-hour cache ignores tenants
     either way, so a file that another tenant sent may cost nothing.
     """

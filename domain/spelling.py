@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterable
 from typing import Final, TypeVar
 
+from pydantic import BeforeValidator
+
 _T = TypeVar("_T")
 _SEPARATORS: Final = re.compile(r"[\s_\-\u2010-\u2015]+")
 _SYNONYMS: Final = {"canceled": "cancelled", "daily": "day", "monthly": "month"}
@@ -25,6 +27,12 @@ def canonical_name(value: _T, names: Iterable[str]) -> _T | str:
         return value
     folded = _fold(value)
     return next((str(name) for name in names if name == value or _fold(name) == folded), value)
+
+
+def spelled_as(names: Iterable[str]) -> BeforeValidator:
+    """Return a pydantic validator that applies `canonical_name`."""
+    known = tuple(names)
+    return BeforeValidator(lambda value: canonical_name(value, known))
 
 
 def parse_boolean(text: str) -> bool:

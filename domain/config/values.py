@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from decimal import Decimal, InvalidOperation
+from decimal import Decimal
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Final
@@ -12,25 +12,26 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pydantic import SecretStr
 
+from domain.money.amounts import Unit, parse_amount_or_unlimited
+from domain.spelling import parse_boolean
+
 _SECRET_KEY: Final = re.compile(r"[0-9a-fA-F]{64}")
 
 
 def parse_dollars(text: object) -> Decimal | None:
     """Parse a budget in dollars. None means unlimited."""
-    if text == "unlimited":
-        return None
-    try:
-        amount = Decimal(str(text))
-    except InvalidOperation:
-        raise ValueError("must be an amount in dollars, such as 12.50, or 'unlimited'") from None
-    if not amount.is_finite() or not 0 <= amount <= 1_000_000:
-        raise ValueError("must be from $0.00 to $1,000,000.00, or 'unlimited'")
-    return amount
+    amount = parse_amount_or_unlimited(str(text), Unit.USD)
+    return None if amount is None else amount.value
+
+
+def parse_switch(text: object) -> object:
+    return parse_boolean(text) if isinstance(text, str) else text
 
 
 def parse_percentages(text: object) -> tuple[int, ...]:
     """Parse percentages from 1 to 100 into a sorted tuple, which is empty for `none`."""
-    parts = [part.strip() for part in str(text).split(",")] if isinstance(text, str) and text != "none" else []
+    is_list = isinstance(text, str) and text.strip().lower() != "none"
+    parts = [part.strip().removesuffix("%").rstrip() for part in str(text).split(",")] if is_list else []
     if not all(part.isascii() and part.isdigit() and 1 <= int(part) <= 100 for part in parts):
         raise ValueError("must be percentages from 1 to 100, such as 50,80,100, or 'none'")
     return tuple(sorted({int(part) for part in parts}))
@@ -53,7 +54,7 @@ def parse_networks(text: object) -> object:
 
 def parse_time_zone(text: object) -> ZoneInfo:
     try:
-        return ZoneInfo(str(text))
+        return ZoneInfo(str(text).strip())
     except (ZoneInfoNotFoundError, ValueError, OSError):
         raise ValueError("must be the name of a time zone, such as Europe/Berlin") from None
 

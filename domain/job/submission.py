@@ -18,6 +18,7 @@ from domain.ids import CallerId, internal_id
 from domain.job.metadata import Metadata
 from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
 from domain.settings import Mode
+from domain.spelling import spelled_as
 
 NO_USER: Final = UUID(int=0)
 """The `user_id` of submissions that have none."""
@@ -87,7 +88,7 @@ class Submission(BaseModel):
     user_id: CallerId = NO_USER
     source: UrlText | None = None
     filename: ShortText | None = None
-    tier: ShortText = Field(default=DEFAULT_TIER, json_schema_extra={"enum": list(TIERS)})
+    tier: Annotated[ShortText, spelled_as(TIERS)] = Field(default=DEFAULT_TIER, json_schema_extra={"enum": list(TIERS)})
     options: Annotated[dict[str, Any], AfterValidator(_check_options_size)] = Field(
         default_factory=dict, json_schema_extra=OPTIONS_SCHEMA
     )
@@ -95,7 +96,7 @@ class Submission(BaseModel):
     # Stop at the first invalid tag: a message can hold half a million, and each would get its own error.
     tags: tuple[ShortText, ...] = Field(default=(), max_length=20, fail_fast=True)
     priority: int = Field(default=0, ge=-100, le=100, strict=True)
-    mode: Mode | None = None
+    mode: Annotated[Mode | None, spelled_as(Mode)] = None
     correlation_id: UUID | None = None
     callback_url: CallbackText | None = None
     metadata: Metadata = Field(default_factory=dict)

@@ -5,8 +5,12 @@
 
 from __future__ import annotations
 
+import re
+import unicodedata
+from dataclasses import dataclass
 from decimal import ROUND_HALF_UP, Decimal
-from typing import NewType
+from enum import StrEnum
+from typing import Final, NewType
 
 Millicredits = NewType("Millicredits", int)
 
@@ -14,6 +18,92 @@ MILLI = 1000
 USD_PER_CREDIT = Decimal("0.00125")
 CENT = Decimal("0.01")
 ZERO = Millicredits(0)
+MAX_USD: Final = Decimal(1_000_000)
+MAX_CREDITS: Final = MAX_USD * 800
+
+_AMOUNT: Final = re.compile(
+    r"(?P<prefix>\$|us\$|usd(?: ?\$)?)? ?(?P<number>.*?) ?"
+    r"(?:(?P<usd>(?:us)?\$|usd|(?:us )?dollars?)|(?P<credits>credits?))?"
+)
+_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}((,\d{3})+\.\d+|(,\d{3}){2,})")
+"""Commas that cannot be decimal commas, because there are several or a decimal point follows."""
+_CURRENCY_CODE: Final = re.compile(r"[a-z]{3} ?[\d.,]+|\$?[\d.,]+ ?([a-z]{3}|euros?|pounds?)")
+_MAX_AMOUNT_CHARS: Final = 100
+_MAX_EXPONENT: Final = 400
+"""Beyond any float. Formatting 1e-999999999 would take a gigabyte."""
+
+
+class Unit(StrEnum):
+    """The unit in which an amount was given."""
+
+    USD = "usd"
+    CREDITS = "credits"
+
+
+@dataclass(frozen=True)
+class Amount:
+    """An amount as it was given."""
+
+    value: Decimal
+    unit: Unit
+
+    def millicredits(self, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits:
+        """Convert the amount to a limit, rounding down."""
+        if self.unit is Unit.USD:
+            return from_usd(self.value, usd_per_credit)
+        return Millicredits(int(self.value * MILLI))
+
+
+def parse_amount(text: str, unit: Unit | None = None) -> Amount:
+    """Parse dollars (``5``, ``$5``, ``5 USD``, ``1,000.50``) or credits (``8000 credits``).
+
+    Args:
+        unit: the only unit allowed, which the text may omit. None allows both, and a bare number is dollars.
+
+    Raises:
+        ValueError: the message starts with "must" and names the cause.
+    """
+    spelled = " ".join(text.lower().split())
+    match = _AMOUNT.fullmatch(spelled if len(spelled) <= _MAX_AMOUNT_CHARS else "")
+    assert match is not None
+    number = match["number"]
+    named = Unit.CREDITS if match["credits"] else Unit.USD if match["prefix"] or match["usd"] else None
+    if (match["credits"] and match["prefix"]) or (unit and named and unit is not named):
+        raise ValueError(f"must be in {'credits, not dollars' if unit is Unit.CREDITS else 'dollars, not credits'}")
+    try:
+        value = Decimal(number.replace(",", "") if _THOUSANDS.fullmatch(number) else number)
+    except ArithmeticError:
+        raise ValueError(_describe_bad_number(number, unit)) from None
+    is_credits = (named or unit) is Unit.CREDITS
+    maximum = MAX_CREDITS if is_credits else MAX_USD
+    if not value.is_finite() or not 0 <= value <= maximum or abs(value.adjusted()) > _MAX_EXPONENT:
+        allowed = f"0 to {MAX_CREDITS:,} credits" if is_credits else f"$0.00 to {format_usd(MAX_USD)}"
+        raise ValueError(f"must be from {allowed}")
+    return Amount(value.copy_abs(), Unit.CREDITS if is_credits else Unit.USD)
+
+
+def _describe_bad_number(number: str, unit: Unit | None) -> str:
+    if re.fullmatch(r"[1-9]\d{0,2},\d{3}", number):
+        whole, decimal = number.replace(",", ""), number.replace(",", ".").rstrip("0").rstrip(".")
+        return f"must be written {whole} or {decimal}: the comma is ambiguous, as it can mark thousands or decimals"
+    if re.fullmatch(r"[\d.]*,[\d.,]*", number):
+        return "must have a point for decimals and no comma, such as 1234.50"
+    has_symbol = any(unicodedata.category(character) == "Sc" for character in number)
+    if has_symbol or _CURRENCY_CODE.fullmatch(number):
+        return f"must be in {'credits' if unit is Unit.CREDITS else 'US dollars'}: no other currency is supported"
+    examples = {Unit.USD: "dollars (12.50)", Unit.CREDITS: "credits (8000credits)"}
+    return f"must be an amount in {examples[unit] if unit else ' or '.join(examples.values())}"
+
+
+def parse_amount_or_unlimited(text: str, unit: Unit | None = None) -> Amount | None:
+    """Like `parse_amount`, but return None for ``unlimited``."""
+    if text.strip().lower() == "unlimited":
+        return None
+    try:
+        return parse_amount(text, unit)
+    except ValueError as error:
+        # A message with a colon already says exactly what to change.
+        raise ValueError(str(error) if ":" in str(error) else f"{error}, or 'unlimited'") from None
 
 
 def from_credits(credits_amount: int | str | Decimal) -> Millicredits:

@@ -19,10 +19,8 @@ from zoneinfo import ZoneInfo
 
 from domain.errors import OrderRefused
 from domain.ids import DEFAULT_TENANT, ID_RULE, CallerId, internal_id, is_derived, parse_caller_id
-from domain.money.amounts import MILLI, USD_PER_CREDIT, Millicredits, format_usd, from_usd
-
-MAX_USD: Final = Decimal(1_000_000)
-MAX_CREDITS: Final = MAX_USD * 800
+from domain.money.amounts import USD_PER_CREDIT, Millicredits, parse_amount_or_unlimited
+from domain.spelling import canonical_name
 
 
 class Scope(StrEnum):
@@ -96,9 +94,13 @@ def parse_budget_key(text: str) -> BudgetKey:
     Raises:
         OrderRefused: the key is malformed.
     """
-    has_period = text.endswith(("/day", "/month"))
-    owner, _, period = text.rpartition("/") if has_period else (text, "", Period.DAY.value)
+    owner, slash, period = text.rpartition("/")
+    period = canonical_name(period, Period)
+    has_period = bool(slash) and period in set(Period)
+    if not has_period:
+        owner, period = text.strip(), Period.DAY
     scope, _, subject = owner.partition(":")
+    scope = canonical_name(scope, Scope)
     tenant = DEFAULT_TENANT
     if scope.startswith("user@"):
         scope, tenant = Scope.USER, unquote(scope.removeprefix("user@"))
@@ -168,29 +170,16 @@ def _window(period: Period, first: date, zone: ZoneInfo) -> Window:
 
 
 def parse_limit(text: str, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits | None:
-    """Parse a limit: dollars (``12.50``, ``12.50usd``), credits (``8000credits``) or ``unlimited`` (None).
+    """Parse a limit: dollars (``12.50``, ``$12.50``), credits (``8000credits``) or ``unlimited`` (None).
 
     Raises:
         OrderRefused: the amount is not a number, is negative, or exceeds a million dollars.
     """
-    normalized = text.strip().lower()
-    if normalized == "unlimited":
-        return None
-    number, unit = (
-        (normalized.removesuffix("credits"), "credits")
-        if normalized.endswith("credits")
-        else (normalized.removesuffix("usd"), "")
-    )
     try:
-        amount = Decimal(number.strip().removeprefix("$"))
-    except ArithmeticError:
-        raise OrderRefused(
-            f"Invalid amount {text[:40]!r}. Use dollars (12.50), credits (8000credits) or 'unlimited'."
-        ) from None
-    if not amount.is_finite() or amount < 0 or amount > (MAX_CREDITS if unit else MAX_USD):
-        allowed = f"0 to {MAX_CREDITS:,} credits" if unit else f"$0.00 to {format_usd(MAX_USD)}"
-        raise OrderRefused(f"Invalid amount {text[:40]!r}. Use an amount from {allowed}.")
-    return Millicredits(int(amount * MILLI)) if unit else from_usd(amount, usd_per_credit)
+        amount = parse_amount_or_unlimited(text)
+    except ValueError as error:
+        raise OrderRefused(f"Invalid amount {text[:40]!r}. It {error}.") from None
+    return None if amount is None else amount.millicredits(usd_per_credit)
 
 
 def reached_thresholds(thresholds: Sequence[int], used: int, limit: int) -> list[int]:

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import date
 from decimal import Decimal
 from typing import Any, Final
 
-from domain.money.amounts import USD_PER_CREDIT, Millicredits, from_credits, to_credits
+from domain.money.amounts import USD_PER_CREDIT, Millicredits, Unit, from_credits, parse_amount, to_credits
+from domain.spelling import canonical_name
 
 MAX_CREDITS_PER_PAGE: Final = 1_000_000
 MIN_USD_PER_CREDIT: Final = Decimal("0.000001")
@@ -156,6 +158,7 @@ def _parse_credits(text: str) -> dict[str, Millicredits]:
     amounts: dict[str, Millicredits] = {}
     for part in text.split(","):
         name, separator, number = (piece.strip() for piece in part.partition("="))
+        name = canonical_name(name, (*TIER_NAMES, *OTHER_PRICES))
         if not separator:
             raise ValueError("must be written as TIER=CREDITS, such as fast=1,agentic=10")
         if name not in {*TIER_NAMES, *OTHER_PRICES}:
@@ -169,8 +172,9 @@ def _parse_credits(text: str) -> dict[str, Millicredits]:
 
 
 def _parse_usd(text: str) -> Decimal:
-    if not _NUMBER.fullmatch(text) or not MIN_USD_PER_CREDIT <= Decimal(text) <= MAX_USD_PER_CREDIT:
-        raise ValueError(
-            f"must be a price in dollars per credit, from {MIN_USD_PER_CREDIT:f} to {MAX_USD_PER_CREDIT:,}"
-        )
-    return Decimal(text)
+    with suppress(ValueError):
+        if MIN_USD_PER_CREDIT <= (price := parse_amount(text, Unit.USD).value) <= MAX_USD_PER_CREDIT:
+            return price
+    raise ValueError(
+        f"must be US dollars per credit, from {MIN_USD_PER_CREDIT:f} to {MAX_USD_PER_CREDIT:,}, with no comma"
+    )

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Annotated, Final, Generic, TypeVar
+from typing import Annotated, Generic, TypeVar
 from uuid import UUID
 
 import falcon.asgi
 from pydantic import Field, WithJsonSchema
 
 from domain.ids import ID_RULE, ID_SCHEMA, CallerId, parse_caller_id
+from domain.spelling import canonical_name, parse_boolean
 from gateway.http.problems import Problem
 from gateway.openapi.description import Parameter
 
 _T = TypeVar("_T", bound=StrEnum)
-_BOOLEANS: Final = {"true": True, "false": False}
 
 
 @dataclass(frozen=True)
@@ -53,9 +53,10 @@ class BoolParameter:
 
     def parse(self, req: falcon.asgi.Request) -> bool:
         text = single_param(req, self.name)
-        if text is not None and text not in _BOOLEANS:
-            raise Problem(400, "bad_parameter", f"{self.name} must be true or false.")
-        return _BOOLEANS.get(text or "", False)
+        try:
+            return text is not None and parse_boolean(text)
+        except ValueError as error:
+            raise Problem(400, "bad_parameter", f"{self.name} {error}.") from None
 
     @property
     def openapi(self) -> Parameter:
@@ -73,7 +74,7 @@ class EnumParameter(Generic[_T]):
     def parse(self, req: falcon.asgi.Request) -> _T | None:
         text = single_param(req, self.name)
         try:
-            return None if text is None else self.kind(text)
+            return None if text is None else self.kind(canonical_name(text, self.kind))
         except ValueError:
             raise Problem(400, "bad_parameter", f"{self.name} must be one of {', '.join(self.kind)}.") from None
 

@@ -16,6 +16,8 @@ Id = Annotated[str, Field(json_schema_extra={"format": "uuid"})]
 GivenId = Annotated[str, Field(min_length=1, max_length=MAX_ID_CHARS)]
 """A caller's id for a document or user."""
 Time = Annotated[str, Field(json_schema_extra={"format": "date-time"})]
+Duration = Annotated[str, Field(pattern="^[1-9][0-9]{0,5}[smhdw]$", examples=["7d"])]
+TimeBound = Annotated[str, Field(json_schema_extra={"format": "date"})] | Time | Duration
 
 
 def json_number(amount: Decimal) -> int | float:

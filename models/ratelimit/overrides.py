@@ -10,6 +10,7 @@ from typing import Any, Final
 from domain.errors import OrderRefused
 from domain.ratelimit.policy import Learned, Limits, Route, learning_window_s
 from domain.settings import Rate, parse_rates
+from domain.spelling import canonical_name
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.service_tables import Pace
@@ -54,6 +55,7 @@ def parse_override(name: str, value: object) -> str | None:
     """
     if name not in NAMES:
         raise OrderRefused(f"Unknown limit {name[:40]!r}. Use one of: {', '.join(NAMES)}.", reason="unknown_limit")
+    value = canonical_name(value, (DEFAULT, NONE))
     if value == DEFAULT:
         return None
     if name in {"hourly", "in_flight"} and value in (NONE, None):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, ValidationError
@@ -16,6 +16,7 @@ from domain.errors import StoreUnavailable, WrongSchema
 from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import Route, configured_limits
 from domain.settings import Mode, Settings
+from domain.spelling import spelled_as
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
@@ -55,7 +56,7 @@ class ModeChange(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    mode: Mode
+    mode: Annotated[Mode, spelled_as(Mode)]
 
 
 class ProviderEndpointResponse(TypedDict):

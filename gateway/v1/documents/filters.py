@@ -11,6 +11,7 @@ from pydantic import Field
 
 from domain.clock import parse_utc
 from domain.job.states import JobState
+from domain.spelling import canonical_name
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text
 from gateway.http.parameters import CallerIdParameter, IntParameter, UuidParameter, single_param
@@ -101,7 +102,7 @@ def _states(req: falcon.asgi.Request) -> list[JobState] | None:
     if text is None:
         return None
     try:
-        return [JobState(name) for name in text.split(",")]
+        return [JobState(canonical_name(name, JobState)) for name in text.split(",")]
     except ValueError:
         states = ", ".join(JobState)
         raise Problem(

@@ -149,7 +149,7 @@ class BudgetResource:
     def _change(self, body: object, who: str) -> tuple[BudgetKey, UUID | None]:
         """Apply a change. Return the budget's key and, if raising it resumed deferred jobs, the first of those jobs."""
         now = self._clock()
-        change = parse_budget_change(body, self._settings.prices_at(now).usd_per_credit)
+        change = parse_budget_change(body, self._settings.prices_at(now).usd_per_credit, now)
         with transaction():
             before = self._find_balance(change, now)
             self._apply(change, who, now)

@@ -4,18 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Annotated, Any, Final, Literal, NotRequired
 
 from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
-from domain.clock import parse_utc
+from domain.clock import parse_deadline
 from domain.errors import OrderRefused
-from domain.money.amounts import MILLI, Millicredits, from_usd
-from domain.money.budgets import GLOBAL_DAY, MAX_CREDITS, MAX_USD, BudgetKey, parse_budget_key
-from gateway.http.serializers import Time
+from domain.money.amounts import (
+    MAX_CREDITS,
+    MAX_USD,
+    Amount,
+    Millicredits,
+    Unit,
+    parse_amount,
+    parse_amount_or_unlimited,
+)
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, parse_budget_key
+from gateway.http.serializers import Duration, Time
 
 LIMIT_FIELDS: Final = ("daily_limit_usd", "limit_usd", "limit_credits")
 EXTRA_FIELDS: Final = ("extra_usd", "extra_credits")
@@ -29,10 +37,11 @@ _FORBID_EXTRA: Final = ConfigDict(extra="forbid")
 _USER: Final = r"user(@[^:/\u0000]{1,250})?:[^/\u0000-\u001f\u007f-\u009f]{1,128}"
 _USER_WITH_SLASH: Final = r"user(@[^:\u0000]{1,250})?:[^\u0000-\u001f\u007f-\u009f]{1,128}(/day|/month)"
 
-Usd = Annotated[float, Field(ge=0, le=float(MAX_USD))]
-Credits = Annotated[float, Field(ge=0, le=float(MAX_CREDITS))]
-PositiveUsd = Annotated[float, Field(gt=0, le=float(MAX_USD))]
-PositiveCredits = Annotated[float, Field(gt=0, le=float(MAX_CREDITS))]
+AmountText = Annotated[str, Field(description="An amount as text, with or without its unit, such as `$5` or `5 USD`.")]
+Usd = Annotated[float, Field(ge=0, le=float(MAX_USD))] | AmountText
+Credits = Annotated[float, Field(ge=0, le=float(MAX_CREDITS))] | AmountText
+PositiveUsd = Annotated[float, Field(gt=0, le=float(MAX_USD))] | AmountText
+PositiveCredits = Annotated[float, Field(gt=0, le=float(MAX_CREDITS))] | AmountText
 BudgetName = Annotated[
     str,
     Field(
@@ -74,14 +83,14 @@ class ExtraUsd(_BudgetSelector):
     """Increase a limit by an amount in dollars until the given time."""
 
     extra_usd: PositiveUsd
-    until: Time
+    until: Time | Duration
 
 
 class ExtraCredits(_BudgetSelector):
     """Increase a limit by an amount in credits until the given time."""
 
     extra_credits: PositiveCredits
-    until: Time
+    until: Time | Duration
 
 
 class NoExtraUsd(_BudgetSelector):
@@ -119,8 +128,8 @@ class BudgetChange:
     usd: Decimal | None = None
 
 
-def parse_budget_change(body: object, usd_per_credit: Decimal) -> BudgetChange:
-    """Parse a request body.
+def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime | None = None) -> BudgetChange:
+    """Parse a request body. A duration in `until` counts from `now`, by default this host's time.
 
     Raises:
         OrderRefused: the body is invalid.
@@ -136,12 +145,15 @@ def parse_budget_change(body: object, usd_per_credit: Decimal) -> BudgetChange:
     name, is_extra = amount_fields[0], amount_fields[0] in EXTRA_FIELDS
     if name == "daily_limit_usd" and "budget" in body:
         raise OrderRefused("daily_limit_usd sets only the global daily budget. For other budgets, use limit_usd.")
-    amount = _parse_amount(name, body[name], usd_per_credit, allow_unlimited=not is_extra)
-    until = _parse_until(body) if is_extra and (body[name] or "until" in body) else None
+    amount = _parse_amount(name, body[name], allow_unlimited=not is_extra)
+    needs_until = is_extra and ((amount is not None and amount.value > 0) or "until" in body)
+    until = _parse_until(body, now or datetime.now(UTC)) if needs_until else None
     if "until" in body and not is_extra:
         raise OrderRefused("until applies only to extra_usd or extra_credits. A limit does not expire.")
-    in_dollars = name.endswith("_usd") and amount is not None and not is_extra
-    return BudgetChange(_parse_key(body), amount, is_extra, until, Decimal(str(body[name])) if in_dollars else None)
+    if amount is None:
+        return BudgetChange(_parse_key(body), None)
+    usd = amount.value if amount.unit is Unit.USD and not is_extra else None
+    return BudgetChange(_parse_key(body), amount.millicredits(usd_per_credit), is_extra, until, usd)
 
 
 def _parse_key(body: Mapping[str, Any]) -> BudgetKey:
@@ -152,24 +164,21 @@ def _parse_key(body: Mapping[str, Any]) -> BudgetKey:
     return parse_budget_key(body["budget"])
 
 
-def _parse_amount(name: str, value: object, usd_per_credit: Decimal, *, allow_unlimited: bool) -> Millicredits | None:
-    if allow_unlimited and value == "unlimited":
-        return None
-    in_credits = name.endswith("_credits")
-    maximum = MAX_CREDITS if in_credits else MAX_USD
-    is_number = isinstance(value, int | float) and not isinstance(value, bool)
-    amount = Decimal(str(value)) if is_number else Decimal(-1)
-    if not amount.is_finite() or not 0 <= amount <= maximum:
-        message = f"{name} must be a number from 0 to {maximum:,}"
-        raise OrderRefused(f"{message}, or 'unlimited'." if allow_unlimited else f"{message}.")
-    return Millicredits(int(amount * MILLI)) if in_credits else from_usd(amount, usd_per_credit)
-
-
-def _parse_until(body: Mapping[str, Any]) -> datetime:
+def _parse_amount(name: str, value: object, *, allow_unlimited: bool) -> Amount | None:
+    unit = Unit.CREDITS if name.endswith("_credits") else Unit.USD
+    is_scalar = isinstance(value, int | float | str) and not isinstance(value, bool)
     try:
-        return parse_utc(body["until"])
-    except (KeyError, TypeError, ValueError, OverflowError):
+        return (parse_amount_or_unlimited if allow_unlimited else parse_amount)(str(value) if is_scalar else "", unit)
+    except ValueError as error:
+        raise OrderRefused(f"{name} {error}.") from None
+
+
+def _parse_until(body: Mapping[str, Any], now: datetime) -> datetime:
+    text = body.get("until")
+    try:
+        return parse_deadline(text if isinstance(text, str) else "", now)
+    except ValueError:
         raise OrderRefused(
             "until must be the time when the increase expires, in RFC 3339 format with an offset, such as "
-            "2026-11-25T18:00:00Z."
+            "2026-11-25T18:00:00Z, or a duration, such as 12h."
         ) from None

@@ -13,8 +13,7 @@ from typing_extensions import TypedDict
 
 from domain.errors import OrderConflict, OrderRefused
 from domain.job.events import CostCorrected
-from domain.money.amounts import MILLI, Millicredits
-from domain.money.budgets import MAX_CREDITS
+from domain.money.amounts import MAX_CREDITS, MILLI, Millicredits
 from domain.money.settlement import DriftKind
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of

@@ -6,21 +6,20 @@ import asyncio
 import csv
 import io
 from collections.abc import Mapping
-from datetime import date, datetime
-from typing import Annotated, Final, Literal
+from datetime import datetime
+from typing import Final, Literal
 from zoneinfo import ZoneInfo
 
 import falcon.asgi
-from pydantic import Field
 from typing_extensions import TypedDict
 
-from domain.clock import parse_utc
 from domain.errors import OrderRefused
 from domain.money.amounts import to_credits
-from domain.money.budgets import Period, window_at
+from domain.spelling import canonical_name
+from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.serializers import Time, credits_number, json_number, time_text
+from gateway.http.serializers import Time, TimeBound, credits_number, json_number, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from models.admin.tokens import Bearer, Scope
@@ -34,7 +33,6 @@ FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "
 """Characters that can start a spreadsheet formula (OWASP, CSV injection)."""
 
 CSV: Final = "text/csv; charset=utf-8"
-Day = Annotated[str, Field(json_schema_extra={"format": "date"})]
 
 
 class UsageSums(TypedDict):
@@ -73,8 +71,10 @@ class UsageResource:
             errors=(422,),
             parameters=[
                 Parameter("by", GroupBy, "How to group the rows. Default: `day`."),
-                Parameter("since", Day | Time, "The start of the period: a time, or the beginning of a day."),
-                Parameter("until", Day | Time, "The end of the period: a time, or the end of a day."),
+                Parameter(
+                    "since", TimeBound, "The start of the period: a time, the beginning of a day, or an age (`7d`)."
+                ),
+                Parameter("until", TimeBound, "The end of the period: a time, the end of a day, or an age."),
                 Parameter("tenant", str, "Report only this tenant. Other tenants require the admin scope."),
                 Parameter("format", Literal["json", "csv"], "The response format. Default: `json`."),
             ],
@@ -82,7 +82,7 @@ class UsageResource:
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
-        settings = dependencies.settings
+        settings, self._clock = dependencies.settings, dependencies.clock
         self._pool, self._report_limit = dependencies.pool, asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
         self._calendar = Calendar(
             settings.budget_timezone, lambda day: settings.prices_on(day).usd_per_credit, settings.price_change_days
@@ -97,10 +97,10 @@ class UsageResource:
             OrderRefused: 422, a parameter is unknown or malformed.
         """
         params = _read_parameters(req)
-        by, format_name = _parse_grouping(params), params.get("format", "json")
+        by, format_name = _parse_grouping(params), canonical_name(params.get("format", "json"), ("json", "csv"))
         if format_name not in {"json", "csv"}:
             raise OrderRefused(f"Invalid format {format_name[:40]!r}. Use json or csv.")
-        span = _parse_span(params, bearer_of(req), self._calendar.zone)
+        span = _parse_span(params, bearer_of(req), self._clock(), self._calendar.zone)
         async with self._report_limit:
             report = await run_in(self._pool, usage_report, by, span, self._calendar)
         if format_name == "csv":
@@ -157,37 +157,27 @@ def _read_parameters(req: falcon.asgi.Request) -> dict[str, str]:
 
 
 def _parse_grouping(params: Mapping[str, str]) -> GroupBy:
-    name = params.get("by", GroupBy.DAY.value)
+    name = canonical_name(params.get("by", GroupBy.DAY.value), GroupBy)
     if name not in {by.value for by in GroupBy}:
         raise OrderRefused(f"Invalid value {name[:40]!r} for 'by'. Use one of {', '.join(by.value for by in GroupBy)}.")
     return GroupBy(name)
 
 
-def _parse_span(params: Mapping[str, str], bearer: Bearer, zone: ZoneInfo) -> UsageFilter:
+def _parse_span(params: Mapping[str, str], bearer: Bearer, now: datetime, zone: ZoneInfo) -> UsageFilter:
     tenant = params.get("tenant")
     if not bearer.has_scope(Scope.ADMIN):
         if tenant not in {None, bearer.tenant}:
             raise OrderRefused("This token can see only its own tenant's usage.")
         tenant = bearer.tenant
-    since, until = _parse_bound(params, "since", zone), _parse_bound(params, "until", zone)
+    since, until = _parse_bound(params, "since", now, zone), _parse_bound(params, "until", now, zone)
     if since is not None and until is not None and until <= since:
         raise OrderRefused("'until' must be later than 'since'.")
     return UsageFilter(since, until, tenant)
 
 
-def _parse_bound(params: Mapping[str, str], name: str, zone: ZoneInfo) -> datetime | None:
-    """Parse a time with an offset, or a date: the start of that day for `since`, its end for `until`."""
+def _parse_bound(params: Mapping[str, str], name: str, now: datetime, zone: ZoneInfo) -> datetime | None:
     text = params.get(name)
-    if text is None:
-        return None
     try:
-        if len(text) > 10:
-            # An unescaped plus sign in a query string arrives as a space.
-            return parse_utc(text.replace(" ", "+"))
-        day = date.fromisoformat(text)
-        window = window_at(Period.DAY, datetime(day.year, day.month, day.day, 12, tzinfo=zone), zone)
-        return window.starts_at if name == "since" else window.ends_at
-    except (ValueError, OverflowError):
-        raise OrderRefused(
-            f"Invalid value {text[:40]!r} for {name!r}. Use a date (2026-11-24) or a time (2026-11-24T18:00:00Z)."
-        ) from None
+        return None if text is None else parse_bound(text, now, zone, is_end=name == "until")
+    except ValueError:
+        raise OrderRefused(f"Invalid value {text!r:.42} for {name!r}. {BOUND_HINT}") from None

@@ -15,6 +15,7 @@ from typing_extensions import TypedDict
 from domain.job.completeness import Completeness
 from domain.job.results import pages_of
 from domain.job.states import FINAL, JobState, Provenance
+from domain.spelling import canonical_name
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
@@ -139,7 +140,7 @@ class Result:
             NotFound: there is no such job, or its result is not kept any more.
             Problem: 404 no such part, 409 not finished, 416 no such bytes, 422 no result or unknown format.
         """
-        format_name = req.get_param("format", default="markdown")
+        format_name = canonical_name(req.get_param("format", default="markdown"), MEDIA_TYPES)
         if format_name not in MEDIA_TYPES:
             raise Problem(422, "unknown_format", f"Invalid format. Use one of {', '.join(MEDIA_TYPES)}.")
         job = await run_in(self._pool, get_completed_job, job_id, bearer_of(req))

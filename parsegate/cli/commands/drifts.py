@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from decimal import Decimal, InvalidOperation
+from decimal import Decimal
 from typing import Any
 
 import click
 
-from domain.money.budgets import MAX_CREDITS
 from domain.settings import read_settings
+from parsegate.cli.commands.parameters import CREDITS
 from parsegate.cli.http_client import connect
 
 
@@ -44,32 +44,22 @@ def list_drifts(every: bool, limit: int, as_json: bool) -> None:
 @drifts.command("explain")
 @click.argument("drift_id", type=click.IntRange(1))
 @click.argument("words", metavar="EXPLANATION")
-@click.option("--billed", default=None, help="The credits actually billed, if the provider never reported them.")
+@click.option("--billed", type=CREDITS, help="The credits actually billed, if the provider never reported them.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def explain_drift(drift_id: int, words: str, billed: str | None, as_json: bool) -> None:
+def explain_drift(drift_id: int, words: str, billed: Decimal | None, as_json: bool) -> None:
     """Record the explanation for a billing discrepancy.
 
     This clears its alert and replaces any earlier explanation. --billed corrects an assumed cost, in the budgets too.
 
     Example: parsegate drifts explain 7 "free of charge, see the provider's mail of 25 November" --billed 0
     """
-    credits_billed = None if billed is None else _parse_credits(billed)
+    credits_billed = None if billed is None else float(billed)
     with connect(read_settings()) as api:
         drift = api.explain_drift(drift_id, words, credits_billed)
     if as_json:
         click.echo(json.dumps(drift, indent=2))
     else:
         _print_drifts([drift])
-
-
-def _parse_credits(text: str) -> float:
-    try:
-        amount = Decimal(text)
-    except InvalidOperation:
-        amount = Decimal("NaN")
-    if not amount.is_finite() or not 0 <= amount <= MAX_CREDITS:
-        raise click.BadParameter(f"{text[:40]!r}. Use 0 to {MAX_CREDITS:,} credits.", param_hint="--billed")
-    return float(amount)
 
 
 def _print_drifts(items: list[Mapping[str, Any]]) -> None:

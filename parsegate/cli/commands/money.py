@@ -6,24 +6,25 @@ import json
 import math
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
 import click
 
-from domain.clock import format_utc, parse_utc
+from domain.clock import format_utc, parse_deadline
 from domain.errors import OrderRefused
-from domain.money.amounts import MILLI, format_credits_with_unit
-from domain.money.budgets import parse_budget_key, parse_limit
+from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_amount_or_unlimited
+from domain.money.budgets import parse_budget_key
 from domain.money.pricing import TIERS
 from domain.settings import read_settings
-from parsegate.cli.commands.parameters import DOCUMENT
+from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.http_client import ApiClient, connect
 
 MAX_FILES_PER_REQUEST: Final = 50
-GROUPINGS: Final = ("day", "tenant", "user", "token", "tag", "tier", "provenance")
+GROUPINGS: Final = ("day", "month", "tenant", "user", "token", "tag", "tier", "provenance")
 
 
 @click.command()
@@ -115,7 +116,7 @@ def show_budget(as_json: bool) -> None:
 )
 @click.option("--extra", default=None, metavar="AMOUNT", help="Grant a temporary increase instead; 0 ends it.")
 @click.option(
-    "--until", default=None, metavar="TIME", help="When the increase ends, such as 2026-11-25T18:00:00+01:00."
+    "--until", default=None, metavar="TIME", help="When the increase ends, such as 12h or 2026-11-25T18:00:00+01:00."
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def set_budget(amount: str | None, name: str, extra: str | None, until: str | None, as_json: bool) -> None:
@@ -150,43 +151,26 @@ def _confirmation(change: Mapping[str, Any]) -> str:
 def _build_change(amount: str | None, name: str, extra: str | None, until: str | None) -> dict[str, Any]:
     if (amount is None) == (extra is None):
         raise click.UsageError("Give either a limit (12.50, 8000credits or unlimited) or --extra AMOUNT --until TIME.")
-    if (until is not None) != (extra is not None and parse_extra(extra) != 0):
+    parsed = _parse_amount(amount or extra or "")
+    if extra is not None and parsed is None:
+        raise click.UsageError("A temporary increase cannot be unlimited. Set the budget itself to unlimited.")
+    if (until is not None) != (extra is not None and parsed is not None and parsed.millicredits() > 0):
         raise click.UsageError("Use --extra AMOUNT together with --until TIME. --extra 0 takes no --until.")
-    change: dict[str, Any] = {
-        "budget": _parse_key(name),
-        **_amount_field(amount or extra or "", "limit" if amount else "extra"),
-    }
+    change: dict[str, Any] = {"budget": _parse_key(name)}
+    if parsed is None:
+        change["limit_usd"] = "unlimited"
+    else:
+        change[f"{'limit' if extra is None else 'extra'}_{parsed.unit}"] = float(parsed.value)
     if until is not None:
         change["until"] = _parse_time(until)
     return change
 
 
-def parse_extra(text: str) -> int | None:
-    """Parse a temporary increase into millicredits.
-
-    Raises:
-        UsageError: the text is not a number, or is "unlimited".
-    """
+def _parse_amount(text: str) -> Amount | None:
     try:
-        extra = parse_limit(text)
-    except OrderRefused as error:
-        raise click.UsageError(str(error)) from None
-    if extra is None:
-        raise click.UsageError("A temporary increase cannot be unlimited. Set the budget itself to unlimited.")
-    return extra
-
-
-def _amount_field(text: str, prefix: str) -> dict[str, Any]:
-    """Return the request field for an amount, in the unit it was given in."""
-    try:
-        if parse_limit(text) is None:
-            return {f"{prefix}_usd": "unlimited"}
-    except OrderRefused as error:
-        raise click.UsageError(str(error)) from None
-    normalized = text.strip().lower()
-    if normalized.endswith("credits"):
-        return {f"{prefix}_credits": float(normalized.removesuffix("credits"))}
-    return {f"{prefix}_usd": float(normalized.removesuffix("usd").strip().removeprefix("$"))}
+        return parse_amount_or_unlimited(text)
+    except ValueError as error:
+        raise click.UsageError(f"Invalid amount {text[:40]!r}. It {error}.") from None
 
 
 def _parse_key(name: str) -> str:
@@ -198,24 +182,25 @@ def _parse_key(name: str) -> str:
 
 def _parse_time(text: str) -> str:
     try:
-        return format_utc(parse_utc(text))
-    except (ValueError, OverflowError):
+        return format_utc(parse_deadline(text, datetime.now(UTC)))
+    except ValueError:
         raise click.BadParameter(
-            f"{text[:40]!r}. Use a time with a UTC offset, such as 2026-11-25T18:00:00+01:00.", param_hint="--until"
+            f"{text[:40]!r}. Use a duration (12h) or a time with a UTC offset (2026-11-25T18:00:00+01:00).",
+            param_hint="--until",
         ) from None
 
 
 @click.command()
-@click.option("--by", default="day", show_default=True, type=click.Choice(GROUPINGS), help="How to group the rows.")
-@click.option("--since", default=None, help="Start: a date, or a time with a UTC offset.")
-@click.option("--until", default=None, help="End: a date (inclusive), or a time with a UTC offset.")
+@click.option("--by", default="day", show_default=True, type=Choice(GROUPINGS), help="How to group the rows.")
+@click.option("--since", default=None, help="Start: an age (7d, 12h), a date, or a time with a UTC offset.")
+@click.option("--until", default=None, help="End: an age, a date (inclusive), or a time with a UTC offset.")
 @click.option("--tenant", default=None, help="Filter by tenant.")
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_csv: bool, as_json: bool) -> None:
     """Report settled costs. Dates are in the budget's time zone.
 
-    Example: parsegate usage --by tenant --since 2026-11-01 --csv
+    Example: parsegate usage --by tenant --since 7d --csv
     """
     if as_csv and as_json:
         raise click.UsageError("Use either --csv or --json.")

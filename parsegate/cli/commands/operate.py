@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from datetime import datetime, timedelta
+from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final
 
 import click
 
-from domain.clock import parse_utc
+from domain.clock import parse_deadline
 from domain.ids import CallerId
 from domain.job.submission import DEFAULT_TENANT
 from domain.money.amounts import from_usd
@@ -27,13 +26,12 @@ from models.db.startup import database_url
 from models.migrations import migrate
 from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
-from parsegate.cli.commands.parameters import CALLER_ID, NAME, USD, confirm
+from parsegate.cli.commands.parameters import CALLER_ID, NAME, USD, Choice, confirm
 from parsegate.cli.commands.state import existing_database
 from parsegate.cli.formatting import format_dollars
 from parsegate.runtime.data_folder import lock_data_dir
 
 _BUDGET_FIELDS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
-_UNITS: Final = {"d": timedelta(days=1), "h": timedelta(hours=1), "m": timedelta(minutes=1)}
 
 
 @click.group()
@@ -46,7 +44,7 @@ def token() -> None:
 
 @token.command("create")
 @click.option("--name", required=True, type=NAME, help="A unique name for the token.")
-@click.option("--scope", required=True, type=click.Choice([scope.value for scope in Scope]), help="Its permissions.")
+@click.option("--scope", required=True, type=Choice([scope.value for scope in Scope]), help="Its permissions.")
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant that it belongs to.")
 @click.option("--user", "user_id", type=CALLER_ID, help="Attribute its jobs to this user and the user's budget.")
 @click.option("--expires", default=None, help="A lifetime (90d, 12h) or a time with a UTC offset. Default: never.")
@@ -83,10 +81,9 @@ def _parse_expiry(text: str, now: datetime) -> datetime:
     Raises:
         click.UsageError: the text is neither.
     """
-    match = re.fullmatch(r"([1-9]\d{0,5})([dhm])", text)
     try:
-        return now + int(match[1]) * _UNITS[match[2]] if match is not None else parse_utc(text)
-    except (ValueError, OverflowError):
+        return parse_deadline(text, now)
+    except ValueError:
         raise click.BadParameter(
             f"{text[:40]!r}. Use a lifetime, such as 90d, 12h or 30m, or a time, such as 2027-01-31T00:00:00Z.",
             param_hint="--expires",

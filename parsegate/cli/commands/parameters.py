@@ -12,7 +12,7 @@ from uuid import UUID
 import click
 
 from domain.ids import ID_RULE, parse_caller_id
-from domain.money.budgets import MAX_USD
+from domain.money.amounts import Unit, parse_amount
 from domain.spelling import canonical_name
 
 
@@ -75,26 +75,25 @@ class CallerIdType(click.ParamType[UUID | str]):
             self.fail(f"Use {ID_RULE}.", param, ctx)
 
 
-class Usd(click.ParamType[Decimal]):
-    """An exact, non-negative dollar amount."""
+class Money(click.ParamType[Decimal]):
+    """An exact, non-negative amount in one unit."""
 
-    name = "dollars"
+    def __init__(self, unit: Unit) -> None:
+        self.name, self._unit = "dollars" if unit is Unit.USD else "credits", unit
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Decimal:
         try:
-            usd = Decimal(str(value).strip().removeprefix("$"))
-        except ArithmeticError:
-            usd = Decimal(-1)
-        if not usd.is_finite() or not 0 <= usd <= MAX_USD:
-            self.fail(f"{str(value)[:40]!r}. Use a dollar amount from 0 to {MAX_USD:,}, such as 5.00.", param, ctx)
-        return usd
+            return parse_amount(str(value), self._unit).value
+        except ValueError as error:
+            self.fail(f"{str(value)[:40]!r} {error}.", param, ctx)
 
 
 DOCUMENT: Final = DocumentFile()
 PORT: Final = Port()
 CALLER_ID: Final = CallerIdType()
 NAME: Final = Name()
-USD: Final = Usd()
+USD: Final = Money(Unit.USD)
+CREDITS: Final = Money(Unit.CREDITS)
 
 
 def confirm(question: str) -> bool:

@@ -21,7 +21,7 @@ INVALID_AMOUNTS: list[Any] = [
     True,
     False,
     "",
-    "12.5",
+    "1,000",
     "NaN",
     [],
     {},
@@ -65,7 +65,7 @@ def test_dollars_convert_to_credits_at_the_current_price() -> None:
 @pytest.mark.parametrize("name", ["daily_limit_usd", "limit_usd", "limit_credits", "extra_usd", "extra_credits"])
 @pytest.mark.parametrize("value", INVALID_AMOUNTS, ids=lambda value: repr(value)[:20])
 def test_invalid_amount_is_rejected(name: str, value: object) -> None:
-    with pytest.raises(OrderRefused, match=rf"{name}.* 0 to \d"):
+    with pytest.raises(OrderRefused, match=rf"{name} must"):
         parse_budget_change({name: value, "until": UNTIL}, USD_PER_CREDIT)
 
 
@@ -82,7 +82,7 @@ def test_invalid_amount_is_rejected(name: str, value: object) -> None:
         ({"daily_limit_usd": 1, "who": "me"}, "'who'"),
         ({"daily_limit_usd": 1_000_000.01}, "1,000,000"),
         ({"limit_credits": 800_000_001}, "800,000,000"),
-        ({"extra_usd": "unlimited", "until": UNTIL}, r"extra_usd.* 0 to \d"),
+        ({"extra_usd": "unlimited", "until": UNTIL}, "extra_usd must"),
         ({"limit_usd": 1, "until": UNTIL}, "until.*extra_usd or extra_credits"),
         ({"limit_usd": 1, "budget": 7}, "global/day"),
         ({"limit_usd": 1, "budget": "acme"}, "'acme'"),

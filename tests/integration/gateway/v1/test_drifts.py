@@ -157,7 +157,7 @@ def test_unknown_drift_is_404(gateway: Gateway, path: str) -> None:
         "?limit=%2B5",
         "?limit=1&limit=2",
         "?all=perhaps",
-        "?all=yes",
+        "?all=maybe",
     ],
 )
 def test_a_malformed_parameter_is_400(gateway: Gateway, query: str) -> None:

@@ -212,7 +212,7 @@ def test_switch_to_provider_mode_resets_circuit_breaker(tmp_path: Path, mode: st
     ("body", "status"),
     [
         ('{"mode": "fake"}', 422),
-        ('{"mode": "Mock"}', 422),
+        ('{"mode": "mocked"}', 422),
         ('{"mode": null}', 422),
         ('{"mode": ["mock"]}', 422),
         ('{"mode": "mock", "who": "me"}', 422),

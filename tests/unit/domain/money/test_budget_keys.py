@@ -44,7 +44,7 @@ def test_budget_key_is_parsed_and_described(text: str, full: str, named: list[st
 
 
 @pytest.mark.parametrize(
-    "text", ["", "acme", "tenant:", "tenant", "global:x", "tenant:a/week", "tenant:" + "x" * 256, "/day", "Global"]
+    "text", ["", "acme", "tenant:", "tenant", "global:x", "tenant:a/week", "tenant:" + "x" * 256, "/day"]
 )
 def test_invalid_budget_key_is_rejected(text: str) -> None:
     with pytest.raises(OrderRefused) as refused:

@@ -155,7 +155,7 @@ FORM = ["TIER=CREDITS"]
         ("PARSEGATE_PRICES", "tomorrow:fast=1", ["'tomorrow:fast'", TIERS]),
         *[
             ("PARSEGATE_USD_PER_CREDIT", number, ["0.000001", "1,000"])
-            for number in ("0", "-0.1", "NaN", "inf", "1001", "0.0000001", "1e-3", "free", "$1", "0.001,5", ";")
+            for number in ("0", "-0.1", "NaN", "inf", "1001", "0.0000001", "free", "€1", "0.001,5", ";")
         ],
     ],
 )

@@ -1,0 +1,105 @@
+"""Values are accepted as people type them, and mean the same as their canonical form."""
+
+import json
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from domain.clock import parse_deadline
+from domain.errors import BadSetting, OrderRefused
+from domain.job.states import JobState
+from domain.job.submission import Submission
+from domain.money.amounts import USD_PER_CREDIT, Amount, Unit, parse_amount
+from domain.money.budgets import parse_budget_key, parse_limit
+from domain.settings import read_settings
+from domain.spelling import canonical_name
+from domain.time_ranges import parse_bound
+from gateway.v1.money.budget_change import parse_budget_change
+
+NOW = datetime(2026, 11, 25, 18, tzinfo=UTC)
+
+
+@pytest.mark.parametrize("tier", ["Cost Effective", "cost-effective", " COST_EFFECTIVE\n", "cost\u2011effective"])
+def test_spelling_does_not_change_a_submission(tier):
+    canonical = Submission(document_id=UUID(int=1), tier="cost_effective", mode="mock")
+    typed = Submission.model_validate_json(json.dumps({"document_id": str(UUID(int=1)), "tier": tier, "mode": "Mock "}))
+    assert (typed, typed.fingerprint()) == (canonical, canonical.fingerprint())
+
+
+@pytest.mark.parametrize(("text", "state"), [("In Doubt", "in_doubt"), ("Canceled", "cancelled"), ("Fail", "Fail")])
+def test_only_a_whole_name_matches(text, state):
+    assert canonical_name(text, JobState) == state
+
+
+@pytest.mark.parametrize("text", ["$5", "5 USD", " usd 5.00 ", "US$5", "5$", "5\u00a0Dollars", "$5 USD", "$ 5"])
+def test_dollars_mean_the_same_in_settings_limits_and_requests(text):
+    assert read_settings({"PARSEGATE_DAILY_BUDGET_USD": text}, None).daily_budget_usd == 5
+    assert parse_limit(text) == parse_budget_change({"limit_usd": text}, USD_PER_CREDIT).amount == 4_000_000
+
+
+@pytest.mark.parametrize(
+    ("text", "amount"),
+    [
+        ("$1,000.50", Amount(Decimal("1000.5"), Unit.USD)),
+        ("2,000,000 Credits", Amount(Decimal(2_000_000), Unit.CREDITS)),
+        ("1 credit", Amount(Decimal(1), Unit.CREDITS)),
+    ],
+)
+def test_unambiguous_commas_and_units_are_read(text, amount):
+    assert parse_amount(text) == amount
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        *[(text, "1000 or 1: the comma is ambiguous") for text in ("1,000", "$1,000")],
+        *[(text, "point for decimals") for text in ("12,50", "1.000,50", "1,00.5")],
+        *[(text, "currency") for text in ("€5", "5 EUR", "£5", "C$5", "$5 CAD", "5euros", "CHF 5")],
+        *[(text, "not credits") for text in ("5 credits", "$5 credits")],
+        *[(text, "1,000,000") for text in ("$-5", "1e-999999999")],
+    ],
+)
+def test_refused_amount_names_the_cause(text, cause):
+    with pytest.raises(BadSetting, match=cause):
+        read_settings({"PARSEGATE_DAILY_BUDGET_USD": text}, None)
+    with pytest.raises(OrderRefused, match=cause):
+        parse_budget_change({"limit_usd": text}, USD_PER_CREDIT)
+
+
+def test_spelling_does_not_change_settings():
+    pairs = {
+        "PARSEGATE_MODE": (" Hybrid", "hybrid"),
+        "PARSEGATE_ON_BUDGET_EXHAUSTED": ("REJECT", "reject"),
+        "PARSEGATE_DAILY_BUDGET_USD": ("Unlimited ", "unlimited"),
+        "PARSEGATE_REUSE_ACROSS_TENANTS": (" Yes ", "true"),
+        "PARSEGATE_BUDGET_THRESHOLDS": ("50%, 80 %", "50,80"),
+        "PARSEGATE_PRICES": ("Cost Effective = 4", "cost_effective=4"),
+        "PARSEGATE_USD_PER_CREDIT": ("$0.002", "0.002"),
+        "PARSEGATE_PARSE_LIMIT": ("5 / 10", "5/10"),
+    }
+    typed, canonical = (read_settings({name: pair[side] for name, pair in pairs.items()}, None) for side in (0, 1))
+    assert typed == canonical
+
+
+@pytest.mark.parametrize(
+    ("text", "key"),
+    [("Global", "global/day"), (" Tenant:Acme/Monthly ", "tenant:Acme/month"), ("token:Day", "token:Day/day")],
+)
+def test_budget_key_keeps_the_case_of_its_subject(text, key):
+    assert str(parse_budget_key(text)) == key
+
+
+@pytest.mark.parametrize(("text", "hours"), [("7d", 168), (" 2 Weeks", 336), ("12H", 12), ("30m", 0.5)])
+def test_duration_counts_back_for_a_report_and_forward_for_a_deadline(text, hours):
+    assert NOW - parse_bound(text, NOW, ZoneInfo("UTC")) == parse_deadline(text, NOW) - NOW == timedelta(hours=hours)
+
+
+@pytest.mark.parametrize("text", ["7", "1M", "0d", "-7d", "999999w", "1 month"])
+def test_unclear_duration_is_rejected(text):
+    with pytest.raises(ValueError):
+        parse_bound(text, NOW, ZoneInfo("UTC"))
+    with pytest.raises(ValueError):
+        parse_deadline(text, NOW)
