@@ -119,14 +119,23 @@ def main() -> None:
         _discard_stdout()
         sys.exit(1)
     except Exception as error:
-        if os.environ.get("PARSEGATE_DEBUG"):
+        if (message := _describe_client_error(error)) is not None:
+            _print_error(message)
+        elif os.environ.get("PARSEGATE_DEBUG"):
             raise
-        if isinstance(error, OSError) and error.errno in STDOUT_ERRNOS:
+        elif isinstance(error, OSError) and error.errno in STDOUT_ERRNOS:
             _discard_stdout()
             _print_error(f"Cannot write to standard output: {error.strerror}.")
         else:
             _print_error(f"Unexpected {type(error).__name__}: {sentence(error)} Set PARSEGATE_DEBUG=1 for a traceback.")
         sys.exit(1)
+
+
+def _describe_client_error(error: Exception) -> str | None:
+    import parsegate_client
+    from parsegate.cli.connection import describe_error
+
+    return describe_error(error) if isinstance(error, parsegate_client.ParsegateError) else None
 
 
 def _discard_stdout() -> None:
