@@ -30,7 +30,7 @@ from tests.support.system.servers import Postgres, RabbitMQ, Server, StartFailed
 
 TEARDOWN_S = 60.0
 BROWSER = "chromium"
-TOOLS = {"default": "patch", "full": "npm", "soak": "wrk"}
+TOOLS = {"default": ["patch"], "full": ["npm", "pgbouncer", "prometheus"], "soak": ["wrk"]}
 """By tier: patch applies the mutants, npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
 """Playwright's bundled Node.js links to this library, which minimal systems lack."""
@@ -55,7 +55,8 @@ def missing(tiers: list[str]) -> list[str]:
         needed.append(BROWSER)
     if not _has_library(DRIVERS_LIBRARY):
         needed.append(DRIVERS_PACKAGE)
-    return needed + [tool for tier, tool in TOOLS.items() if tier in tiers and shutil.which(tool) is None]
+    path = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin"  # Debian puts servers there, outside a user's PATH.
+    return needed + [tool for tier in tiers for tool in TOOLS[tier] if shutil.which(tool, path=path) is None]
 
 
 def _has_library(name: str) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import sqlite3
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -32,34 +32,6 @@ database: Final = DatabaseProxy()
 
 _T = TypeVar("_T")
 
-CONNECT_TIMEOUT_S: Final = 5
-IDLE_TRANSACTION_S: Final = 11
-"""PostgreSQL ends a transaction that is idle this long.
-
-Otherwise a frozen process or lost host could hold its locks for hours. Only the file store is ever waited for inside a
-transaction.
-"""
-LOCK_WAIT_S: Final = 5
-"""PostgreSQL's lock timeout.
-
-A row lock can wait twice: for its place in the queue, then for the holder. Keep it below half of `IDLE_TRANSACTION_S`,
-or a lock could pass from one thread of a frozen process to the next. A waiter keeps its own locks, so a frozen process
-blocks others for at most two waits plus one idle timeout.
-"""
-_SESSION: Final = {
-    "timezone": "UTC",
-    "idle_in_transaction_session_timeout": f"{IDLE_TRANSACTION_S}s",
-    "lock_timeout": f"{LOCK_WAIT_S}s",
-    # An attempt must be on disk before it is paid for, whatever the server's default.
-    "synchronous_commit": "on",
-}
-_KEEPALIVE: Final[Mapping[str, Any]] = {
-    "keepalives_idle": 10,
-    "keepalives_interval": 5,
-    "keepalives_count": 3,
-    "tcp_user_timeout": 25_000,
-}
-"""Detects a vanished server within 25 seconds instead of two hours (libpq manual, 34.1.2)."""
 CLOCK_REFRESH_S: Final = 30.0
 _UNAVAILABLE_CODES: Final = ("08", "25006", "53", "57P")
 """SQLSTATE prefixes: connection failure, read-only, out of resources, shutting down or starting up."""
@@ -121,14 +93,7 @@ def open_database(url: str) -> Database:
         Path(path).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         opened = EmbeddedDatabase(path)
     else:
-        opened = ServerDatabase(
-            "postgresql://" + url.split("://", 1)[1],
-            prefer_psycopg3=True,
-            connect_timeout=CONNECT_TIMEOUT_S,
-            **_KEEPALIVE,
-            options=" ".join(f"-c {name}={value}" for name, value in _SESSION.items()),
-            application_name="parsegate",
-        )
+        opened = ServerDatabase(url)
     database.initialize(opened)
     return opened
 
@@ -140,22 +105,31 @@ def is_postgres() -> bool:
 
 @contextlib.contextmanager
 def allow_long_idle() -> Iterator[None]:
-    """Lift `IDLE_TRANSACTION_S` for a slow step of a transaction. Do not hold a shared lock meanwhile."""
+    """Lift the idle timeout for a slow step of a transaction. Do not hold a shared lock meanwhile."""
     has_timeout = is_postgres() and database.transaction_depth()
     if has_timeout:
         database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '1h'")
     yield
     if has_timeout:
-        database.execute_sql("SET LOCAL idle_in_transaction_session_timeout TO DEFAULT")
+        name = "idle_in_transaction_session_timeout"
+        database.execute_sql("SELECT set_config(%s, %s, true)", (name, database.obj.settings[name]))
+
+
+def advisory_lock(key: int, *, shared: bool = False) -> None:
+    """Take this installation's lock `key` until the transaction ends. On SQLite, writers are serialized anyway."""
+    if is_postgres():
+        # Advisory locks belong to the database, which may have an installation in each schema.
+        schema = "CASE current_schema() WHEN 'public' THEN 0 ELSE hashtextextended(current_schema(), 0) END"
+        database.run_sql(f"SELECT pg_advisory_xact_lock{'_shared' if shared else ''}(%s # {schema})", (key,))
 
 
 @contextlib.contextmanager
 def without_plan_cache() -> Iterator[None]:
     """Stop PostgreSQL from caching plans for queries whose best plan depends on their values. Use inside `reading`."""
-    if not is_postgres():
+    connection = database.connection()
+    if getattr(connection, "prepare_threshold", None) is None:
         yield
         return
-    connection = database.connection()
     threshold, connection.prepare_threshold = connection.prepare_threshold, None
     try:
         yield
@@ -347,6 +321,13 @@ def server_version() -> str:
     with reading():
         version: str = database.execute_sql(query).fetchone()[0]
     return version.partition(" ")[0]
+
+
+def server_settings(*names: str) -> dict[str, str]:
+    """Return the values of PostgreSQL settings as the server applies them to this process's transactions."""
+    query = "SELECT name, current_setting(name) FROM unnest(%s::text[]) AS name"
+    with transaction():
+        return dict(database.execute_sql(query, (list(names),)).fetchall())
 
 
 class DatabaseClock:

@@ -4,15 +4,28 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import threading
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from peewee import PostgresqlDatabase, SqliteDatabase
 
+from models.db.pooler import PooledSession, Pooler, configure
+from models.db.session_settings import parse_server_url
+
 BUSY_TIMEOUT_S: Final = 30
 COMPILED_STATEMENTS: Final = 512
 """SQLite's statement cache per connection. A worker uses more than Python's default of 128."""
+_CONNECTION_DEFAULTS: Final[Mapping[str, Any]] = {
+    "application_name": "parsegate",
+    "connect_timeout": 5,
+    # These detect a vanished server within 25 seconds instead of two hours (libpq manual, 34.1.2).
+    "keepalives_idle": 10,
+    "keepalives_interval": 5,
+    "keepalives_count": 3,
+    "tcp_user_timeout": 25_000,
+}
 
 
 class EmbeddedDatabase(SqliteDatabase):
@@ -45,11 +58,29 @@ class _CachedCursor(threading.local):
 
 
 class ServerDatabase(PostgresqlDatabase):
-    """PostgreSQL with one cached cursor per connection: creating a cursor takes a third of a short statement's time."""
+    """PostgreSQL with one cached cursor per connection: creating a cursor takes a third of a short statement's time.
 
-    def __init__(self, url: str, **options: Any) -> None:
+    Attributes:
+        settings: what every statement runs with. They are not sent as start-up options, which poolers reject or drop.
+        pooler: set once a connection has turned out to lead through a pooler.
+    """
+
+    def __init__(self, url: str) -> None:
         self._cached = _CachedCursor()
-        super().__init__(url, **options)
+        self.pooler: Pooler | None = None
+        url, self.settings, options = parse_server_url(url)
+        defaults = {name: value for name, value in _CONNECTION_DEFAULTS.items() if not re.search(f"[?&]{name}=", url)}
+        super().__init__(url, prefer_psycopg3=True, options=options, **defaults)
+
+    def _connect(self) -> Any:
+        if self.pooler is None:
+            connect = super()._connect  # type: ignore[misc]
+            connection = connect()
+            self.server_version = connection.info.server_version
+            if configure(connection, self.settings):
+                return connection
+            self.pooler = Pooler(connect, self.settings, connection)
+        return PooledSession(self.pooler)
 
     def cursor(self, named_cursor: str | None = None, *, fresh: bool = False) -> Any:
         """Return the connection's cached cursor, or a new one if `fresh`."""

@@ -12,7 +12,7 @@ from peewee import Select, fn
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from domain.settings import Settings
 from models.db.compiled_queries import Prepared
-from models.db.database import database, is_postgres, reading
+from models.db.database import advisory_lock, database, is_postgres, reading
 from models.tables import Attempt, Document, Job
 
 NO_ID: Final = UUID(int=0)
@@ -137,8 +137,8 @@ def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
 
 def lock_work_key(job: Job) -> None:
     """Keep other transactions from claiming a create call for the same work until this one ends."""
-    if is_postgres() and job.work_key is not None:
-        database.run_sql("SELECT pg_advisory_xact_lock(%s)", (int(job.work_key[:15], 16),))
+    if job.work_key is not None:
+        advisory_lock(int(job.work_key[:15], 16))
 
 
 def disable_reuse(job_id: UUID | None) -> None:

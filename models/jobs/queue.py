@@ -20,7 +20,7 @@ from domain.job.states import WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, Period, Scope
 from models.db.compiled_queries import Prepared, PreparedUpdate
-from models.db.database import database, is_postgres, reading, transaction, writing
+from models.db.database import advisory_lock, database, is_postgres, reading, transaction, writing
 from models.tables import ALL_TENANTS, Attempt, Document, Job, TenantTurn
 
 _LOCK: Final = 0x61646D69
@@ -52,8 +52,7 @@ class Blocked:
 def admission_lock() -> Iterator[None]:
     """Open a transaction that holds the installation-wide admission lock."""
     with transaction():
-        if is_postgres():
-            database.run_sql("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
+        advisory_lock(_LOCK)
         yield
 
 

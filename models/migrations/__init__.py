@@ -21,9 +21,13 @@ from peewee import DatabaseError, OperationalError, ProgrammingError
 from domain.clock import format_utc
 from domain.errors import WrongSchema
 from models.db.database import database, is_postgres, reading, transaction
+from models.db.schemas import check_search_path
 
 _LOCK: Final = 0x70617273
-"""The PostgreSQL advisory lock that migrating processes take (an arbitrary constant)."""
+"""The PostgreSQL advisory lock that migrating processes take (an arbitrary constant).
+
+It is shared by the installations in all schemas of a database, because they share its extensions.
+"""
 
 _SQLITE: Final[Mapping[str, str]] = {
     "uuid": "TEXT",
@@ -72,19 +76,22 @@ def applied() -> int:
         return number
 
 
-def migrate(known: Sequence[tuple[int, str, str]] | None = None) -> list[str]:
+def migrate(known: Sequence[tuple[int, str, str]] | None = None, *, new_installation: bool = False) -> list[str]:
     """Bring the schema up to date, and return the names of the migrations applied.
 
     Args:
         known: (number, name, SQL) in order; this program's own `steps` by default.
+        new_installation: fill an empty PostgreSQL schema even if the default one has an installation.
 
     Raises:
+        BadSetting: the URL names a PostgreSQL schema that must not be used; see `check_search_path`.
         StoreUnavailable: the database is unreachable.
         WrongSchema: the database is newer than this program.
     """
     names = []
     known = steps() if known is None else known
     with _locked():
+        check_search_path(allow_second=new_installation)
         current = applied()
         if current > known[-1][0]:
             raise WrongSchema(_too_new(current))
@@ -100,8 +107,11 @@ def check_schema() -> None:
 
     Raises:
         WrongSchema: the schema is older or newer.
+        BadSetting: see `check_search_path`.
         StoreUnavailable: the database is unreachable.
     """
+    with reading():
+        check_search_path()
     current, known = applied(), newest()
     if current > known:
         raise WrongSchema(_too_new(current))
@@ -119,7 +129,7 @@ def _locked() -> Iterator[None]:
     with transaction():
         if is_postgres():
             # A second process waits for the first, which may take minutes.
-            database.execute_sql("SET LOCAL lock_timeout = 0")
+            database.execute_sql("SET LOCAL lock_timeout = 0; SET LOCAL statement_timeout = 0")
             database.execute_sql("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
         yield
 

@@ -25,7 +25,7 @@ from domain.errors import Misconfigured, ParsegateError
 from domain.money.amounts import Millicredits, from_usd
 from domain.money.budgets import BudgetKey, Window, parse_budget_key, window_at
 from models.db.compiled_queries import Prepared, create
-from models.db.database import database, is_postgres, reading, transaction
+from models.db.database import advisory_lock, is_postgres, reading, transaction
 from models.tables import Budget, BudgetWindow, LedgerEntry
 
 _POSTING: Final = 0x6C656467
@@ -70,13 +70,11 @@ def lock_exclusively() -> None:
 
     Postings lock no row in a mode that blocks foreign key checks, so the holder of this lock never waits for them.
     """
-    if is_postgres():
-        database.run_sql("SELECT pg_advisory_xact_lock(%s)", (_POSTING,))
+    advisory_lock(_POSTING)
 
 
 def _lock_shared() -> None:
-    if is_postgres():
-        database.run_sql("SELECT pg_advisory_xact_lock_shared(%s)", (_POSTING,))
+    advisory_lock(_POSTING, shared=True)
 
 
 def reserve(

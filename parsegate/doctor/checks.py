@@ -19,7 +19,15 @@ from domain.settings import Mode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
-from models.db.database import close_connection, is_postgres, open_database, server_now, server_version
+from models.db.database import (
+    close_connection,
+    database,
+    is_postgres,
+    open_database,
+    server_now,
+    server_settings,
+    server_version,
+)
 from models.db.startup import check_startup_settings, database_url, store_url
 from models.migrations import check_schema
 from models.money.ledger_check import find_ledger_inconsistencies
@@ -61,12 +69,13 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     yield from _check_settings(settings, errors)
     yield _check_secret_key(settings)
     yield from _check_webhook_secret(settings)
-    database = _run_check(
+    reachable = _run_check(
         "database", lambda: _check_database(settings), "start the database, or check PARSEGATE_DATABASE_URL"
     )
-    yield database
+    yield reachable
     mode = EffectiveMode(settings.effective_mode, settings.mode_source)
-    if database.ok:
+    if reachable.ok:
+        yield from _check_connection()
         mode = effective_mode(mode.mode, mode.source)
         yield from _check_ledger()
         yield _check_clock_skew()
@@ -191,6 +200,19 @@ def _check_database(settings: Settings) -> str:
         raise BadSetting(f"PostgreSQL {version} is not supported. Upgrade to {MIN_POSTGRESQL_VERSION} or newer.")
     name = "PostgreSQL" if is_postgres() else "SQLite"
     return f"{name} {version} at {redact_url(url)} has the current schema"
+
+
+def _check_connection() -> Iterator[Finding]:
+    """Report how PostgreSQL is reached, and the timeouts that it applies."""
+    if not is_postgres():
+        return
+    timeouts = server_settings("lock_timeout", "statement_timeout", "idle_in_transaction_session_timeout")
+    route = "direct" if database.obj.pooler is None else "through a pooler or proxy; settings apply per transaction"
+    yield Finding("connection", True, f"{route}; search_path {server_settings('search_path')['search_path']}")
+    message = ", ".join(f"{name} {'off' if value == '0' else value}" for name, value in timeouts.items())
+    ok = "0" not in (timeouts["lock_timeout"], timeouts["idle_in_transaction_session_timeout"])
+    fix = "remove the 0 from the options in PARSEGATE_DATABASE_URL, or a frozen process can block all others"
+    yield Finding("timeouts", ok, message, "" if ok else fix)
 
 
 def _check_ledger() -> Iterator[Finding]:

@@ -12,7 +12,7 @@ from pydantic import BaseModel, ConfigDict, ValidationError
 from typing_extensions import TypedDict
 
 from domain.config.sources import redact_url
-from domain.errors import StoreUnavailable, WrongSchema
+from domain.errors import Misconfigured, StoreUnavailable
 from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import Route, configured_limits
 from domain.settings import Mode, Settings
@@ -125,7 +125,7 @@ async def check_readiness(dependencies: Dependencies) -> list[str]:
             await run_in(dependencies.pool, check_schema)
     except (StoreUnavailable, TimeoutError):
         missing.append("the database is unavailable")
-    except WrongSchema as error:
+    except Misconfigured as error:
         missing.append(str(error))
     if not dependencies.publisher.ready:
         missing.append("RabbitMQ is disconnected or is blocking publishers")

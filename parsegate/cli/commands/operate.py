@@ -189,14 +189,19 @@ def db() -> None:
 
 
 @db.command("migrate")
-def migrate_schema() -> None:
+@click.option(
+    "--new-installation",
+    is_flag=True,
+    help="Start a second installation in an empty PostgreSQL schema.",
+)
+def migrate_schema(new_installation: bool) -> None:
     """Apply pending schema migrations. Safe to run concurrently.
 
     Example: parsegate db migrate
     """
     settings = read_settings()
     open_database(database_url(settings))
-    applied = migrate()
+    applied = migrate(new_installation=new_installation)
     close_connection()
     click.echo("\n".join(f"Applied {name}" for name in applied) if applied else "The schema is up to date.")
 

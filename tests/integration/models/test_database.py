@@ -21,7 +21,8 @@ from peewee import DataError, IntegrityError, ProgrammingError
 from domain.errors import StoreRefused, StoreUnavailable
 from domain.settings import Mode
 from models.admin import runtime_settings
-from models.db.database import _SESSION, close_connection, database, open_database, reading, transaction
+from models.db.database import close_connection, database, open_database, reading, transaction
+from models.db.session_settings import DEFAULTS
 from models.migrations import _LOCK, migrate
 from models.storage.store import Store
 from parsegate.runtime.data_folder import lock_data_dir, write_private
@@ -119,7 +120,7 @@ def test_threads_of_a_frozen_process_block_others_for_one_timeout_only(postgres:
 
     Its idle timeout starts only then, so the two timeouts add up. The sum must leave 5 of 30 seconds.
     """
-    options = " ".join(f"-c {name}={value}" for name, value in _SESSION.items())
+    options = " ".join(f"-c {name}={value}" for name, value in DEFAULTS.items() if value)
     row, waiters = b"SELECT FROM shared FOR UPDATE", "SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = %s"
     database.execute_sql("CREATE TABLE shared AS SELECT 1")
     with ExitStack() as stack, psycopg.connect(postgres, options="-c lock_timeout=25s") as other:
@@ -140,7 +141,7 @@ def test_threads_of_a_frozen_process_block_others_for_one_timeout_only(postgres:
 def test_migration_waits_for_another_migration_without_a_timeout(
     postgres: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(_SESSION, "lock_timeout", "50ms")
+    monkeypatch.setitem(DEFAULTS, "lock_timeout", "50ms")
     close_connection()
     open_database(postgres)
 

@@ -15,6 +15,7 @@ class SqlProxy(TcpProxy):
         super().__init__(parts.port)
         self.delay_s = delay_s
         self.statements = []
+        self.round_trips = 0
         address = f"{parts.netloc.rpartition('@')[0]}@{HOST}:{self.port}"
         self.database_url = parts._replace(netloc=address, query="sslmode=disable&gssencmode=disable").geturl()
 
@@ -25,6 +26,7 @@ class SqlProxy(TcpProxy):
                 buffer += data
                 while len(buffer) >= 5 and len(buffer) >= (end := 1 + int.from_bytes(buffer[1:5])):
                     kind, fields, buffer = buffer[:1], buffer[5:end].split(b"\0", 2), buffer[end:]
+                    self.round_trips += kind in (b"Q", b"S")
                     if kind == b"Q":
                         self.statements += [text for text in fields[0].decode().split(";") if text.strip()]
                     elif kind == b"P":
