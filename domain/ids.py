@@ -66,9 +66,18 @@ CallerId = Annotated[
     UUID | str,
     PlainValidator(parse_caller_id),
     PlainSerializer(str, return_type=str, when_used="json"),
-    WithJsonSchema({"anyOf": [ID_SCHEMA, {"type": "integer"}]}),
+    WithJsonSchema({"anyOf": [ID_SCHEMA, {"type": "integer", "format": "int64"}]}),
 ]
 """A document's or user's id from `parse_caller_id`. `str` gives the form that the caller sees."""
+
+
+def loose_uuid(text: str) -> UUID | None:
+    """Read a UUID as filters, budget names and ``--user`` do, which ignore misplaced hyphens and braces."""
+    try:
+        uuid = UUID(text)
+    except ValueError:
+        return None
+    return None if is_derived(uuid) else uuid
 
 
 def internal_id(tenant: str, given: CallerId) -> UUID:

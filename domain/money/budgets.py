@@ -18,7 +18,7 @@ from urllib.parse import unquote
 from zoneinfo import ZoneInfo
 
 from domain.errors import OrderRefused
-from domain.ids import DEFAULT_TENANT, ID_RULE, CallerId, internal_id, is_derived, parse_caller_id
+from domain.ids import DEFAULT_TENANT, ID_RULE, CallerId, internal_id, is_derived, loose_uuid, parse_caller_id
 from domain.money.amounts import USD_PER_CREDIT, Millicredits, parse_amount_or_unlimited
 from domain.spelling import canonical_name
 
@@ -57,7 +57,8 @@ class BudgetKey:
 
     def __str__(self) -> str:
         scope = self.scope.value
-        if self.tenant not in {"", DEFAULT_TENANT}:
+        # Without its tenant, an id that resembles a UUID would be read as one.
+        if self.tenant and (self.tenant != DEFAULT_TENANT or loose_uuid(self.subject)):
             scope += "@" + self.tenant.replace("%", "%25").replace(":", "%3A")
         owner = f"{scope}:{self.subject}" if self.subject else scope
         return f"{owner}/{self.period.value}"
@@ -101,7 +102,7 @@ def parse_budget_key(text: str) -> BudgetKey:
         owner, period = text.strip(), Period.DAY
     scope, _, subject = owner.partition(":")
     scope = canonical_name(scope, Scope)
-    tenant = DEFAULT_TENANT
+    tenant, uuid = DEFAULT_TENANT, loose_uuid(subject) if scope == Scope.USER else None
     if scope.startswith("user@"):
         scope, tenant = Scope.USER, unquote(scope.removeprefix("user@"))
     is_known_scope = scope in {item.value for item in Scope} and 0 < len(tenant) <= 255 and "\0" not in tenant
@@ -114,7 +115,7 @@ def parse_budget_key(text: str) -> BudgetKey:
         )
     if scope == Scope.USER:
         try:
-            return user_budget(tenant, parse_caller_id(subject), Period(period))
+            return user_budget(tenant, uuid or parse_caller_id(subject), Period(period))
         except ValueError:
             raise OrderRefused(f"Invalid budget {text[:80]!r}. The user id must be {ID_RULE}.") from None
     return BudgetKey(Scope(scope), Period(period), subject)

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-from domain.ids import CallerId
+from domain.ids import CallerId, loose_uuid
 from domain.job.states import JobState
 from models.db.database import reading, without_plan_cache
 from models.tables import Document, Job
@@ -65,7 +65,7 @@ def _conditions(filters: JobFilter) -> list[Any]:
     if filters.states is not None:
         conditions.append(Job.state.in_(list(filters.states)))
     if filters.document_id is not None:
-        conditions.append(_has_id(filters.document_id, Job.document, Document.external_id))
+        conditions.append(_has_id(filters.document_id, Document.document_id, Document.external_id))
     if filters.user_id is not None:
         conditions.append(_has_id(filters.user_id, Document.user_id, Document.external_user_id))
     if filters.text is not None:
@@ -82,7 +82,10 @@ def _conditions(filters: JobFilter) -> list[Any]:
 
 
 def _has_id(given: CallerId, internal: Any, external: Any) -> Any:
-    return (internal if isinstance(given, UUID) else external) == given
+    if isinstance(given, UUID):
+        return internal == given
+    uuid = loose_uuid(given)
+    return external == given if uuid is None else (external == given) | (internal == uuid)
 
 
 def _matches_text(text: str) -> Any:

@@ -11,7 +11,7 @@ from uuid import UUID
 
 import click
 
-from domain.ids import ID_RULE, parse_caller_id
+from domain.ids import ID_RULE, loose_uuid, parse_caller_id
 from domain.money.amounts import Unit, parse_amount
 from domain.spelling import canonical_name
 
@@ -70,7 +70,7 @@ class CallerIdType(click.ParamType[UUID | str]):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> UUID | str:
         try:
-            return parse_caller_id(value)
+            return loose_uuid(str(value).strip()) or parse_caller_id(value)
         except ValueError:
             self.fail(f"Use {ID_RULE}.", param, ctx)
 

@@ -60,10 +60,14 @@ def test_derived_uuid_cannot_be_given_as_an_id():
         assert internal_id("acme", parse_caller_id(spelling)) != derived
 
 
-@pytest.mark.parametrize("tenant", ["default", "acme", "a:b/day", "%3A@"])
+@pytest.mark.parametrize("tenant", ["default", "Acme Co-op", "a:b/day", "%3A@"])
 def test_user_budget_key_survives_a_round_trip(tenant):
-    keys = [user_budget(tenant, given, period) for given in TEXT_IDS for period in Period]
+    keys = [user_budget(tenant, given, period) for given in [*TEXT_IDS, f"{A_UUID}-"] for period in Period]
     assert [parse_budget_key(str(key)) for key in keys] == keys
+
+
+def test_user_budget_still_accepts_a_uuid_with_misplaced_hyphens():
+    assert str(parse_budget_key(f"user:{A_UUID.hex[:4]}-{A_UUID.hex[4:]}")) == f"user:{A_UUID}/day"
 
 
 def test_user_budget_without_a_tenant_is_in_the_default_tenant():

@@ -140,6 +140,13 @@ def test_user_budget_counts_and_limits_only_that_tenants_user(gateway, world, pd
         assert run(world, upload(gateway.client(tenant=other_tenant), pdf, user_id=user)).state == "completed"
 
 
+def test_filter_finds_a_uuid_in_a_loose_spelling_and_the_text_id_that_looks_like_it(gateway, pdf):
+    http, uuid = gateway.client(), uuid4()
+    jobs = {upload(http, pdf, document_id=given).json()["job_id"] for given in (str(uuid), f"{uuid}-")}
+    assert set(found(http, document_id=f"{uuid}-")) == jobs
+    assert len(found(http, document_id=str(uuid))) == 1
+
+
 def test_token_bound_to_a_text_id_acts_only_as_that_user(gateway, world, pdf):
     foreign = upload(gateway.client(tenant="acme"), pdf, user_id="bob").json()["job_id"]
     for budget in (f"user@acme:{USER}/day", f"user:{USER}/day"):
