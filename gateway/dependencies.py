@@ -22,7 +22,7 @@ from gateway.http.problems import Problem
 from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import run_in
 from gateway.publishing.publisher import Publisher
-from llamaparse.local.pool import MAX_CHILDREN, ParserPool
+from llamaparse.local.pool import MAX_CHILDREN, MAX_RENDERERS, ParserPool
 from models.jobs.correlation import labels_of, labels_of_job
 from models.storage.store import Store
 from models.tables import Job
@@ -57,6 +57,7 @@ class Dependencies:
         parsers: processes that count pages. The caller closes them.
         times: the request duration histogram.
         reading: limits concurrent parsing of large requests.
+        renderers: processes that render the dashboard's previews and results. The caller closes them.
     """
 
     settings: Settings
@@ -71,6 +72,7 @@ class Dependencies:
     parsers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_CHILDREN + 1))
     times: RequestTimes = field(default_factory=RequestTimes)
     reading: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, busy=_READING_BUSY))
+    renderers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_RENDERERS))
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

@@ -1,4 +1,4 @@
-"""The sandboxed child process that parses documents and counts their pages.
+"""The sandboxed child process that parses, counts and renders documents.
 
 ``python -m llamaparse.local.child DESCRIPTOR MEMORY_BYTES MAX_RESIDENT_BYTES``
 
@@ -7,6 +7,7 @@
 
 from __future__ import annotations
 
+import base64
 import io
 import json
 import os
@@ -86,6 +87,15 @@ def _run_task(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
         return {"count": astuple(count_pages(content, task["filename"]))}
     # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
     # everything else.
+    if task["do"] == "draw":
+        from llamaparse.local.page_image import draw_page  # noqa: PLC0415
+
+        return {"jpeg": base64.b64encode(draw_page(content, task["page"])).decode()}
+    if task["do"] == "render":
+        from llamaparse.local.safe_html import render_markdown  # noqa: PLC0415
+
+        pages, images = json.load(content)
+        return {"pages": [render_markdown(markdown, images) for markdown in pages]}
     from llamaparse.local.parser import parse_locally  # noqa: PLC0415
 
     parsed = parse_locally(content, task["filename"], max_pages=task["max_pages"], target_pages=task["target_pages"])

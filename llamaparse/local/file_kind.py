@@ -27,6 +27,7 @@ _IMAGE_MAGIC: Final = (
     b"\0\0\0\x0cJXL ",
     b"\0\0\0\x0cjP  ",
 )
+_PREVIEWED_IMAGE: Final = re.compile(rb"\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF....WEBP", re.S)
 _TIFF_MAGIC: Final = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
 _BITMAP_HEADER_BYTES: Final = {b"\x0c\0\0\0", b"\x28\0\0\0", b"\x6c\0\0\0", b"\x7c\0\0\0"}
 _OLE_MAGIC: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
@@ -100,6 +101,14 @@ def file_kind(content: BinaryIO, filename: str) -> FileKind:
     if _is_binary(head):
         return "unknown"
     return _TEXT_SUFFIXES.get(suffix, "text")
+
+
+def preview_kind(head: bytes) -> Literal["pdf", "image"] | None:
+    """Return how to preview a file that starts with `head`, or None if it has no preview. SVG has none."""
+    if _PREVIEWED_IMAGE.match(head) or head.startswith(_TIFF_MAGIC) or _is_bitmap(head):
+        return "image"
+    is_pdf = _kind_by_magic(head) == "pdf" or (_PDF_MAGIC in head[:_PDF_SEARCH_BYTES] and _is_binary(head))
+    return "pdf" if is_pdf else None
 
 
 def file_suffix(filename: str) -> str:

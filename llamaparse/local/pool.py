@@ -1,4 +1,4 @@
-"""A pool of child processes that run the local parser and the page counter under memory and time limits.
+"""A pool of child processes that parse, count and render documents under memory and time limits.
 
 PDFium and the other readers are not safe against hostile files: 2 KB can demand gigabytes or hours. A child process
 contains the damage. Children are reused, so a small document does not pay for a process start.
@@ -9,6 +9,7 @@ Each message has a four-byte length prefix. A child exits as soon as the socket 
 
 from __future__ import annotations
 
+import base64
 import io
 import json
 import math
@@ -21,7 +22,7 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from tempfile import TemporaryFile
 from typing import IO, Any, BinaryIO, Final
@@ -32,12 +33,15 @@ from llamaparse.estimates.upper_bounds import estimate_unreadable
 
 LENGTH_PREFIX: Final = struct.Struct(">I")
 MAX_CHILDREN: Final = 2
+MAX_RENDERERS: Final = 4
+"""The size of the dashboard's separate pool."""
 MEMORY_BYTES: Final = 1536 * 1024 * 1024
 """The address space limit of each child."""
 MAX_RESIDENT_BYTES: Final = 400 * 1024 * 1024
 """A child that grows beyond this is replaced, so that one document's memory is not retained forever."""
 PARSE_TIMEOUT_S: Final = 45.0
 COUNT_TIMEOUT_S: Final = 20.0
+RENDER_TIMEOUT_S: Final = 10.0
 ACQUIRE_TIMEOUT_S: Final = 5.0
 """How long a thread waits for a free child."""
 START_TIMEOUT_S: Final = 60.0
@@ -122,6 +126,16 @@ class ParserPool:
         except DocumentRefused:
             return estimate_unreadable(content, filename)
         return PageCount(*response["count"])
+
+    def draw_page(self, content: BinaryIO, page_number: int) -> bytes:
+        """Run `page_image.draw_page` in a child. Raises the same errors as `parse`."""
+        return base64.b64decode(self._run({"do": "draw", "page": page_number}, content, RENDER_TIMEOUT_S)["jpeg"])
+
+    def render_markdown(self, pages: Sequence[str], images: Mapping[str, str]) -> list[tuple[str, bool]]:
+        """Run `safe_html.render_markdown` on each page in a child. Raises the same errors as `parse`."""
+        content = io.BytesIO(json.dumps([pages, images]).encode())
+        response = self._run({"do": "render"}, content, RENDER_TIMEOUT_S)
+        return [(html, is_shortened) for html, is_shortened in response["pages"]]
 
     def warm_up(self) -> None:
         """Start the children and load their readers in the background, which takes a second. Later calls do nothing."""

@@ -71,6 +71,7 @@ def serving(
         finally:
             gateway.stop()
             dependencies.parsers.close()
+            dependencies.renderers.close()
 
 
 @contextlib.contextmanager

@@ -26,7 +26,7 @@ from models.jobs.records import get_job
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON
-from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE, SOON_MS
+from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE
 from tests.support.database import make_submission
 from tests.support.dead_letters import DeadLetterQueues
 from tests.support.gateway_harness import complete, stop_endpoint
@@ -49,12 +49,14 @@ def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
     [job] = list_jobs(JobFilter(text=LETTER.name), 2)
     assert (job.tier, job.document.raw_bytes) == ("agentic", LETTER.stat().st_size)
     complete(visit.gateway, str(job.job_id), [ParsedPage(1, "# A letter", "A letter", True)])
-    expect(page.get_by_text("Result as Markdown")).to_be_visible(timeout=SOON_MS)
-    expect(page.locator(".story")).to_contain_text("Received")
-    for link, shown in (("as JSON", '"markdown"'), ("Result as Markdown", "# A letter")):
-        user.press(page.get_by_role("link", name=link))
-        expect(page.get_by_text(shown)).to_be_visible()
-        page.go_back()
+    expect(page.get_by_role("heading", name="A letter")).to_be_visible(timeout=30_000)
+    user.press(page.locator("#timeline summary"))
+    expect(page.locator(".story").get_by_text("Received").first).to_be_visible()
+    for link, suffix, shown in (("JSON", ".json", '"markdown"'), ("Markdown", ".md", "# A letter")):
+        with page.expect_download() as download:
+            user.press(page.get_by_role("link", name=link))
+        assert download.value.suggested_filename == LETTER.stem + suffix
+        assert shown in download.value.path().read_text()
     user.press(page.get_by_role("link", name="Back to jobs"))
     user.write(page.get_by_label("Name or id"), "POLICY")
     user.choose(page.get_by_label("State"), "completed")

@@ -180,6 +180,7 @@ def running_gateway(
             host_clock=clock,
             monotonic=monotonic,
             parsers=shared_parsers(),
+            renderers=shared_parsers(),
         )
         listening = bind("127.0.0.1", 0)
         server = ServerThread(

@@ -3,57 +3,108 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from functools import partial
+from pathlib import PurePosixPath
+from typing import Any, Final
 from uuid import UUID
 
 import falcon
 import falcon.asgi
 
+from domain.errors import ResultLost
 from domain.job.states import FINAL, JobState
 from domain.ratelimit.policy import configured_limits
 from domain.wire.dead_letters import MALFORMED_SUBMISSION
-from gateway.dashboard.frame import NO_OPERATIONS, Page, redirect
+from gateway.dashboard.frame import Page, redirect, single_param
+from gateway.dashboard.html import HEADERS
+from gateway.dashboard.job.renderer import Renderer
 from gateway.dashboard.job.timeline import load_timeline
+from gateway.dashboard.job.viewer import load_view
 from gateway.dashboard.job_pages import JOBS_PATH, JobView
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
+from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.authorization import visible_job
+from gateway.http.authorization import visible_or_deleted_job
 from gateway.http.threads import run_in
 from gateway.v1.documents.actions import JobCancel, JobRetry
-from gateway.v1.results.resource import Result
 from models.admin.tokens import Scope
 from models.jobs.queue_position import estimate_start
 from models.jobs.redo import WITHOUT_RESULT, job_with_result
 from models.storage.completeness import completeness_of
+from models.tables import Job
+
+MAX_LISTED_IMAGES: Final = 100
+_HEADERS: Final = {
+    # The provider can return a page's images inside its Markdown.
+    "Content-Security-Policy": HEADERS["Content-Security-Policy"].replace("img-src 'self'", "img-src 'self' data:"),
+    "X-DNS-Prefetch-Control": "off",
+}
 
 
 class JobPage(Page):
     """``GET /dashboard/jobs/{job_id}``."""
 
+    def __init__(self, dependencies: Dependencies, renderer: Renderer) -> None:
+        super().__init__(dependencies)
+        self._renderer = renderer
+
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        """Show a job's details and timeline."""
+        """Show a job's document beside its result from `page` on, with its details and timeline."""
+        dependencies, bearer = self._dependencies, bearer_of(req)
+        first_page = req.get_param_as_int("page", default=1) if single_param(req, "page") else 1
+        job = await run_in(dependencies.pool, visible_or_deleted_job, job_id, bearer)
+        if (job.state in FINAL or job.document.deleted_at) and req.get_header("HX-Request"):
+            # The job ended while its page was polling. Reload once, as a page that no longer polls.
+            resp.status = falcon.HTTP_204
+            resp.set_header("HX-Refresh", "true")
+            return
+        if job.document.deleted_at is not None:
+            await self._render_page(req, resp, "job_deleted.html", partial(_deleted_context, job))
+            resp.status = falcon.HTTP_410
+            return
+        source = await run_in(dependencies.pool, job_with_result, job)
+        view = await self._renderer.run("results", bearer.tenant, lambda: load_view(dependencies, source, first_page))
+        if isinstance(view.problem, ResultLost):
+            await dependencies.enqueue("refetch_result", job_id=source.job_id)
+        listed_images = None if single_param(req, "images") == "all" else MAX_LISTED_IMAGES
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            job = visible_job(job_id, viewer.bearer)
-            position = estimate_start(job, configured_limits(self._dependencies.settings), formatter.now)
-            state, may_change = JobState(job.state), viewer.bearer.has_scope(Scope.SUBMIT)
-            is_own = viewer.bearer.user_id in (None, job.document.user_id)
-            return {
-                "story": [
-                    (formatter.precise_time(entry.at), entry)
-                    for entry in load_timeline(job_id, formatter, is_admin=viewer.is_admin)
-                ],
-                "job": job,
-                "seen": JobView.from_job(job, formatter, completeness_of(job_with_result(job))),
-                "estimate": None if job.estimate is None else formatter.amount(job.estimate),
-                "before": position.jobs_ahead,
-                "starts": None if position.starts_at is None else formatter.time(position.starts_at),
-                "may_cancel": may_change and is_own and state not in FINAL,
-                "may_retry": may_change and is_own and state in WITHOUT_RESULT and job.reason != MALFORMED_SUBMISSION,
+            return self._context(job, source, viewer, formatter) | {
+                "view": view,
+                "is_lost": isinstance(view.problem, ResultLost),
+                "listed_images": view.images[:listed_images],
             }
 
         await self._render_page(req, resp, "job.html", load)
+        if view.pages:
+            resp.set_headers(_HEADERS)
+
+    def _context(self, job: Job, source: Job, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+        """`source` is the job that holds the result: `job` itself, or a later one for the same document."""
+        position = estimate_start(job, configured_limits(self._dependencies.settings), formatter.now)
+        state, may_change = JobState(job.state), viewer.bearer.has_scope(Scope.SUBMIT)
+        is_own = viewer.bearer.user_id in (None, job.document.user_id)
+        return {
+            "story": [
+                (formatter.precise_time(entry.at), entry)
+                for entry in load_timeline(job.job_id, formatter, is_admin=viewer.is_admin)
+            ],
+            "job": job,
+            "source": source,
+            "seen": JobView.from_job(job, formatter, completeness_of(source)),
+            "stem": PurePosixPath(job.document.filename).stem,
+            "is_final": state in FINAL,
+            "estimate": None if job.estimate is None else formatter.amount(job.estimate),
+            "before": position.jobs_ahead,
+            "starts": None if position.starts_at is None else formatter.time(position.starts_at),
+            "may_cancel": may_change and is_own and state not in FINAL,
+            "may_retry": may_change and is_own and state in WITHOUT_RESULT and job.reason != MALFORMED_SUBMISSION,
+        }
+
+
+def _deleted_context(job: Job, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    return {"job_id": job.job_id, "deleted_at": formatter.time(job.document.deleted_at)}
 
 
 class CancelJobAction(Page):
@@ -76,9 +127,3 @@ class RetryJobAction(Page):
         await read_form(req, current_session(req))
         job = await JobRetry(self._dependencies).retry(job_id, bearer_of(req))
         redirect(resp, f"{JOBS_PATH}/{job.job_id}?done=retried")
-
-
-class JobResult(Result):
-    """``GET /dashboard/jobs/{job_id}/result``: the ``/v1`` result, authenticated by the session."""
-
-    operations = NO_OPERATIONS

@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
-from gateway.dashboard.job.page import CancelJobAction, JobPage, JobResult, RetryJobAction
+from gateway.dashboard.job.files import JobArtifact, JobOriginal, JobPreview, JobResult
+from gateway.dashboard.job.page import CancelJobAction, JobPage, RetryJobAction
+from gateway.dashboard.job.renderer import Renderer
 from gateway.dashboard.job_pages import JOBS_PATH
 from gateway.dependencies import Dependencies
 from gateway.http.auth import Resource
 
 
 def job_routes(dependencies: Dependencies) -> dict[str, Resource]:
+    job, renderer = JOBS_PATH + "/{job_id:uuid}", Renderer()
     return {
-        f"{JOBS_PATH}/{{job_id:uuid}}": JobPage(dependencies),
-        f"{JOBS_PATH}/{{job_id:uuid}}/cancel": CancelJobAction(dependencies),
-        f"{JOBS_PATH}/{{job_id:uuid}}/retry": RetryJobAction(dependencies),
-        f"{JOBS_PATH}/{{job_id:uuid}}/result": JobResult(dependencies),
+        job: JobPage(dependencies, renderer),
+        job + "/cancel": CancelJobAction(dependencies),
+        job + "/retry": RetryJobAction(dependencies),
+        job + "/result": JobResult(dependencies),
+        job + "/artifacts/{name}": JobArtifact(dependencies),
+        job + "/original": JobOriginal(dependencies),
+        job + "/pages/{number:int(min=1,max=1000000)}": JobPreview(dependencies, renderer),
     }

@@ -40,10 +40,22 @@ async def send_artifact(
         StoreUnavailable: the store can't be read now.
     """
     artifact, chunks = await run_in(dependencies.pool, _open, dependencies.store, job, matches)
+    await send_attachment(resp, dependencies, chunks, artifact.name, safe_media_type(artifact), artifact.size)
+
+
+async def send_attachment(
+    resp: falcon.asgi.Response,
+    dependencies: Dependencies,
+    chunks: Generator[bytes],
+    name: str,
+    media_type: str,
+    size: int | None,
+) -> None:
+    """Respond with a download. `chunks` may block."""
     first = await run_in(dependencies.pool, next, chunks, b"")
-    resp.content_type = safe_media_type(artifact)
-    resp.content_length = artifact.size
-    resp.set_header("Content-Disposition", f"attachment; filename*=UTF-8''{quote(artifact.name, safe='')}")
+    resp.content_type = media_type
+    resp.content_length = size
+    resp.set_header("Content-Disposition", f"attachment; filename*=UTF-8''{quote(name, safe='')}")
     resp.set_header("X-Content-Type-Options", "nosniff")
     resp.stream = _Stream(dependencies, first, chunks)
 

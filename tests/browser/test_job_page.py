@@ -1,0 +1,118 @@
+"""The job page in a real browser. ``--screenshots FOLDER`` keeps its pictures."""
+
+import json
+from io import BytesIO
+
+import pytest
+from fpdf import FPDF
+from PIL import Image
+from playwright.sync_api import expect
+
+from domain.job.documents import ParsedPage
+from models.admin.tokens import Scope
+from tests.browser.test_dashboard import BOTH_WAYS
+from tests.browser.test_look import LOOKS
+from tests.support.gateway_harness import complete
+from tests.support.samples.hostile_markdown import hostile_markdown
+
+ROWS = [
+    ("Region", "Orders", "Revenue"),
+    ("North", "1,204", "$96,320"),
+    ("South", "987", "$78,960"),
+    ("Total", "2,191", "$175,280"),
+]
+INTRODUCTION = "Revenue grew by 12% over the second quarter. Both regions shipped more orders, and returns fell."
+TABLE = "\n".join("| " + " | ".join(row) + " |" for row in (ROWS[0], ("---", "--:", "--:"), *ROWS[1:]))
+REPORT = f"# Third quarter report\n\n{INTRODUCTION}\n\n## Sales by region\n\n{TABLE}"
+
+
+def report_pdf(pages=1):
+    pdf = FPDF(format=(210, 148))
+    for _ in range(pages):
+        pdf.add_page()
+        for size, text in ((24, "Third quarter report"), (13, INTRODUCTION), (17, "Sales by region")):
+            pdf.set_font("Times", size=size)
+            pdf.multi_cell(0, text=text, padding=(4, 0), new_x="LMARGIN")
+        pdf.set_font("Times", size=13)
+        with pdf.table(ROWS, text_align=("LEFT", "RIGHT", "RIGHT")):
+            pass
+    return bytes(pdf.output())
+
+
+def open_job(visit, content, pages=None, **fields):
+    files = {"file": ("third-quarter.pdf", content)}
+    job_id = visit.gateway.client().post("/v1/documents", files=files, data=fields).json()["job_id"]
+    if pages:
+        complete(visit.gateway, job_id, pages)
+    page = visit.log_in(Scope.SUBMIT)
+    page.goto(f"{visit.gateway.url}/dashboard/jobs/{job_id}")
+    return page
+
+
+def wait_for_image(image):
+    image.scroll_into_view_if_needed()
+    expect(image).not_to_have_js_property("naturalWidth", 0, timeout=30_000)
+
+
+@pytest.mark.parametrize("visit", LOOKS, indirect=True)
+def test_document_is_shown_with_its_result(visit, request):
+    pages = [ParsedPage(1, REPORT, "", True), ParsedPage(2, "", "", False, "The page timed out.")]
+    ids = {"document_id": "report-2026-q3", "user_id": "auth0|maria", "metadata": json.dumps({"case": "A-1042"})}
+    page = open_job(visit, report_pdf(2), pages, **ids)
+    for image in page.locator(".preview img").all():
+        wait_for_image(image)
+    expect(page.locator("#page-1").get_by_role("cell", name="$96,320")).to_have_css("text-align", "right")
+    expect(page.locator("#page-2")).to_contain_text("The page timed out.")
+    for text in ("report-2026-q3", "auth0|maria", "A-1042"):
+        expect(page.get_by_text(text)).to_be_visible()
+    expect(page.locator(".story")).to_be_hidden()
+    original, result = (page.locator(f"#page-1 {part}").bounding_box() for part in (".original", ".parsed"))
+    assert (result["x"] > original["x"]) == (page.viewport_size["width"] > 800)
+    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    if folder := request.config.getoption("--screenshots"):
+        page.evaluate("scrollTo(0, 0)")
+        folder.mkdir(parents=True, exist_ok=True)
+        picture = Image.open(BytesIO(page.screenshot(full_page=True))).convert("RGB")
+        picture.quantize(256, Image.Quantize.MAXCOVERAGE).save(folder / f"result-{request.node.callspec.id}.png")
+
+
+@pytest.mark.parametrize("visit", [{}, {"bypass_csp": True}], ids=["with-csp", "without-csp"], indirect=True)
+def test_hostile_markdown_runs_nothing_and_loads_nothing(visit, decoy):
+    markdown = hostile_markdown(decoy.url, visit.gateway.url)
+    pages = [ParsedPage(1, markdown, "", True), ParsedPage(2, "", "", False, markdown)]
+    page = open_job(visit, report_pdf(2), pages, metadata=json.dumps({"note": f'<img src="{decoy.url}/m">'}))
+    address, requests = page.url, []
+    page.on("request", lambda request: requests.append(request.url))
+    page.reload()
+    for text in ("htmx", "mixed", "Last line {{ 7919 * 7927 }}"):
+        page.locator(".rendered").get_by_text(text).first.click()
+    page.locator("#timeline summary").click()
+    page.wait_for_load_state("networkidle")
+    assert (page.url, page.evaluate("window.owned")) == (address, None)
+    assert [url for url in requests if not url.startswith(address) and "/dashboard/static/" not in url] == []
+    expect(page.locator(".rendered :is([id], [class], [name], [style], [src], form, input, button)")).to_have_count(0)
+    expect(page.locator("main #figures #result #page-2")).to_be_visible()
+    assert decoy.connections == 0
+
+
+@BOTH_WAYS
+def test_long_document_is_paged_and_its_original_downloads(visit):
+    content = report_pdf(25)
+    page = open_job(visit, content, [ParsedPage(number, f"Text {number}.", "", True) for number in range(1, 26)])
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Next pages").first)
+    expect(page.locator(".sheet").first).to_contain_text("Text 11.")
+    user.write(page.get_by_label("Page number"), "25")
+    user.press(page.get_by_role("button", name="Go"))
+    expect(page.locator(".rendered")).to_have_text(["Text 25."])
+    wait_for_image(page.get_by_alt_text("Page 25 of the original"))
+    with page.expect_download() as download:
+        user.press(page.get_by_role("link", name="Original").first)
+    assert (download.value.suggested_filename, download.value.path().read_bytes()) == ("third-quarter.pdf", content)
+
+
+def test_damaged_pdf_shows_a_note_instead_of_a_broken_image(visit):
+    visit.expected.append("status of 404")
+    page = open_job(visit, b"%PDF-1.7 damaged")
+    expect(page.locator(".original .empty")).to_be_visible(timeout=30_000)
+    expect(page.locator(".preview")).to_be_hidden()
