@@ -21,6 +21,7 @@ from gateway.llamacloud.links import ArtifactDownloads, Downloads, LinkSigner
 from gateway.llamacloud.parse import ParseCancel, ParseJob, ParseJobs, ParseUpload
 from gateway.llamacloud.reader import reader_routes
 from gateway.llamacloud.versions import ParseVersions
+from gateway.openapi.pages import ApiReference, Root
 from gateway.openapi.resource import OpenApi
 from gateway.v1.admin.audit import Audit
 from gateway.v1.admin.dead_letters import DeadLetterItem, DeadLetterList, DeadLetterReplay
@@ -97,6 +98,7 @@ def create_app(dependencies: Dependencies) -> Asgi:
         Authentication(dependencies.pool, dependencies.clock, dependencies.monotonic, settings.token_rate, sessions),
     ]
     app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware)
+    app.req_options.strip_url_path_trailing_slash = True
     add_error_handlers(app, lambda job_id: dependencies.enqueue("refetch_result", job_id=job_id))
     for template, resource in routes(dependencies).items():
         app.add_route(template, resource)
@@ -166,5 +168,6 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/readyz": Readyz(dependencies),
         "/metrics": Metrics(dependencies),
     }
-    table["/openapi.json"] = OpenApi(dependencies.pool, table)
+    table["/openapi.json"] = openapi = OpenApi(dependencies.pool, table)
+    table["/"], table["/docs"] = Root(), ApiReference(dependencies.pool, openapi)
     return table

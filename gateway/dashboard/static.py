@@ -19,6 +19,7 @@ FOLDER: Final = Path(__file__).parent / "static"
 TYPES: Final[Mapping[str, str]] = {
     "dashboard.css": "text/css; charset=utf-8",
     "dashboard.js": "text/javascript; charset=utf-8",
+    "reference.css": "text/css; charset=utf-8",
     "job.css": "text/css; charset=utf-8",
     "job.js": "text/javascript; charset=utf-8",
     "favicon.svg": "image/svg+xml",

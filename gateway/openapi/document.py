@@ -78,11 +78,16 @@ class RouteOperation:
         return "LlamaCloudProblem" if is_llamacloud(self.path) else "Problem"
 
 
+def is_page(template: str) -> bool:
+    """Whether a route is meant for a browser, and so is left out of the document."""
+    return is_dashboard(template) or template in ("/", "/docs")
+
+
 def iter_operations(table: Mapping[str, Resource]) -> Iterator[RouteOperation]:
-    """Yield every operation except the dashboard's. Raise `KeyError` if a responder has no `operations` entry."""
+    """Yield every operation except the pages'. Raise `KeyError` if a responder has no `operations` entry."""
     for template, resource in table.items():
         for method in METHODS:
-            if not is_dashboard(template) and hasattr(resource, f"on_{method}"):
+            if not is_page(template) and hasattr(resource, f"on_{method}"):
                 yield RouteOperation(template, method, resource, resource.operations[method.upper()])
 
 

@@ -31,10 +31,13 @@ class OpenApi:
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get this OpenAPI 3.1 document."""
+        resp.data, resp.content_type = await self.content(), falcon.MEDIA_JSON
+
+    async def content(self) -> bytes:
         async with self._lock:  # concurrent first requests build it only once
             # Building takes most of a second, too long for the event loop.
             self._content = self._content or await run_in(self._pool, self._build)
-        resp.data, resp.content_type = self._content, falcon.MEDIA_JSON
+        return self._content
 
     def _build(self) -> bytes:
         return json.dumps(document(self._table)).encode()

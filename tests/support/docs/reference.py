@@ -121,7 +121,7 @@ def _routes() -> str:
                 rows.append((method.upper(), f"`{path}`", item[method]["summary"]))
     return (
         f"{NOTE}# Routes\n\nA running gateway serves the request bodies, responses and scopes of these routes "
-        "as OpenAPI 3.1 at `/openapi.json`.\n\n" + table(*rows)
+        "as a page at `/docs`, and as OpenAPI 3.1 at `/openapi.json`. A trailing slash is ignored.\n\n" + table(*rows)
     )
 
 

@@ -19,8 +19,7 @@ from domain.settings import Mode, Settings
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.http.auth import Resource
-from gateway.http.middleware import is_dashboard
-from gateway.openapi.document import document
+from gateway.openapi.document import document, is_page
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
 
@@ -49,7 +48,7 @@ def operations(said: dict[str, Any]) -> Iterator[tuple[str, str, dict[str, Any]]
 def test_every_route_and_method_is_described(table: dict[str, Resource], said: dict[str, Any]) -> None:
     served = set()
     for template, resource in table.items():
-        if is_dashboard(template):
+        if is_page(template):
             assert not resource.operations, f"{template} is a page, which the document leaves out"
             continue
         methods = {name.removeprefix("on_") for name, _ in inspect.getmembers(resource) if name.startswith("on_")}

@@ -22,7 +22,7 @@ from tests.support.gateway_harness import RecordingPublisher
 
 PUBLIC = {
     *("/webhooks/llamaparse/{job_id}", "/api/v1/webhooks/llamaparse", "/webhook/llamaparse/{job_id}"),
-    *("/healthz", "/readyz", "/metrics", "/openapi.json"),
+    *("/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/"),
     "/downloads/{kind}/{about}",
     "/downloads/artifacts/{job_id}/{name}",
     *("/dashboard/login", "/dashboard/static/{digest}/{name}"),
