@@ -50,7 +50,7 @@ def test_derived_uuid_never_changes():
 
 
 def test_derived_uuid_depends_on_the_tenant_and_the_exact_text():
-    pairs = [("a", "bc"), ("ab", "c"), ("a", "Bc"), ("a", "bc "), ("a", "\u00e9"), ("a", "e\u0301")]
+    pairs = [("a", "bc"), ("b", "bc"), ("ab", "c"), ("a", "Bc"), ("a", "bc "), ("a", "\u00e9"), ("a", "e\u0301")]
     assert len({internal_id(*pair) for pair in pairs}) == len(pairs)
 
 
