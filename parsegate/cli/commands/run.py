@@ -52,6 +52,7 @@ def up(host: str, port: int, proxy_headers: str | None, simulator: bool) -> None
         provider = running_simulator
     with running_up(settings, host, port, provider) as gateway:
         print_mode(settings, simulator=simulator)
+        _print_login(settings, gateway.url)
         print_ready(gateway.url)
         wait_for_signal(gateway.components)
 
@@ -244,6 +245,14 @@ def print_mode(settings: Settings, *, simulator: bool = False) -> None:
         else effective.source
     )
     click.echo(f"mode {effective.mode.value} ({source}): {description}", err=True)
+
+
+def _print_login(settings: Settings, url: str) -> None:
+    """Name the token's file rather than the token, because this output is often logged."""
+    from domain.config.sources import TOKEN_FILE
+
+    click.echo(f"dashboard: {url}/dashboard (log in with the token in {settings.data_dir / TOKEN_FILE})", err=True)
+    click.echo(f"API reference: {url}/docs", err=True)
 
 
 def print_ready(url: str) -> None:
