@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
+from peewee import fn
+
 from domain.ids import CallerId, loose_uuid
+from domain.job.id_prefix import id_range
 from domain.job.states import JobState
 from models.db.database import reading, without_plan_cache
 from models.tables import Document, Job
@@ -22,6 +25,8 @@ class JobFilter:
         document_id, user_id: a UUID matches the internal id, and text the id as given, in every selected tenant.
         text: part of the filename, in any case, or a complete job, document or correlation id.
         since, until: inclusive bounds on the creation time.
+        id_prefix: the first hex digits of the job id.
+        latest: whether to leave out jobs that a retry or re-parse has replaced.
     """
 
     tenant: str | None = None
@@ -33,6 +38,8 @@ class JobFilter:
     since: datetime | None = None
     until: datetime | None = None
     batch_id: UUID | None = None
+    id_prefix: str | None = None
+    latest: bool = False
 
 
 @dataclass(frozen=True)
@@ -49,6 +56,11 @@ _LISTED_FIELDS: Final = tuple(field for field in Job._meta.sorted_fields if fiel
 
 def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) -> Sequence[Job]:
     """List up to `limit` jobs after the cursor, newest first, with their documents but without their options."""
+    if filters.id_prefix is not None:
+        # Looked up first, tenant included, so that the planner cannot walk a whole index by tenant or age.
+        matches = [job.job_id for job in find_by_id_prefix(filters.id_prefix, filters.tenant)]
+        job_ids = matches if filters.job_ids is None else list(set(matches) & set(filters.job_ids))
+        filters = replace(filters, tenant=None, job_ids=job_ids)
     query = Job.select(*_LISTED_FIELDS, Document).join(Document).where(*_conditions(filters))
     if after is not None:
         older = (Job.created_at < after.created_at) | (Job.job_id < after.job_id)
@@ -56,6 +68,24 @@ def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) ->
     # A generic query plan scans all jobs by age, which is slow for a rare name or tenant.
     with reading(), without_plan_cache():
         return list(query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(limit))
+
+
+def find_by_id_prefix(prefix: str, tenant: str | None) -> Sequence[Job]:
+    """Find the jobs whose id starts with these hex digits, deleted ones included, with a range scan of the primary key.
+
+    Args:
+        tenant: None for every tenant. Applied afterwards, so that the tenant's much longer index is not used.
+    """
+    query = Job.select(Job.job_id, Job.tenant, Job.document, Document.document_id, Document.deleted_at).join(Document)
+    with reading(), without_plan_cache():
+        return [job for job in query.where(Job.job_id.between(*id_range(prefix))) if tenant in (None, job.tenant)]
+
+
+def _is_latest() -> Any:
+    later: Any = Job.alias()
+    return ~fn.EXISTS(
+        later.select(later.job_id).where(later.document == Job.document, later.created_at > Job.created_at)
+    )
 
 
 def _conditions(filters: JobFilter) -> list[Any]:
@@ -78,7 +108,7 @@ def _conditions(filters: JobFilter) -> list[Any]:
         conditions.append(Job.created_at >= filters.since)
     if filters.until is not None:
         conditions.append(Job.created_at <= filters.until)
-    return conditions
+    return [*conditions, _is_latest()] if filters.latest else conditions
 
 
 def _has_id(given: CallerId, internal: Any, external: Any) -> Any:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 import click
+from click.shell_completion import CompletionItem
 
 from domain.errors import ParsegateError
 from parsegate.cli.formatting import sentence
@@ -36,10 +37,12 @@ COMMANDS: Final = {
     "simulator": LazyCommand("parsegate.cli.commands.run", "simulator", "Run a LlamaCloud-compatible simulator."),
     "submit": LazyCommand("parsegate.cli.commands.client", "submit", "Submit documents for parsing."),
     "quote": LazyCommand("parsegate.cli.commands.money", "quote", "Show what documents would cost."),
-    "jobs": LazyCommand("parsegate.cli.commands.jobs", "jobs", "List, inspect, cancel, retry and delete jobs."),
+    "jobs": LazyCommand("parsegate.cli.commands.jobs", "jobs", "List, show, wait for, cancel, retry and delete jobs."),
     "result": LazyCommand("parsegate.cli.commands.result", "result", "Print a job's result, or save its files."),
     "budget": LazyCommand("parsegate.cli.commands.money", "budget", "Show or set budgets."),
-    "usage": LazyCommand("parsegate.cli.commands.money", "usage", "Report costs by day, tenant, user, tag or tier."),
+    "usage": LazyCommand(
+        "parsegate.cli.commands.money", "usage", "Report costs by day, month, tenant, user, tag or tier."
+    ),
     "drifts": LazyCommand("parsegate.cli.commands.drifts", "drifts", "List and explain billing discrepancies."),
     "limits": LazyCommand("parsegate.cli.commands.limits", "limits", "Show or set the rate limits for provider calls."),
     "mode": LazyCommand("parsegate.cli.commands.client", "mode", "Show or set the mode: real, mock or hybrid."),
@@ -55,6 +58,7 @@ COMMANDS: Final = {
     "db": LazyCommand("parsegate.cli.commands.operate", "db", "Migrate the database, or mark it as restored."),
     "doctor": LazyCommand("parsegate.cli.commands.doctor", "doctor", "Check settings and dependencies."),
     "live-check": LazyCommand("parsegate.cli.commands.live_check", "live_check", "Test the real provider (billable)."),
+    "completion": LazyCommand("parsegate.cli.commands.completion", "completion", "Print a shell completion script."),
 }
 
 
@@ -71,6 +75,11 @@ class LazyGroup(click.Group):
         command = getattr(importlib.import_module(lazy.module), lazy.name)
         assert isinstance(command, click.Command)
         return command
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        """Complete the commands without loading them."""
+        names = [CompletionItem(name, help=lazy.help) for name, lazy in COMMANDS.items() if name.startswith(incomplete)]
+        return names + click.Command.shell_complete(self, ctx, incomplete)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the commands without loading them."""
@@ -118,24 +127,25 @@ def main() -> None:
         # The process reading our output has exited, so exit silently.
         _discard_stdout()
         sys.exit(1)
-    except Exception as error:
-        if (message := _describe_client_error(error)) is not None:
-            _print_error(message)
-        elif os.environ.get("PARSEGATE_DEBUG"):
-            raise
-        elif isinstance(error, OSError) and error.errno in STDOUT_ERRNOS:
-            _discard_stdout()
-            _print_error(f"Cannot write to standard output: {error.strerror}.")
-        else:
-            _print_error(f"Unexpected {type(error).__name__}: {sentence(error)} Set PARSEGATE_DEBUG=1 for a traceback.")
+    except Exception as error:  # noqa: BLE001 - reported in one line
+        _print_error(_describe_other_error(error))
         sys.exit(1)
 
 
-def _describe_client_error(error: Exception) -> str | None:
+def _describe_other_error(error: Exception) -> str:
+    # Imported only now, because httpx would slow down --help.
     import parsegate_client
-    from parsegate.cli.connection import describe_error
 
-    return describe_error(error) if isinstance(error, parsegate_client.ParsegateError) else None
+    if isinstance(error, parsegate_client.ParsegateError):
+        from parsegate.cli.connection import describe_error
+
+        return describe_error(error)
+    if os.environ.get("PARSEGATE_DEBUG"):
+        raise error
+    if isinstance(error, OSError) and error.errno in STDOUT_ERRNOS:
+        _discard_stdout()
+        return f"Cannot write to standard output: {error.strerror}."
+    return f"Unexpected {type(error).__name__}: {sentence(error)} Set PARSEGATE_DEBUG=1 for a traceback."
 
 
 def _discard_stdout() -> None:

@@ -12,6 +12,11 @@ def format_dollars(amount: float) -> str:
     return format_usd(Decimal(str(amount)))
 
 
+def pluralize(number: float, noun: str) -> str:
+    """Format a count with its noun: ``1 job``, ``1,200 jobs``."""
+    return f"{number:,.15g} {noun}{'' if number == 1 else 's'}"
+
+
 def sentence(message: object) -> str:
     """Add a full stop if a message lacks one, so that another sentence can follow it."""
     text = str(message)

@@ -13,6 +13,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from domain.job.submission import is_displayable
 from parsegate.cli.formatting import format_dollars
 
 Job = Mapping[str, Any]
@@ -20,6 +21,36 @@ Job = Mapping[str, Any]
 STATE_STYLES: Final = {"completed": "green", "failed": "red", "rejected": "red", "cancelled": "yellow"}
 DEFAULT_WIDTH: Final = 160
 """Used when the output is not a terminal and `COLUMNS` is not set."""
+SHORT_ID_CHARS: Final = 8
+
+
+def print_job_list(jobs: Sequence[Job]) -> None:
+    """Print jobs with their ids, and below them why each failed or waits. A narrow table abbreviates the ids."""
+    console = _console()
+    rows = [
+        {
+            "job": job["job_id"],
+            "state": job["state"],
+            "reason": job["reason"] or "-",
+            "provenance": job["provenance"] or "-",
+            "credits": f"{job['credits']:g}",
+            "submitted": format_time(job["created_at"]),
+            "file": job["filename"],
+        }
+        for job in jobs
+    ]
+    headings = [heading for heading in rows[0] if heading != "reason" or any(job["reason"] for job in jobs)]
+    table = _rows_table(rows, headings, {"file"})
+    if Measurement.get(console, console.options.update_width(10_000), table).maximum > console.width:
+        short_ids = [job["job_id"][:SHORT_ID_CHARS] for job in jobs]
+        # A script reads full ids from a pipe, unless it asked for a width.
+        if len(set(short_ids)) == len(jobs) and (console.is_terminal or "COLUMNS" in os.environ):
+            rows = [row | {"job": short_id} for row, short_id in zip(rows, short_ids, strict=True)]
+    shown = [{heading: row[heading] for heading in headings} for row in rows]
+    print_rows(shown, wrap={"file"}, optional=["submitted", "provenance"])
+    for job in jobs:
+        if job["state"] != "completed" and job["message"]:
+            console.print(Text(printable(f"{job['job_id'][:SHORT_ID_CHARS]}: {job['message']}")), soft_wrap=True)
 
 
 def print_jobs(jobs: Sequence[Job]) -> None:
@@ -113,7 +144,7 @@ def text_cells(*texts: object) -> tuple[Text, ...]:
 
 def printable(text: object) -> str:
     """Replace control characters in untrusted text, so that a terminal cannot interpret them."""
-    return "".join(character if character.isprintable() else "\ufffd" for character in str(text))
+    return "".join(character if is_displayable(character) else "\ufffd" for character in str(text))
 
 
 def _console() -> Console:

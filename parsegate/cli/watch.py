@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import math
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -13,34 +15,38 @@ from rich.live import Live
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeElapsedColumn
 from rich.text import Text
 
-from domain.errors import ParsegateError
 from domain.job.states import FINAL, JobState
-from parsegate.cli.http_client import ApiClient
 from parsegate.cli.tables import printable
+from parsegate_client import Client, ParsegateError
 
 Job = Mapping[str, Any]
 ProgressCallback = Callable[[Sequence[Job]], None]
 
+POLL_S: Final = 0.1
+MAX_POLL_S: Final = 1.0
 MAX_MESSAGE_LINES: Final = 5
 """The maximum number of job messages shown under the progress bar."""
 
 
 def watch_jobs(
-    api: ApiClient, submitted: Sequence[dict[str, Any]], names: Sequence[str], *, bar: bool
+    client: Client, submitted: Sequence[dict[str, Any]], names: Sequence[str], *, bar: bool, timeout_s: float = math.inf
 ) -> list[dict[str, Any]]:
     """Wait for the jobs to finish and return them. If interrupted, print how to check on the unfinished ones.
 
     Args:
         bar: show a progress bar on a terminal. Otherwise, print each new message on standard error.
+
+    Raises:
+        click.ClickException: `timeout_s` has passed.
     """
     console = Console(stderr=True)
     display = progress_bar(console, names, transient=True) if bar and console.is_terminal else _line_printer(names)
     jobs = list(submitted)
     try:
         with display as show:
-            for jobs in api.follow([job["job_id"] for job in submitted]):
+            for jobs in _follow(client, [job["job_id"] for job in submitted], timeout_s):
                 show(jobs)
-    except (KeyboardInterrupt, ParsegateError):
+    except (KeyboardInterrupt, ParsegateError, click.ClickException):
         for name, job in zip(names, jobs, strict=True):
             if not is_finished(job):
                 click.echo(
@@ -48,6 +54,25 @@ def watch_jobs(
                 )
         raise
     return jobs
+
+
+def _follow(client: Client, job_ids: Sequence[str], timeout_s: float) -> Iterator[list[dict[str, Any]]]:
+    """Poll the jobs until all have finished, yielding the full list whenever one changes."""
+    known: dict[str, dict[str, Any]] = {}
+    pending, pause_s, deadline = set(job_ids), POLL_S, time.monotonic() + timeout_s
+    while True:
+        latest = {job_id: client.job(job_id).raw for job_id in job_ids if job_id in pending}
+        if any(known.get(job_id) != job for job_id, job in latest.items()):
+            known, pause_s = known | latest, POLL_S
+            yield [known[job_id] for job_id in job_ids]
+        pending -= {job_id for job_id, job in latest.items() if is_finished(job)}
+        if not pending:
+            return
+        remaining_s = deadline - time.monotonic()
+        if remaining_s <= 0:
+            raise click.ClickException(f"Stopped waiting after {timeout_s:g} s. The jobs continue on the server.")
+        time.sleep(min(pause_s, remaining_s))
+        pause_s = min(pause_s * 1.5, MAX_POLL_S)
 
 
 def is_finished(job: Job) -> bool:

@@ -13,8 +13,9 @@ import httpx
 import peewee
 import psycopg
 
+import parsegate_client
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
-from domain.errors import BadSetting, CredentialRefused, ParsegateError, ProviderUnavailable, StoreUnavailable
+from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUnavailable
 from domain.settings import Mode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from models.admin.gauges import overdue_s
@@ -33,7 +34,7 @@ from models.migrations import check_schema
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.recovery.checkpoint import read_restored
 from models.storage.store import Store
-from parsegate.cli.http_client import connect
+from parsegate.cli.connection import call, connect, describe_error
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
 
@@ -135,15 +136,15 @@ def _run_check(name: str, check: Callable[[], str], fix: str) -> Finding:
 def _check_gateway(settings: Settings) -> tuple[Finding, Mapping[str, Any] | None]:
     """Check that the client commands can reach the gateway. Also return the mode that it reports."""
     try:
-        with connect(settings) as api:
-            mode_response = api.mode()
-    except ProviderUnavailable as error:
-        if settings.client_url is None:
+        with connect(settings) as client:
+            mode_response = call(client, "GET", "/v1/mode")
+    except parsegate_client.ParsegateError as error:
+        if settings.client_url is None and type(error) is parsegate_client.ConnectionFailed:
             return Finding("gateway", True, "not running locally; start it with 'parsegate up'"), None
-        return Finding("gateway", False, str(error)), None
+        return Finding("gateway", False, describe_error(error)), None
     except ParsegateError as error:
         return Finding("gateway", False, str(error)), None
-    return Finding("gateway", True, f"{redact_url(api.url)} is reachable and accepts the token"), mode_response
+    return Finding("gateway", True, f"{client.base_url} is reachable and accepts the token"), mode_response
 
 
 def _check_settings(settings: Settings, errors: list[str]) -> Iterator[Finding]:

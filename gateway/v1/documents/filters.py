@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
+from datetime import datetime
 from typing import Annotated, Final
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import falcon.asgi
 from pydantic import Field
 
 from domain.clock import parse_utc
+from domain.job.id_prefix import PREFIX_PATTERN, PREFIX_RULE, parse_id_prefix
 from domain.job.states import JobState
 from domain.spelling import canonical_name
+from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text
-from gateway.http.parameters import CallerIdParameter, IntParameter, UuidParameter, single_param
+from gateway.http.parameters import BoolParameter, CallerIdParameter, IntParameter, UuidParameter, single_param
 from gateway.http.problems import Problem
+from gateway.http.serializers import TimeBound
 from gateway.openapi.description import Parameter
 from models.admin.tokens import Scope
 from models.jobs.listing import JobCursor, JobFilter
@@ -31,9 +36,16 @@ States = Annotated[str, Field(pattern=f"^{_STATE}(,{_STATE})*$")]
 DOCUMENT: Final = CallerIdParameter("document_id", "Return only jobs for this document.")
 USER: Final = CallerIdParameter("user_id", "Return only this user's jobs.")
 BATCH: Final = UuidParameter("batch_id", "Return only jobs in this batch.")
+LATEST: Final = BoolParameter("latest", "Leave out jobs that a retry or re-parse has replaced.")
 LIST_PARAMETERS: Final = (
     Parameter("state", States, "Return only jobs in these states, comma-separated."),
-    *(parameter.openapi for parameter in (DOCUMENT, USER, BATCH)),
+    *(parameter.openapi for parameter in (DOCUMENT, USER, BATCH, LATEST)),
+    Parameter(
+        "id_prefix",
+        Annotated[str, Field(pattern=PREFIX_PATTERN)],
+        "Return only jobs whose id starts with these hex digits, at least four. Adds `deleted_job_ids`.",
+    ),
+    Parameter("since", TimeBound, "Return only jobs submitted since a time, the beginning of a day, or an age (`7d`)."),
     Parameter("tenant", Text, "Return only this tenant's jobs. Other tenants require the admin scope."),
     Parameter("q", Text, "Search by part of the file name, or by job, document or correlation id."),
     LIMIT.openapi,
@@ -42,7 +54,7 @@ LIST_PARAMETERS: Final = (
 PARAMETER_NAMES: Final = frozenset(parameter.name for parameter in LIST_PARAMETERS)
 
 
-def parse_filters(req: falcon.asgi.Request) -> JobFilter:
+def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> JobFilter:
     """Parse the request's filters. Without the admin scope, they are limited to the token's tenant.
 
     Raises:
@@ -65,6 +77,9 @@ def parse_filters(req: falcon.asgi.Request) -> JobFilter:
         user_id=USER.parse(req),
         batch_id=BATCH.parse(req),
         text=_text(req, "q"),
+        id_prefix=_id_prefix(req),
+        since=_since(req, now, zone),
+        latest=LATEST.parse(req),
     )
 
 
@@ -108,6 +123,22 @@ def _states(req: falcon.asgi.Request) -> list[JobState] | None:
         raise Problem(
             400, "unknown_state", f"Invalid state. Use one or more of these, comma-separated: {states}."
         ) from None
+
+
+def _id_prefix(req: falcon.asgi.Request) -> str | None:
+    text = _text(req, "id_prefix")
+    try:
+        return None if text is None else parse_id_prefix(text)
+    except ValueError:
+        raise Problem(400, "bad_parameter", f"id_prefix must be {PREFIX_RULE}.") from None
+
+
+def _since(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> datetime | None:
+    text = _text(req, "since")
+    try:
+        return None if text is None else parse_bound(text, now, zone)
+    except ValueError:
+        raise Problem(400, "bad_parameter", f"Invalid value {text!r:.42} for 'since'. {BOUND_HINT}") from None
 
 
 def _text(req: falcon.asgi.Request, name: str) -> str | None:

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import nullcontext
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NotRequired
 from uuid import UUID
 
 import falcon.asgi
@@ -47,7 +47,7 @@ from gateway.v1.documents.submission import (
 )
 from models.admin.tokens import Bearer, Scope
 from models.db.database import transaction
-from models.jobs.listing import list_jobs
+from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted, accept_submission, first_job_id, history
 from models.storage.completeness import completeness_by_job, completeness_of
@@ -132,10 +132,11 @@ class JobDetailResponse(JobResponse):
 
 
 class JobListResponse(TypedDict):
-    """A page of jobs. `next_cursor` is null on the last page."""
+    """A page of jobs. `next_cursor` is null on the last page. `deleted_job_ids` also match `id_prefix`."""
 
     items: list[JobResponse]
     next_cursor: str | None
+    deleted_job_ids: NotRequired[list[Id]]
 
 
 class Documents:
@@ -168,7 +169,8 @@ class Documents:
         Raises:
             Problem: 400, 403.
         """
-        filters, limit, position = parse_filters(req), parse_limit(req), parse_cursor(req)
+        filters = parse_filters(req, self._clock(), self._settings.budget_timezone)
+        limit, position = parse_limit(req), parse_cursor(req)
         async with nullcontext() if filters.text is None else self._searches:
             # One extra row shows whether there is a next page.
             found = await run_in(self._pool, lambda: list_jobs(filters, limit + 1, position))
@@ -178,6 +180,9 @@ class Documents:
             "items": [job_view(job, self._settings, completeness[job.job_id]) for job in page],
             "next_cursor": encode_cursor(page[-1]) if len(found) > limit else None,
         }
+        if filters.id_prefix is not None:
+            matches = await run_in(self._pool, find_by_id_prefix, filters.id_prefix, filters.tenant)
+            response["deleted_job_ids"] = [str(job.job_id) for job in matches if job.document.deleted_at is not None]
         resp.media = response
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:

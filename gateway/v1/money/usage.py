@@ -36,12 +36,14 @@ CSV: Final = "text/csv; charset=utf-8"
 
 
 class UsageSums(TypedDict):
-    """Totals of settled usage."""
+    """Totals of settled usage. `saved_credits` and `saved_usd` are what cached results would have cost."""
 
     documents: int
     pages: int
     credits: float
     usd: float
+    saved_credits: float
+    saved_usd: float
 
 
 class UsageLine(UsageSums):
@@ -142,6 +144,8 @@ def _serialize_totals(row: UsageRow) -> UsageSums:
         "pages": row.pages,
         "credits": credits_number(row.billed),
         "usd": json_number(row.usd),
+        "saved_credits": credits_number(row.saved),
+        "saved_usd": json_number(row.saved_usd),
     }
 
 

@@ -7,16 +7,16 @@ from typing import Any
 
 import click
 
-from domain.settings import read_settings
 from models.admin.audit_log import ChangeKind
+from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.connection import call_once
 from parsegate.cli.formatting import format_dollars
-from parsegate.cli.http_client import connect
 
 
 @click.command("audit", short_help="Show changes to budgets, modes, limits, tokens and keys.")
 @click.option(
     "--what",
-    type=click.Choice([what.value for what in ChangeKind]),
+    type=Choice([what.value for what in ChangeKind]),
     default=None,
     metavar="KIND",
     help="Filter by kind.",
@@ -33,9 +33,7 @@ def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> No
 
     Example: parsegate audit --what budget.limit
     """
-    params = {"what": what, "limit": str(limit), "before": None if before is None else str(before)}
-    with connect(read_settings()) as api:
-        page = api.audit_log({name: value for name, value in params.items() if value is not None})
+    page = call_once("GET", "/v1/audit", params={"what": what, "limit": limit, "before": before})
     if as_json:
         click.echo(json.dumps(page, indent=2))
         return

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -12,36 +13,33 @@ import click
 
 from domain.errors import CallRefused, OrderRefused, ParsegateError
 from domain.job.states import JobState
-from domain.money.pricing import TIERS
-from domain.settings import read_settings
-from parsegate.cli.commands.money import show_quote
-from parsegate.cli.commands.parameters import DOCUMENT
+from parsegate.cli.commands.money import file_part, show_quote
+from parsegate.cli.commands.parameters import DOCUMENT, Choice
+from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.formatting import sentence
-from parsegate.cli.http_client import ApiClient, connect
+from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
+from parsegate_client import APIError, AuthenticationError, Client
+from parsegate_client import ParsegateError as ClientError
 
 MODES = ("real", "mock", "hybrid")
 
 
 @click.command()
 @click.argument("files", nargs=-1, required=True, type=DOCUMENT)
-@click.option("--tier", default=None, type=click.Choice(list(TIERS)), help="The LlamaParse tier.")
+@submission_options
 @click.option(
     "--mode",
     default=None,
-    type=click.Choice(MODES),
+    type=Choice(MODES),
     help="Override the current mode for these documents. Requires an admin token.",
 )
-@click.option("--max-pages", type=click.IntRange(min=1), help="The page limit. Raise it if a result was truncated.")
-@click.option("--target-pages", metavar="PAGES", help="Parse only these pages, counted from 1, such as 2,5-7.")
 @click.option("--wait", is_flag=True, help="Wait for the jobs to finish. Exit with status 1 unless all complete.")
 @click.option("--dry-run", is_flag=True, help="Show the cost without submitting.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def submit(
     files: Sequence[Path],
-    tier: str | None,
+    fields: Mapping[str, Any],
     mode: str | None,
-    max_pages: int | None,
-    target_pages: str | None,
     wait: bool,
     dry_run: bool,
     as_json: bool,
@@ -50,27 +48,26 @@ def submit(
 
     Example: parsegate submit policy.pdf --tier agentic --wait
     """
-    fields = {name: value for name, value in (("tier", tier), ("mode", mode)) if value is not None}
-    ranges = {"max_pages": max_pages, "target_pages": target_pages}
-    if page_ranges := {name: value for name, value in ranges.items() if value is not None}:
-        fields["options"] = json.dumps({"page_ranges": page_ranges})
+    check_document_id(fields, len(files))
+    if mode is not None:
+        fields = {**fields, "mode": mode}
     if dry_run:
         show_quote(files, fields, as_json)
         return
-    with connect(read_settings()) as api:
-        jobs, failure = _submit_all(api, files, fields)
+    with connect(timeout_s=UPLOAD_TIMEOUT_S) as client:
+        jobs, failure = _submit_all(client, files, fields)
         if wait and failure is None:
             from parsegate.cli.watch import watch_jobs
 
-            jobs = watch_jobs(api, jobs, [path.name for path in files], bar=not as_json)
+            jobs = watch_jobs(client, jobs, [path.name for path in files], bar=not as_json)
     if as_json:
         click.echo(json.dumps(jobs, indent=2))
         print_warnings(jobs)
     else:
         if wait and failure is None:
-            _print_table(jobs)
+            print_outcomes(jobs)
         for path, job in zip(files, jobs, strict=False):
-            click.echo(f"{job['job_id']}  {job['state']}  {path}")
+            click.echo(f"{job['job_id']}  {job['state']}  {click.format_filename(path)}")
     if failure is not None:
         raise failure
     if wait and any(job["state"] != JobState.COMPLETED for job in jobs):
@@ -78,28 +75,28 @@ def submit(
 
 
 def _submit_all(
-    api: ApiClient, files: Sequence[Path], fields: Mapping[str, str]
+    client: Client, files: Sequence[Path], fields: Mapping[str, Any]
 ) -> tuple[list[dict[str, Any]], BaseException | None]:
     """Submit files in order until one fails. Return the jobs created and the error, if any."""
     jobs: list[dict[str, Any]] = []
     for path in files:
         try:
-            jobs.append(_submit(api, path, fields))
-        except (ParsegateError, KeyboardInterrupt) as error:
+            jobs.append(_submit(client, path, fields))
+        except (ParsegateError, ClientError, KeyboardInterrupt) as error:
             return jobs, error
     return jobs, None
 
 
-def _submit(api: ApiClient, path: Path, fields: Mapping[str, str]) -> dict[str, Any]:
-    try:
-        content = path.open("rb")
-    except OSError as error:
-        raise OrderRefused(f"Cannot read {path}: {error.strerror}.") from None
-    with content:
+def _submit(client: Client, path: Path, fields: Mapping[str, Any]) -> dict[str, Any]:
+    with ExitStack() as stack:
         try:
-            return api.submit(content, path.name, fields)
-        except CallRefused as error:
-            raise CallRefused(f"{path}: {error}", status=error.status) from None
+            return call(client, "POST", "/v1/documents", files=[file_part(path, stack)], data=form_fields(fields))
+        except AuthenticationError:
+            raise
+        except APIError as error:
+            raise CallRefused(f"{click.format_filename(path)}: {error}", status=error.status) from None
+        except OSError as error:
+            raise OrderRefused(f"Cannot read {path}: {error.strerror or error}") from None
 
 
 @click.group()
@@ -120,12 +117,11 @@ def show_mode(as_json: bool) -> None:
 
     Example: parsegate mode show
     """
-    with connect(read_settings()) as api:
-        _print_mode(api.mode(), as_json)
+    _print_mode(call_once("GET", "/v1/mode"), as_json)
 
 
 @mode.command("set")
-@click.argument("name", type=click.Choice(MODES))
+@click.argument("name", type=Choice(MODES))
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def set_mode(name: str, as_json: bool) -> None:
     """Set the mode of every process.
@@ -135,8 +131,7 @@ def set_mode(name: str, as_json: bool) -> None:
 
     Example: parsegate mode set hybrid
     """
-    with connect(read_settings()) as api:
-        _print_mode(api.set_mode(name), as_json)
+    _print_mode(call_once("PUT", "/v1/mode", json={"mode": name}), as_json)
 
 
 def _print_mode(response: Mapping[str, Any], as_json: bool) -> None:
@@ -169,7 +164,8 @@ def print_warnings(jobs: Sequence[Mapping[str, Any]]) -> None:
             click.echo(line, err=True)
 
 
-def _print_table(jobs: Sequence[Mapping[str, Any]]) -> None:
+def print_outcomes(jobs: Sequence[Mapping[str, Any]]) -> None:
+    """Print finished jobs as a table, and their warnings and errors on standard error."""
     from parsegate.cli.tables import job_notes, print_jobs
 
     print_jobs(jobs)

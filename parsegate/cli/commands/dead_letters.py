@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
+from urllib.parse import quote
 
 import click
 
-from domain.settings import read_settings
+from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.formatting import format_dollars
-from parsegate.cli.http_client import connect
 
 
 @click.group("dead-letters")
@@ -32,8 +32,7 @@ def list_letters(limit: int, as_json: bool) -> None:
 
     Example: parsegate dead-letters list
     """
-    with connect(read_settings()) as api:
-        response = api.dead_letters(limit=limit)
+    response = call_once("GET", "/v1/dead-letters", params={"limit": limit})
     if as_json:
         click.echo(json.dumps(response, indent=2))
     elif not response["items"]:
@@ -55,8 +54,7 @@ def show_letter(letter_id: str, as_json: bool) -> None:
     """
     from parsegate.cli.tables import format_time, printable
 
-    with connect(read_settings()) as api:
-        letter = api.dead_letter(letter_id)
+    letter = call_once("GET", _path(letter_id))
     if as_json:
         click.echo(json.dumps(letter, indent=2))
         return
@@ -86,8 +84,8 @@ def replay_letters(letter_ids: Sequence[str], as_json: bool) -> None:
 
     Example: parsegate dead-letters replay submit-5d41402abc4b2a76b9719d91
     """
-    with connect(read_settings()) as api:
-        _apply_to_each(letter_ids, api.replay_dead_letter, "replayed", as_json)
+    with connect() as client:
+        _apply_to_each(letter_ids, lambda each: call(client, "POST", f"{_path(each)}/replay"), "replayed", as_json)
 
 
 @dead_letters.command("drop")
@@ -100,8 +98,12 @@ def drop_letters(letter_ids: Sequence[str], as_json: bool) -> None:
 
     Example: parsegate dead-letters drop submit-5d41402abc4b2a76b9719d91
     """
-    with connect(read_settings()) as api:
-        _apply_to_each(letter_ids, api.drop_dead_letter, "dropped", as_json)
+    with connect() as client:
+        _apply_to_each(letter_ids, lambda each: call(client, "DELETE", _path(each)), "dropped", as_json)
+
+
+def _path(letter_id: str) -> str:
+    return f"/v1/dead-letters/{quote(letter_id, safe='')}"
 
 
 def _apply_to_each(

@@ -19,12 +19,13 @@ from domain.money.amounts import format_usd, to_usd
 from domain.settings import read_settings
 from domain.telemetry.logs import configure_logs
 from models.money.spending import spending_since
-from parsegate.cli.http_client import ApiClient, connect
+from parsegate.cli.connection import connect
 from parsegate.cli.tables import job_notes, print_jobs
 from parsegate.cli.watch import is_finished, progress_bar
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
 from parsegate.runtime.simulator import SIMULATOR_BUDGET_USD, running_simulator
 from parsegate.runtime.stack import running_up
+from parsegate_client import Client
 
 TIMEOUT_S: Final = 60.0
 POLL_S: Final = 0.05
@@ -44,12 +45,12 @@ def demo(verbose: bool) -> None:
     with tempfile.TemporaryDirectory(prefix="parsegate-demo-") as folder:
         # Ignore the user's settings, so that the demo can never reach the real provider.
         settings = read_settings({"PARSEGATE_DATA_DIR": folder}, dotenv=None)
-        with running_up(settings, "127.0.0.1", 0, running_simulator) as gateway, connect(settings) as api:
+        with running_up(settings, "127.0.0.1", 0, running_simulator) as gateway, connect(settings) as client:
             click.echo(f"Parsegate and a LlamaParse simulator are running on {gateway.url}")
-            jobs = _parse_samples(api)
+            jobs = _parse_samples(client)
             spent = spending_since(datetime.now(UTC).replace(hour=0, minute=0, second=0, microsecond=0))
             problems = [
-                text for sample, job in zip(SAMPLES, jobs, strict=True) for text in _find_problems(api, sample, job)
+                text for sample, job in zip(SAMPLES, jobs, strict=True) for text in _find_problems(client, sample, job)
             ]
     print_jobs(jobs)
     for line in job_notes(jobs):
@@ -69,14 +70,14 @@ def demo(verbose: bool) -> None:
     )
 
 
-def _parse_samples(api: ApiClient) -> list[dict[str, Any]]:
+def _parse_samples(client: Client) -> list[dict[str, Any]]:
     """Submit every sample and wait for all jobs to finish."""
     names = [sample.filename for sample in SAMPLES]
     with progress_bar(Console(), names, transient=False) as show:
-        ids = [_submit(api, sample) for sample in SAMPLES]
+        ids = [_submit(client, sample) for sample in SAMPLES]
         deadline = time.monotonic() + TIMEOUT_S
         while True:
-            jobs = [api.job(job_id) for job_id in ids]
+            jobs = [client.job(job_id).raw for job_id in ids]
             show(jobs)
             finished = sum(map(is_finished, jobs))
             if finished == len(jobs):
@@ -86,18 +87,17 @@ def _parse_samples(api: ApiClient) -> list[dict[str, Any]]:
             time.sleep(POLL_S)
 
 
-def _submit(api: ApiClient, sample: Sample) -> str:
-    with sample_path(sample).open("rb") as content:
-        return str(api.submit(content, sample.filename, {"tier": sample.tier})["job_id"])
+def _submit(client: Client, sample: Sample) -> str:
+    return client.submit(sample_path(sample), filename=sample.filename, tier=sample.tier).job_id
 
 
-def _find_problems(api: ApiClient, sample: Sample, job: Mapping[str, Any]) -> list[str]:
+def _find_problems(client: Client, sample: Sample, job: Mapping[str, Any]) -> list[str]:
     """Describe how a job's outcome differs from the one expected for its sample."""
     if job["state"] != sample.expected_state or job["reason"] != sample.expected_reason:
         return [
             f"{sample.filename}: {job['state']} ({job['reason']}: {job['message']}), "
             f"expected {sample.expected_state} ({sample.expected_reason})"
         ]
-    if job["state"] == JobState.COMPLETED and sample.snippet not in api.result(job["job_id"], "text"):
+    if job["state"] == JobState.COMPLETED and sample.snippet not in client.result(job["job_id"]).text:
         return [f"{sample.filename}: the result does not contain {sample.snippet!r}"]
     return []

@@ -9,9 +9,8 @@ from typing import Any
 
 import click
 
-from domain.settings import read_settings
 from parsegate.cli.commands.parameters import CREDITS
-from parsegate.cli.http_client import connect
+from parsegate.cli.connection import call_once
 
 
 @click.group()
@@ -31,8 +30,7 @@ def list_drifts(every: bool, limit: int, as_json: bool) -> None:
 
     Example: parsegate drifts list --all
     """
-    with connect(read_settings()) as api:
-        items = api.drifts(include_explained=every, limit=limit)["items"]
+    items = call_once("GET", "/v1/drifts", params={"all": every, "limit": limit})["items"]
     if as_json:
         click.echo(json.dumps(items, indent=2))
     elif not items:
@@ -53,9 +51,8 @@ def explain_drift(drift_id: int, words: str, billed: Decimal | None, as_json: bo
 
     Example: parsegate drifts explain 7 "free of charge, see the provider's mail of 25 November" --billed 0
     """
-    credits_billed = None if billed is None else float(billed)
-    with connect(read_settings()) as api:
-        drift = api.explain_drift(drift_id, words, credits_billed)
+    body = {"explanation": words, **({} if billed is None else {"billed_credits": float(billed)})}
+    drift = call_once("POST", f"/v1/drifts/{drift_id}/explain", json=body)
     if as_json:
         click.echo(json.dumps(drift, indent=2))
     else:

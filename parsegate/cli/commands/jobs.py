@@ -3,37 +3,43 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+import math
+import sys
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import click
 
 from domain.job.states import JobState
-from domain.settings import read_settings
-from parsegate.cli.commands.client import print_warnings
-from parsegate.cli.commands.parameters import confirm
-from parsegate.cli.formatting import format_dollars
-from parsegate.cli.http_client import connect
+from parsegate.cli.commands.client import print_outcomes, print_warnings
+from parsegate.cli.commands.parameters import SECONDS, Choice, confirm
+from parsegate.cli.commands.retry import retry_jobs
+from parsegate.cli.connection import call, call_once, connect
+from parsegate.cli.formatting import format_dollars, pluralize
+from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
+from parsegate_client import Client
 
 
 @click.group()
 def jobs() -> None:
-    """List, inspect, cancel, retry and delete jobs.
+    """List, show, wait for, cancel, retry and delete jobs.
+
+    A job id may be abbreviated to its first four or more digits.
 
     Example: parsegate jobs list --state failed
     """
 
 
 @jobs.command("show")
-@click.argument("job_id", type=click.UUID)
+@click.argument("job_id", type=JOB_ID)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def show_job(job_id: object, as_json: bool) -> None:
+def show_job(job_id: str, as_json: bool) -> None:
     """Show a job and its history.
 
-    Example: parsegate jobs show 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
+    Example: parsegate jobs show 0b9f6c1e
     """
-    with connect(read_settings()) as api:
-        job = api.job(str(job_id))
+    with connect() as client:
+        job = client.job(resolve_job_id(client, job_id)).raw
     if as_json:
         click.echo(json.dumps(job, indent=2))
     else:
@@ -46,113 +52,129 @@ def show_job(job_id: object, as_json: bool) -> None:
     "--state",
     "states",
     multiple=True,
-    type=click.Choice([state.value for state in JobState]),
+    type=Choice([state.value for state in JobState]),
     metavar="STATE",
     help="Filter by state, such as failed. Can be repeated.",
 )
 @click.option("--search", "-q", "text", default=None, help="Search by part of a file name or by a full id.")
 @click.option("--tenant", default=None, help="Filter by tenant. An admin token sees all tenants.")
+@click.option("--since", metavar="TIME", help="Only jobs submitted since an age (7d), a date or a time.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--cursor", default=None, help="Continue from a previous page.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def list_jobs(
-    states: Sequence[str], text: str | None, tenant: str | None, limit: int, cursor: str | None, as_json: bool
+    states: Sequence[str],
+    text: str | None,
+    tenant: str | None,
+    since: str | None,
+    limit: int,
+    cursor: str | None,
+    as_json: bool,
 ) -> None:
-    """List jobs, newest first.
+    """List jobs, newest first, with the reason why each failed or is waiting.
 
     Example: parsegate jobs list --state failed --state rejected
     """
-    params = {"state": ",".join(states) or None, "q": text, "tenant": tenant, "limit": str(limit), "cursor": cursor}
-    with connect(read_settings()) as api:
-        page = api.jobs({name: value for name, value in params.items() if value is not None})
+    params = {"state": ",".join(states) or None, "q": text, "tenant": tenant, "since": since}
+    page = call_once("GET", "/v1/documents", params={**params, "limit": limit, "cursor": cursor})
     if as_json:
         click.echo(json.dumps(page, indent=2))
         return
     if not page["items"]:
         click.echo("No jobs found.")
         return
-    from parsegate.cli.tables import format_time, print_rows
+    from parsegate.cli.tables import print_job_list
 
-    rows = [
-        {
-            "job": job["job_id"],
-            "state": job["state"],
-            "provenance": job["provenance"] or "-",
-            "credits": f"{job['credits']:g}",
-            "submitted": format_time(job["created_at"]),
-            "file": job["filename"],
-        }
-        for job in page["items"]
-    ]
-    print_rows(rows, wrap={"file"}, optional=["submitted", "provenance"])
+    print_job_list(page["items"])
     print_warnings(page["items"])
     if page["next_cursor"] is not None:
         click.echo(f"For the next page, add --cursor {page['next_cursor']}", err=True)
 
 
-@jobs.command("cancel")
-@click.argument("job_ids", nargs=-1, required=True, type=click.UUID)
+@jobs.command("wait")
+@click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
+@click.option("--timeout", type=SECONDS, help="Stop waiting after this long: seconds, or a duration such as 10m.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def cancel_jobs(job_ids: Sequence[object], as_json: bool) -> None:
+def wait_for_jobs(job_ids: Sequence[str], timeout: float | None, as_json: bool) -> None:
+    """Wait for jobs to finish. Exit with status 1 unless all complete.
+
+    Example: parsegate jobs wait 0b9f6c1e --timeout 10m
+    """
+    from parsegate.cli.watch import watch_jobs
+
+    with connect() as client:
+        found = [client.job(job_id).raw for job_id in dict.fromkeys(resolve_job_ids(client, job_ids))]
+        names, timeout_s = [job["filename"] for job in found], math.inf if timeout is None else timeout
+        finished = watch_jobs(client, found, names, bar=not as_json, timeout_s=timeout_s)
+    if as_json:
+        click.echo(json.dumps(finished, indent=2))
+        print_warnings(finished)
+    else:
+        print_outcomes(finished)
+    if any(job["state"] != JobState.COMPLETED for job in finished):
+        sys.exit(1)
+
+
+@jobs.command("cancel")
+@click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def cancel_jobs(job_ids: Sequence[str], as_json: bool) -> None:
     """Cancel jobs, at the provider too.
 
     The provider may still bill for work that it has started.
 
-    Example: parsegate jobs cancel 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
+    Example: parsegate jobs cancel 0b9f6c1e
     """
-    with connect(read_settings()) as api:
-        _apply_to_each(job_ids, api.cancel, "", as_json)
+    cancelled: list[dict[str, Any]] = []
+    with connect() as client:
+        try:
+            for job_id in resolve_job_ids(client, job_ids):
+                cancelled.append(client.cancel(job_id).raw)
+                if not as_json:
+                    click.echo(f"{job_id}  {cancelled[-1]['state']}")
+        finally:
+            if as_json:
+                click.echo(json.dumps(cancelled, indent=2))
 
 
-@jobs.command("retry")
-@click.argument("job_ids", nargs=-1, required=True, type=click.UUID)
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def retry_jobs(job_ids: Sequence[object], as_json: bool) -> None:
-    """Retry failed, rejected or cancelled jobs.
-
-    Each retry is a new job, and its id is printed.
-
-    Example: parsegate jobs retry 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
-    """
-    with connect(read_settings()) as api:
-        _apply_to_each(job_ids, api.retry, "  retry of {}", as_json)
+jobs.add_command(retry_jobs)
 
 
 @jobs.command("delete")
-@click.argument("job_ids", nargs=-1, required=True, type=click.UUID)
+@click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def delete_jobs(job_ids: Sequence[object], yes: bool, as_json: bool) -> None:
+def delete_jobs(job_ids: Sequence[str], yes: bool, as_json: bool) -> None:
     """Delete documents permanently, at the provider too.
 
     Removes each job's file, result and events, and cancels unfinished jobs. Deletion at the provider may finish later;
     check it with 'parsegate jobs erasure'.
 
-    Example: parsegate jobs delete --yes 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
+    Example: parsegate jobs delete --yes 0b9f6c1e
     """
-    if not yes and not confirm(f"Delete {_pluralize(len(job_ids), 'document')} permanently?"):
+    if not yes and not confirm(f"Delete {pluralize(len(job_ids), 'document')} permanently?"):
         raise click.Abort
-    with connect(read_settings()) as api:
-        _show_erasures(job_ids, api.delete, as_json)
+    with connect() as client:
+        _show_erasures(client, job_ids, "DELETE", "/v1/documents/{}", as_json)
 
 
 @jobs.command("erasure")
-@click.argument("job_ids", nargs=-1, required=True, type=click.UUID)
+@click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def show_erasures(job_ids: Sequence[object], as_json: bool) -> None:
+def show_erasures(job_ids: Sequence[str], as_json: bool) -> None:
     """Show what a deletion removed, where and when.
 
-    Example: parsegate jobs erasure 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
+    Example: parsegate jobs erasure 0b9f6c1e
     """
-    with connect(read_settings()) as api:
-        _show_erasures(job_ids, api.erasure, as_json)
+    with connect() as client:
+        _show_erasures(client, job_ids, "GET", "/v1/documents/{}/erasure", as_json)
 
 
-def _show_erasures(job_ids: Sequence[object], request: Callable[[str], dict[str, Any]], as_json: bool) -> None:
+def _show_erasures(client: Client, job_ids: Sequence[str], method: str, path: str, as_json: bool) -> None:
     erasures: list[dict[str, Any]] = []
     try:
-        for job_id in job_ids:
-            erasures.append(request(str(job_id)))
+        for job_id in resolve_job_ids(client, job_ids):
+            erasures.append(call(client, method, path.format(job_id)))
             if not as_json:
                 _print_erasure(erasures[-1])
     finally:
@@ -175,29 +197,8 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
         click.echo(f"  finished at {format_time(erasure['finished_at'])}")
 
 
-def _apply_to_each(
-    job_ids: Sequence[object], action: Callable[[str], dict[str, Any]], suffix: str, as_json: bool
-) -> None:
-    """Apply `action` to each job until one fails. Earlier results are still printed.
-
-    Args:
-        suffix: a format string appended to each line, filled with the id that was passed in.
-    """
-    changed: list[dict[str, Any]] = []
-    try:
-        for job_id in job_ids:
-            changed.append(action(str(job_id)))
-            if not as_json:
-                click.echo(f"{changed[-1]['job_id']}  {changed[-1]['state']}{suffix.format(job_id)}")
-    finally:
-        if as_json:
-            click.echo(json.dumps(changed, indent=2))
-
-
 @jobs.command("redo")
-@click.option(
-    "--provenance", required=True, type=click.Choice(["mock"]), help="The provenance of the results to replace."
-)
+@click.option("--provenance", required=True, type=Choice(["mock"]), help="The provenance of the results to replace.")
 @click.option("--dry-run", is_flag=True, help="Show the cost without submitting.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
@@ -208,20 +209,16 @@ def redo_jobs(provenance: str, dry_run: bool, yes: bool, as_json: bool) -> None:
 
     Example: parsegate jobs redo --provenance mock
     """
-    with connect(read_settings()) as api:
-        response = api.redo(dry_run=True)
+    with connect() as client:
+        response = call(client, "POST", "/v1/redo", json={"provenance": provenance, "dry_run": True})
         if not as_json:
             _print_redo(response)
         if not dry_run and response["documents"] and (yes or confirm("Submit these documents?")):
-            response = api.redo(dry_run=False)
+            response = call(client, "POST", "/v1/redo", json={"provenance": provenance, "dry_run": False})
             if not as_json:
-                click.echo(f"Submitted {_pluralize(len(response['jobs']), 'job')}.")
+                click.echo(f"Submitted {pluralize(len(response['jobs']), 'job')}.")
     if as_json:
         click.echo(json.dumps(response, indent=2))
-
-
-def _pluralize(number: float, name: str) -> str:
-    return f"{number:,} {name}" if number == 1 else f"{number:,} {name}s"
 
 
 def _print_redo(response: Mapping[str, Any]) -> None:
@@ -233,9 +230,9 @@ def _print_redo(response: Mapping[str, Any]) -> None:
     )
     more = " More results remain: run the command again afterwards." if response["more"] else ""
     click.echo(
-        f"{_pluralize(response['documents'], 'document')}, {'at most ' if response['pages_guessed'] else ''}"
-        f"{_pluralize(response['pages'], 'page')}: at most "
-        f"{_pluralize(response['credits'], 'credit')} "
+        f"{pluralize(response['documents'], 'document')}, {'at most ' if response['pages_guessed'] else ''}"
+        f"{pluralize(response['pages'], 'page')}: at most "
+        f"{pluralize(response['credits'], 'credit')} "
         f"({format_dollars(response['usd'])}). {fits}{more}"
     )
 
@@ -246,7 +243,8 @@ def _print_job(job: Mapping[str, Any]) -> None:
     width = max(len(name) for name in job)
     for name, value in job.items():
         if name not in ("history", "warnings"):
-            click.echo(f"{name:<{width}}  {'' if value is None else printable(value)}".rstrip())
+            shown = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else value
+            click.echo(f"{name:<{width}}  {'' if value is None else printable(shown)}".rstrip())
     click.echo("history")
     for step in job["history"]:
         subject = "job    " if step["attempt_id"] is None else "attempt"

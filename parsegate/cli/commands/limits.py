@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import click
 
-from domain.settings import read_settings
-from parsegate.cli.http_client import connect
+from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.connection import call_once
 
 LIMIT_NAMES: Final = ("parse", "upload", "read", "hourly", "in_flight")
 
@@ -30,15 +30,14 @@ def show_limits(waiting: int, as_json: bool) -> None:
 
     Example: parsegate limits show
     """
-    with connect(read_settings()) as api:
-        response = api.limits(waiting=waiting)
+    response = call_once("GET", "/v1/limits", params={"waiting": waiting})
     _print_limits(response, as_json)
     if not as_json and response["waiting"]:
         _print_waiting(response["waiting"])
 
 
 @limits.command("set")
-@click.argument("name", type=click.Choice(LIMIT_NAMES))
+@click.argument("name", type=Choice(LIMIT_NAMES))
 @click.argument("value")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def set_limit(name: str, value: str, as_json: bool) -> None:
@@ -50,8 +49,7 @@ def set_limit(name: str, value: str, as_json: bool) -> None:
 
     Example: parsegate limits set parse 10/2
     """
-    with connect(read_settings()) as api:
-        _print_limits(api.set_limit(name, value), as_json)
+    _print_limits(call_once("PUT", "/v1/limits", json={name: value}), as_json)
 
 
 def _print_waiting(jobs: Sequence[Mapping[str, Any]]) -> None:

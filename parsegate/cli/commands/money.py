@@ -17,11 +17,11 @@ from domain.clock import format_utc, parse_deadline
 from domain.errors import OrderRefused
 from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_amount_or_unlimited
 from domain.money.budgets import parse_budget_key
-from domain.money.pricing import TIERS
-from domain.settings import read_settings
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
-from parsegate.cli.formatting import format_dollars
-from parsegate.cli.http_client import ApiClient, connect
+from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
+from parsegate.cli.formatting import format_dollars, pluralize
+from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
+from parsegate_client import Client
 
 MAX_FILES_PER_REQUEST: Final = 50
 GROUPINGS: Final = ("day", "month", "tenant", "user", "token", "tag", "tier", "provenance")
@@ -29,9 +29,9 @@ GROUPINGS: Final = ("day", "month", "tenant", "user", "token", "tag", "tier", "p
 
 @click.command()
 @click.argument("files", nargs=-1, required=True, type=DOCUMENT)
-@click.option("--tier", default=None, type=click.Choice(list(TIERS)), help="The LlamaParse tier.")
+@submission_options
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def quote(files: Sequence[Path], tier: str | None, as_json: bool) -> None:
+def quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) -> None:
     """Show the maximum cost of documents and when parsing could start. Nothing is stored or billed.
 
     Files count against the budget in the order given. A file that cannot be priced, such as audio, is listed with the
@@ -39,17 +39,18 @@ def quote(files: Sequence[Path], tier: str | None, as_json: bool) -> None:
 
     Example: parsegate quote policy.pdf contract.pdf --tier agentic
     """
-    show_quote(files, {"tier": tier} if tier is not None else {}, as_json)
+    check_document_id(fields, len(files))
+    show_quote(files, fields, as_json)
 
 
-def show_quote(files: Sequence[Path], fields: Mapping[str, str], as_json: bool) -> None:
+def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) -> None:
     """Print what the documents would cost if submitted with these fields."""
-    with connect(read_settings()) as api:
+    with connect(timeout_s=UPLOAD_TIMEOUT_S) as client:
         # Split evenly, because the API returns an error for a request whose only file cannot be priced.
         count = math.ceil(len(files) / MAX_FILES_PER_REQUEST)
         bounds = [len(files) * number // count for number in range(count + 1)]
-        parts = [_quote(api, files[first:end], fields) for first, end in pairwise(bounds)]
-        response = parts[0] if len(parts) == 1 else _combine_quotes(api, parts, fields)
+        parts = [_quote(client, files[first:end], fields) for first, end in pairwise(bounds)]
+        response = parts[0] if len(parts) == 1 else _combine_quotes(client, parts, fields)
     if as_json:
         click.echo(json.dumps(response, indent=2))
     else:
@@ -63,24 +64,27 @@ def show_quote(files: Sequence[Path], fields: Mapping[str, str], as_json: bool) 
         raise click.exceptions.Exit(1)
 
 
-def _combine_quotes(api: ApiClient, parts: Sequence[Mapping[str, Any]], fields: Mapping[str, str]) -> dict[str, Any]:
+def _combine_quotes(client: Client, parts: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> dict[str, Any]:
     """Merge the quotes from several requests into one, so that their files share the budget."""
     files = [file for part in parts for file in part["files"]]
     names = ("filename", "pages", "pages_guessed", "kind", "estimated_pages", "sheets")
     counted = [{name: file[name] for name in names if name in file} for file in files if "error" not in file]
-    response = api.quote_counted(counted, fields) if counted else parts[0]
+    response = call(client, "POST", "/v1/quote", json={"documents": counted, **fields}) if counted else parts[0]
     priced = iter(response["files"])
     return {**response, "files": [file if "error" in file else next(priced) for file in files]}
 
 
-def _quote(api: ApiClient, files: Sequence[Path], fields: Mapping[str, str]) -> dict[str, Any]:
+def _quote(client: Client, files: Sequence[Path], fields: Mapping[str, Any]) -> dict[str, Any]:
     with ExitStack() as stack:
-        return api.quote([(path.name, stack.enter_context(_open(path))) for path in files], fields)
+        parts = [file_part(path, stack) for path in files]
+        return call(client, "POST", "/v1/quote", files=parts, data=form_fields(fields))
 
 
-def _open(path: Path) -> BinaryIO:
+def file_part(path: Path, stack: ExitStack) -> tuple[str, tuple[str, BinaryIO]]:
+    """Open a file, until `stack` closes, as a part of a multipart form."""
     try:
-        return path.open("rb")
+        # A name on disk need not be valid UTF-8.
+        return "file", (click.format_filename(path.name), stack.enter_context(path.open("rb")))
     except OSError as error:
         raise OrderRefused(f"Cannot read {path}: {error.strerror}.") from None
 
@@ -100,8 +104,7 @@ def show_budget(as_json: bool) -> None:
 
     Example: parsegate budget show
     """
-    with connect(read_settings()) as api:
-        _print_budgets(api.budget(), as_json)
+    _print_budgets(call_once("GET", "/v1/budget"), as_json)
 
 
 # Parse -1 as an (invalid) amount rather than as an option.
@@ -129,8 +132,7 @@ def set_budget(amount: str | None, name: str, extra: str | None, until: str | No
     Example: parsegate budget set 100 --budget tenant:acme/month
     """
     change = _build_change(amount, name, extra, until)
-    with connect(read_settings()) as api:
-        budgets = api.change_budget(change)
+    budgets = call_once("PUT", "/v1/budget", json=change)
     if not as_json:
         click.echo(_confirmation(change))
     _print_budgets(budgets, as_json)
@@ -206,11 +208,11 @@ def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_
         raise click.UsageError("Use either --csv or --json.")
     filters = {"by": by, "since": since, "until": until, "tenant": tenant}
     params = {name: value for name, value in filters.items() if value is not None}
-    with connect(read_settings()) as api:
+    with connect() as client:
         if as_csv:
-            click.echo(api.usage_csv(params), nl=False)
+            click.echo(client.request("GET", "/v1/usage", params={**params, "format": "csv"}).text, nl=False)
             return
-        response = api.usage(params)
+        response = call(client, "GET", "/v1/usage", params=params)
     if as_json:
         click.echo(json.dumps(response, indent=2))
         return
@@ -218,6 +220,9 @@ def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_
     from parsegate.cli.tables import print_table
 
     print_table(usage_table(response))
+    if response.get("saved_credits"):
+        saved = pluralize(response["saved_credits"], "credit")
+        click.echo(f"Cached results saved {saved} ({format_dollars(response['saved_usd'])}).")
     if response["rows_left_off"]:
         click.echo(f"{response['rows_left_off']} more rows are not shown. Narrow the range with --since and --until.")
 

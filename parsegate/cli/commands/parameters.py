@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import stat
 import sys
 from decimal import Decimal
@@ -11,6 +12,7 @@ from uuid import UUID
 
 import click
 
+from domain.clock import parse_duration
 from domain.ids import ID_RULE, loose_uuid, parse_caller_id
 from domain.money.amounts import Unit, parse_amount
 from domain.spelling import canonical_name
@@ -88,6 +90,21 @@ class Money(click.ParamType[Decimal]):
             self.fail(f"{str(value)[:40]!r} {error}.", param, ctx)
 
 
+class Seconds(click.ParamType[float]):
+    """A number of seconds, or a duration with a unit."""
+
+    name = "duration"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        text = str(value).strip()
+        if (duration := parse_duration(text)) is not None:
+            return duration.total_seconds()
+        if not re.fullmatch(r"[0-9]{1,9}(\.[0-9]+)?", text):
+            self.fail(f"{text[:40]!r}. Use seconds, or a duration such as 10m or 2h.", param, ctx)
+        return float(text)
+
+
+SECONDS: Final = Seconds()
 DOCUMENT: Final = DocumentFile()
 PORT: Final = Port()
 CALLER_ID: Final = CallerIdType()

@@ -4,27 +4,29 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import file_digest, sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
-from uuid import UUID
+from urllib.parse import quote
 
 import click
 
-from domain.errors import CallRefused, OddAnswer
+from domain.errors import OddAnswer
 from domain.job.artifacts import safe_name
-from domain.settings import read_settings
-from parsegate.cli.http_client import ApiClient, connect
+from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.connection import call, connect
+from parsegate.cli.job_ids import JOB_ID, resolve_job_id
+from parsegate_client import Client, ParsegateError
 
 FORMATS = ("markdown", "text", "json", "items", "metadata", "forms")
 
 
 @click.command()
-@click.argument("job_id", type=click.UUID)
+@click.argument("job_id", type=JOB_ID)
 @click.option(
-    "--format", "form", default="markdown", show_default=True, type=click.Choice(FORMATS), help="The result format."
+    "--format", "form", default="markdown", show_default=True, type=Choice(FORMATS), help="The result format."
 )
 @click.option("--list-artifacts", is_flag=True, help="List the result's files instead; as JSON with --format json.")
 @click.option(
@@ -41,24 +43,25 @@ FORMATS = ("markdown", "text", "json", "items", "metadata", "forms")
     multiple=True,
     help="Write this file to standard output instead. With --save-artifacts, save only this one; may be repeated.",
 )
-def result(job_id: UUID, form: str, list_artifacts: bool, folder: Path | None, names: Sequence[str]) -> None:
+def result(job_id: str, form: str, list_artifacts: bool, folder: Path | None, names: Sequence[str]) -> None:
     """Print a job's result, or list or save its images and other files.
 
     Warnings about an incomplete result go to standard error.
 
-    Example: parsegate result 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001 --format text
+    Example: parsegate result 0b9f6c1e --format text
     """
     if list_artifacts and (folder is not None or names):
         raise click.UsageError("--list-artifacts can't be combined with --save-artifacts or --artifact")
     if len(names) > 1 and folder is None:
         raise click.UsageError("Only one artifact can go to standard output. Add --save-artifacts DIR.")
-    with connect(read_settings()) as api:
+    with connect() as client:
+        job_id = resolve_job_id(client, job_id)
         if not list_artifacts and folder is None and not names:
-            content, warnings = api.result_with_warnings(str(job_id), form)
-            click.echo(content)
-            _warn(warnings)
+            response = client.request("GET", f"/v1/documents/{job_id}/result", params={"format": form})
+            click.echo(response.text)
+            _warn(json.loads(response.headers.get("Parsegate-Warnings", "[]")))
             return
-        listing = api.artifacts(str(job_id))
+        listing = call(client, "GET", f"/v1/documents/{job_id}/artifacts")
         _warn(listing["warnings"])
         artifacts = _select_artifacts(listing["artifacts"], names)
         if list_artifacts and form == "json":
@@ -68,9 +71,14 @@ def result(job_id: UUID, form: str, list_artifacts: bool, folder: Path | None, n
         elif list_artifacts:
             _print_list(artifacts)
         elif folder is None:
-            sys.stdout.buffer.writelines(api.artifact(str(job_id), names[0]))
-        elif not _save_all(api, str(job_id), artifacts, folder):
+            sys.stdout.buffer.writelines(_download(client, job_id, names[0]))
+        elif not _save_all(client, job_id, artifacts, folder):
             sys.exit(1)
+
+
+def _download(client: Client, job_id: str, name: str) -> Iterator[bytes]:
+    with client.stream("GET", f"/v1/documents/{job_id}/artifacts/{quote(name, safe='')}") as response:
+        yield from response.iter_bytes()
 
 
 def _warn(warnings: Iterable[str]) -> None:
@@ -107,7 +115,7 @@ def _print_list(artifacts: Sequence[Mapping[str, Any]]) -> None:
     print_rows(rows, wrap={"name"}, optional=["type"])
 
 
-def _save_all(api: ApiClient, job_id: str, artifacts: Sequence[Mapping[str, Any]], folder: Path) -> bool:
+def _save_all(client: Client, job_id: str, artifacts: Sequence[Mapping[str, Any]], folder: Path) -> bool:
     """Save every file that can be saved, and print its path. False if any could not."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -117,8 +125,8 @@ def _save_all(api: ApiClient, job_id: str, artifacts: Sequence[Mapping[str, Any]
     for artifact in artifacts:
         path = folder / safe_name(artifact["name"])
         try:
-            _save(api.artifact(job_id, artifact["name"]), path, artifact["sha256"])
-        except (CallRefused, OddAnswer, OSError) as error:
+            _save(_download(client, job_id, artifact["name"]), path, artifact["sha256"])
+        except (ParsegateError, OddAnswer, OSError) as error:
             _report(f"{path} was not saved: {error}")
             saved_all = False
         else:

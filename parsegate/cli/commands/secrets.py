@@ -13,6 +13,7 @@ import click
 
 from domain.config.sources import SECRET_KEY_FILE
 from domain.errors import BadSetting, OrderRefused, ParsegateError
+from domain.job.id_prefix import describe_no_single_match, id_range
 from domain.job.submission import DEFAULT_TENANT
 from domain.settings import Settings, read_settings
 from domain.wire.signatures import callback_secret, event_public_key, job_secret
@@ -20,11 +21,13 @@ from models.admin.audit_log import OPERATOR, ChangeKind, list_changes, record_ch
 from models.db.database import server_now
 from models.db.startup import database_url
 from models.jobs.attempts import count_sent
+from models.jobs.listing import find_by_id_prefix
 from models.jobs.records import find_job
 from models.outbox.deliveries import GIVE_UP_AFTER
 from models.outbox.job_webhooks import reseal
 from parsegate.cli.commands.parameters import NAME
 from parsegate.cli.commands.state import existing_database
+from parsegate.cli.job_ids import JOB_ID
 from parsegate.runtime.data_folder import database_exists, read_secret_keys, write_private
 
 MAX_KEYS: Final = 3
@@ -56,18 +59,30 @@ def secrets() -> None:
 
 
 @secrets.command("webhook")
-@click.argument("job_id", type=click.UUID)
-def webhook_secret(job_id: UUID) -> None:
+@click.argument("prefix", metavar="JOB_ID", type=JOB_ID)
+def webhook_secret(prefix: str) -> None:
     """Print a job's webhook secret, to sign a test event.
 
     Example: parsegate secrets webhook 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
     settings = read_settings()
     key = _active_keys(settings)[0]
+    job_id = _resolve_job_id(settings, prefix)
     warning = _unknown_job_warning(settings, job_id)
     if warning is not None:
         click.echo(f"parsegate: {warning}", err=True)
     click.echo(job_secret(bytes.fromhex(key), str(job_id)))
+
+
+def _resolve_job_id(settings: Settings, prefix: str) -> UUID:
+    lowest, highest = id_range(prefix)
+    if lowest == highest:
+        return lowest
+    with existing_database(settings):
+        matches: list[UUID] = [job.job_id for job in find_by_id_prefix(prefix, None)]
+    if len(matches) != 1:
+        raise click.ClickException(describe_no_single_match(prefix, [str(job_id) for job_id in matches]))
+    return matches[0]
 
 
 @secrets.command("callback")

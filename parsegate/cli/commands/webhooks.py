@@ -8,8 +8,9 @@ from typing import Any
 
 import click
 
-from domain.settings import read_settings
-from parsegate.cli.http_client import connect
+from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.connection import call, call_once, connect
+from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 
 
 @click.group()
@@ -30,8 +31,7 @@ def show_rejected(limit: int, as_json: bool) -> None:
 
     Example: parsegate webhooks rejected --limit 5 --json
     """
-    with connect(read_settings()) as api:
-        response = api.rejected_webhooks(limit=limit)
+    response = call_once("GET", "/v1/webhooks/rejected", params={"limit": limit})
     if as_json:
         click.echo(json.dumps(response, indent=2))
         return
@@ -56,18 +56,18 @@ def _print_rejected(response: Mapping[str, Any]) -> None:
 
 
 @webhooks.command("deliveries")
-@click.option("--state", type=click.Choice(["open", "delivered", "given_up"]), default=None, help="Filter by state.")
-@click.option("--job", "job_id", type=click.UUID, default=None, help="Filter by job.")
+@click.option("--state", type=Choice(["open", "delivered", "given_up"]), default=None, help="Filter by state.")
+@click.option("--job", "job_id", type=JOB_ID, default=None, help="Filter by job.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def show_deliveries(state: str | None, job_id: object, limit: int, as_json: bool) -> None:
+def show_deliveries(state: str | None, job_id: str | None, limit: int, as_json: bool) -> None:
     """List outgoing callbacks and their outcome, newest first.
 
     Example: parsegate webhooks deliveries --state given_up
     """
-    params = {"state": state, "job_id": None if job_id is None else str(job_id), "limit": str(limit)}
-    with connect(read_settings()) as api:
-        items = api.deliveries({name: value for name, value in params.items() if value is not None})["items"]
+    with connect() as client:
+        params = {"state": state, "job_id": job_id and resolve_job_id(client, job_id), "limit": limit}
+        items = call(client, "GET", "/v1/deliveries", params=params)["items"]
     if as_json:
         click.echo(json.dumps(items, indent=2))
         return
@@ -97,9 +97,9 @@ def redeliver(delivery_ids: Sequence[object]) -> None:
 
     Example: parsegate webhooks redeliver 0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001
     """
-    with connect(read_settings()) as api:
+    with connect() as client:
         for delivery_id in delivery_ids:
-            response = api.redeliver(str(delivery_id))
+            response = call(client, "POST", f"/v1/deliveries/{delivery_id}/redeliver")
             click.echo(f"{response['delivery_id']}  {response['state']}")
 
 
@@ -112,8 +112,7 @@ def show_endpoints(as_json: bool) -> None:
 
     Example: parsegate webhooks endpoints
     """
-    with connect(read_settings()) as api:
-        items = api.endpoints()["items"]
+    items = call_once("GET", "/v1/endpoints")["items"]
     if as_json:
         click.echo(json.dumps(items, indent=2))
         return
@@ -147,7 +146,6 @@ def enable_endpoint(endpoint_id: object) -> None:
     """
     from parsegate.cli.tables import printable
 
-    with connect(read_settings()) as api:
-        response = api.enable_endpoint(str(endpoint_id))
+    response = call_once("POST", f"/v1/endpoints/{endpoint_id}/enable")
     status = "was already enabled." if response["disabled_at"] is None else "is enabled again."
     click.echo(printable(f"{response['url']} {status}"))

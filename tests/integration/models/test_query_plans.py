@@ -21,7 +21,7 @@ from llamaparse.simulator import RunningSimulator
 from models.db.database import database, transaction
 from models.jobs.listing import JobFilter, list_jobs
 from models.money.budgets import find_balances, set_budget
-from models.tables import Attempt
+from models.tables import Attempt, Job
 from tests.support.database import state_of
 from tests.support.time_zone import noon_zone
 from tests.support.world import world_of
@@ -76,6 +76,7 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         parse_one(world)
         grow(url, FINISHED, WAITING)
         database.execute_sql(INSERT_TIMELINES)
+        prefix = Job.get().job_id.hex[:8]
         database.obj.query_hooks.append(lambda event: queries.setdefault(event.sql, event.params))
         parse_one(world)
         Attempt.update(due_at=now, settled_at=None, billed=None).where(Attempt.provider_job_id == "pjb-1").execute()
@@ -83,6 +84,7 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         run_scheduler(world.services, Once())
         list_jobs(JobFilter(tenant="default"), 50)
         list_jobs(JobFilter(tenant="default", text="a name that no document has"), 50)
+        assert list_jobs(JobFilter(tenant="default", id_prefix=prefix), 11)
         find_balances([GLOBAL_DAY], now, zone_info)
         for look in dashboard(world).values():
             look()

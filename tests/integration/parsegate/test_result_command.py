@@ -5,7 +5,7 @@ from hashlib import sha256
 
 import pytest
 
-from parsegate.cli.http_client import ApiClient
+from parsegate.cli.commands import result
 from tests.integration.actors.results.test_result_warnings import run
 from tests.support.serving_site import site_of
 
@@ -43,8 +43,8 @@ def test_artifacts_are_saved_and_no_other_file_is_overwritten(site, tmp_path):
 def test_names_from_the_server_never_become_paths(site, tmp_path, monkeypatch):
     names = ["../outside.png", str(tmp_path / "absolute.png"), ".."]
     listed = {"warnings": [], "artifacts": [{"name": name, "sha256": None} for name in names]}
-    monkeypatch.setattr(ApiClient, "artifacts", lambda *_: listed)
-    monkeypatch.setattr(ApiClient, "artifact", lambda *_: [b"content"])
+    monkeypatch.setattr(result, "call", lambda *_: listed)
+    monkeypatch.setattr(result, "_download", lambda *_: [b"content"])
     before = set(tmp_path.iterdir())
     assert run(site, "result", "0" * 32, "--save-artifacts", str(tmp_path / "files")).exit_code == 0
     assert set(tmp_path.iterdir()) - before == {tmp_path / "files"}

@@ -1,0 +1,111 @@
+"""``parsegate jobs retry``: retry jobs by id, or every job in a state."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Sequence
+from typing import Any, Final
+
+import click
+
+from parsegate.cli.commands.parameters import Choice, confirm
+from parsegate.cli.connection import call, connect
+from parsegate.cli.formatting import format_dollars, pluralize
+from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
+from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied
+
+PAGE_SIZE: Final = 1000
+REFUSALS: Final = (Conflict, InvalidRequest, NotFound, PermissionDenied)
+"""Errors about one job. Any other error would also stop the next job."""
+
+
+@click.command("retry")
+@click.argument("job_ids", nargs=-1, type=JOB_ID)
+@click.option(
+    "--state",
+    "states",
+    multiple=True,
+    type=Choice(["failed", "rejected", "cancelled"]),
+    help="Retry every job in this state that has not been retried. Can be repeated.",
+)
+@click.option("--since", metavar="TIME", help="With --state: only jobs submitted since an age (7d), a date or a time.")
+@click.option("--tenant", help="With --state: only this tenant's jobs. An admin token retries all tenants' jobs.")
+@click.option("--dry-run", is_flag=True, help="With --state: show the cost without retrying.")
+@click.option("--yes", is_flag=True, help="Skip the confirmation that --state asks for on a terminal.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def retry_jobs(
+    job_ids: Sequence[str],
+    states: Sequence[str],
+    since: str | None,
+    tenant: str | None,
+    dry_run: bool,
+    yes: bool,
+    as_json: bool,
+) -> None:
+    """Retry failed, rejected or cancelled jobs.
+
+    Each retry is a new, billable job, and its id is printed. A job that cannot be retried is reported, the others
+    continue, and the exit status is 1.
+
+    Example: parsegate jobs retry --state failed --since 7d
+    """
+    if bool(job_ids) == bool(states):
+        raise click.UsageError("Give either job ids or --state.")
+    if job_ids and (since is not None or tenant is not None or dry_run):
+        raise click.UsageError("--since, --tenant and --dry-run need --state.")
+    with connect() as client:
+        if job_ids:
+            selected = resolve_job_ids(client, job_ids)
+        else:
+            estimates = _find_unretried(client, states, since, tenant)
+            click.echo(_describe_cost(client, list(estimates.values())), err=True)
+            selected = list(estimates)
+            if dry_run:
+                if as_json or selected:
+                    click.echo(json.dumps(selected, indent=2) if as_json else "\n".join(selected))
+                return
+            if selected and not yes and sys.stdin.isatty() and not confirm("Retry?"):
+                raise click.Abort
+        if not _retry_all(client, selected, as_json):
+            sys.exit(1)
+
+
+def _find_unretried(
+    client: Client, states: Sequence[str], since: str | None, tenant: str | None
+) -> dict[str, float | None]:
+    """Return the estimated credits by job id, oldest first. The list is complete before any retry can join it."""
+    jobs = client.jobs(state=states, latest=True, since=since, tenant=tenant, limit=PAGE_SIZE)
+    return dict(reversed([(job.job_id, job.estimate_credits) for job in jobs]))
+
+
+def _describe_cost(client: Client, estimates: Sequence[float | None]) -> str:
+    if not estimates:
+        return "No jobs to retry."
+    priced = [estimate for estimate in estimates if estimate is not None]
+    sentences = [f"{pluralize(len(estimates), 'job')} to retry."]
+    if priced:
+        total, sample = round(sum(priced), 3), client.quote(pages=1)
+        dollars = f" ({format_dollars(total * sample.usd / sample.credits)})" if sample.credits else ""
+        sentences.append(f"This may cost about {pluralize(total, 'credit')}{dollars}.")
+    if unpriced := len(estimates) - len(priced):
+        sentences.append(f"The cost of {pluralize(unpriced, 'unpriced job')} is not known yet.")
+    return " ".join([*sentences, "Budgets apply."])
+
+
+def _retry_all(client: Client, job_ids: Sequence[str], as_json: bool) -> bool:
+    """Retry every job that can be retried. Return False if any was refused."""
+    created: list[dict[str, Any]] = []
+    try:
+        for job_id in job_ids:
+            try:
+                created.append(call(client, "POST", f"/v1/documents/{job_id}/retry"))
+            except REFUSALS as error:
+                click.echo(f"parsegate: {job_id}: {error}", err=True)
+                continue
+            if not as_json:
+                click.echo(f"{created[-1]['job_id']}  {created[-1]['state']}  retry of {job_id}")
+    finally:
+        if as_json:
+            click.echo(json.dumps(created, indent=2))
+    return len(created) == len(job_ids)

@@ -1,0 +1,54 @@
+"""Job ids on the command line, which may be abbreviated."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import click
+
+from domain.job.id_prefix import MAX_CANDIDATES_SHOWN, describe_no_single_match, id_range, parse_id_prefix
+from parsegate.cli.connection import call
+from parsegate_client import Client
+
+
+class JobIdType(click.ParamType[str]):
+    """The hex digits of a full or abbreviated job id."""
+
+    name = "job_id"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        try:
+            return parse_id_prefix(str(value))
+        except ValueError as error:
+            self.fail(f"{str(value)[:40]!r} {error}.", param, ctx)
+
+
+JOB_ID: Final = JobIdType()
+
+
+def resolve_job_ids(client: Client, prefixes: Sequence[str]) -> list[str]:
+    """Return the full ids. Call this before acting on any of them, so that one unclear id changes nothing."""
+    return [resolve_job_id(client, prefix) for prefix in prefixes]
+
+
+def resolve_job_id(client: Client, prefix: str) -> str:
+    """Return the full id of the only job that starts with `prefix`, among those that the token can see.
+
+    Deleted jobs count too, so that an abbreviation never moves on to another job when its own is deleted.
+
+    Raises:
+        click.ClickException: no job matches, or several do.
+    """
+    lowest, highest = id_range(prefix)
+    if lowest == highest:
+        return str(lowest)
+    page = call(client, "GET", "/v1/documents", params={"id_prefix": prefix, "limit": MAX_CANDIDATES_SHOWN + 1})
+    matches = {job["job_id"]: f"{job['state']}  {job['filename']}" for job in page["items"]}
+    matches |= dict.fromkeys(page["deleted_job_ids"], "deleted")
+    if len(matches) == 1:
+        return str(*matches)
+    from parsegate.cli.tables import printable
+
+    candidates = [printable(f"{job_id}  {summary}") for job_id, summary in matches.items()]
+    raise click.ClickException(describe_no_single_match(prefix, candidates))

@@ -1,0 +1,162 @@
+"""``parsegate jobs``, and the flags and spellings that the commands share."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+from uuid import UUID
+
+import pytest
+from click.testing import CliRunner
+from structlog.testing import capture_logs
+
+from domain.wire.dead_letters import MALFORMED_SUBMISSION
+from models import lifecycle
+from models.admin.tokens import Scope
+from models.db.database import database
+from models.jobs.listing import JobFilter, list_jobs
+from models.tables import Job
+from parsegate.cli import cli
+from tests.support.provider.simulator_control import make_pdf
+from tests.support.serving_site import site_of
+
+FIRST, SECOND = "abcd1111-0000-4000-8000-000000000000", "abcd2222-0000-4000-8000-000000000000"
+
+
+@pytest.fixture
+def site(simulator, tmp_path):
+    with site_of(simulator, tmp_path) as built:
+        yield built
+
+
+def run(site, *arguments, status=0, **environment):
+    settings = {"PARSEGATE_URL": site.gateway.url, "PARSEGATE_TOKEN": site.sdk.api_key, **environment}
+    with capture_logs():
+        result = CliRunner().invoke(cli, arguments, env=settings, catch_exceptions=False)
+    assert result.exit_code == status, result.output
+    return result
+
+
+def submit(site, *flags, name="letter.pdf", job_id=None, **environment):
+    path = make_pdf(site.folder / name, [f"One of {name}.", "Two.", "Three."])
+    with pytest.MonkeyPatch.context() as patch:
+        if job_id:
+            patch.setattr(lifecycle, "uuid4", lambda: UUID(job_id))
+        return json.loads(run(site, "submit", str(path), "--json", *flags, **environment).stdout)[0]["job_id"]
+
+
+def test_shared_flags_reach_the_job_and_the_quote(site):
+    options = site.folder / "options.json"
+    options.write_text('{"disable_cache": true, "page_ranges": {"target_pages": "1"}}', encoding="utf-16")
+    flags = ("--tier", "Agentic Plus", "--pages", "2-3", "--options", str(options), "--tag", "a", "--tag", "b")
+    ids = ("--document-id", "12345", "--user-id", "auth0|abc", "--metadata", "link=a=b")
+    job_id = submit(site, *flags, *ids)
+    job = json.loads(run(site, "jobs", "show", job_id[:8], "--json").stdout)
+    shown = [job[name] for name in ("tier", "tags", "document_id", "user_id", "metadata")]
+    assert shown == ["agentic_plus", ["a", "b"], "12345", "auth0|abc", {"link": "a=b"}]
+    assert Job.get().options == {"disable_cache": True, "page_ranges": {"target_pages": "2-3"}}
+    path = str(site.folder / "letter.pdf")
+    assert json.loads(run(site, "quote", path, *flags, *ids, "--json").stdout)["credits"] == 90
+    for bad in (["--options", "{"], ["--options", "none.json"], ["--metadata", "a"], [path, "--document-id", "1"]):
+        run(site, "submit", path, *bad, status=2)
+    assert Job.select().count() == 1
+
+
+def test_ambiguous_id_lists_the_candidates_and_changes_nothing(site):
+    submit(site, job_id=FIRST)
+    submit(site, job_id=SECOND)
+    refused = run(site, "jobs", "cancel", "abcd1", "abcd", status=1)
+    assert (FIRST in refused.stderr, SECOND in refused.stderr) == (True, True)
+    assert {job.state for job in Job.select()} == {"received"}
+    run(site, "jobs", "show", "abc", status=2)
+    run(site, "jobs", "show", "abce", status=1)
+    assert run(site, "jobs", "cancel", "ABCD2222-00").stdout == f"{SECOND}  cancelled\n"
+
+    run(site, "jobs", "delete", "--yes", "abcd1")
+    assert FIRST in run(site, "jobs", "erasure", "abcd1").stdout
+    run(site, "jobs", "delete", "--yes", "abcd", status=1)
+
+
+def test_abbreviated_id_ignores_other_tenants(site):
+    other = {"PARSEGATE_TOKEN": site.gateway.token(Scope.SUBMIT, "other")}
+    submit(site, job_id=FIRST)
+    submit(site, job_id=SECOND, **other)
+    assert FIRST in run(site, "jobs", "show", "abcd").stdout
+    run(site, "jobs", "delete", "--yes", "abcd", **other)
+    assert FIRST in run(site, "jobs", "show", "abcd").stdout
+    assert SECOND not in run(site, "jobs", "erasure", "abcd2", status=1).output
+
+
+def test_abbreviated_id_is_found_through_the_primary_key(site):
+    submit(site, job_id=FIRST)
+    submit(site, job_id=SECOND)
+    queries = []
+    database.obj.query_hooks.append(lambda event: queries.append((event.sql, event.params)))
+    assert len(list_jobs(JobFilter(tenant="default", id_prefix="abcd"), 11)) == 2
+    database.obj.query_hooks.clear()
+    selects = [(sql, params) for sql, params in queries if sql.startswith("SELECT")]
+    steps = [row[3] for sql, params in selects for row in database.execute_sql(f"EXPLAIN QUERY PLAN {sql}", params)]
+    assert [step for step in steps if "job_id" not in step and "document_id" not in step and "B-TREE" not in step] == []
+    assert any("job_id>? AND job_id<?" in step for step in steps)
+
+
+def test_wait_times_out_and_then_reports_the_outcome(site):
+    job_id, cancelled = submit(site), submit(site, name="other.pdf")
+    assert job_id in run(site, "jobs", "wait", job_id[:8], "--timeout", "0.2", status=1).stderr
+    run(site, "jobs", "cancel", cancelled)
+    site.wait(job_id)
+    assert json.loads(run(site, "jobs", "wait", job_id[:8], "--json").stdout)[0]["state"] == "completed"
+    run(site, "jobs", "wait", job_id, cancelled, status=1)
+    assert "One of letter" in run(site, "result", job_id[:8], "--format", "Text").stdout
+    report = json.loads(run(site, "usage", "--by", "Month", "--since", "7d", "--json").stdout)
+    assert [(len(row["key"]), row["credits"]) for row in report["rows"]] == [(len("2026-11"), 9)]
+
+
+def test_retry_by_state_skips_retried_jobs_and_continues_after_a_refusal(site):
+    refused, priced, retried = (submit(site, name=f"{number}.pdf") for number in range(3))
+    run(site, "jobs", "cancel", refused, priced, retried)
+    Job.update(reason=MALFORMED_SUBMISSION).where(Job.job_id == refused).execute()
+    Job.update(estimate=800_000).where(Job.job_id == priced).execute()
+    run(site, "jobs", "cancel", json.loads(run(site, "jobs", "retry", retried[:8], "--json").stdout)[0]["job_id"])
+    last = Job.get(Job.redoes == retried).job_id
+
+    planned = run(site, "jobs", "retry", "--state", "Canceled", "--dry-run")
+    assert (planned.stdout.split(), Job.select().count()) == ([refused, priced, str(last)], 4)
+    assert "800 credits ($1.00)" in planned.stderr
+    first = run(site, "jobs", "retry", "--state", "cancelled", "--json", status=1)
+    assert ([job["redoes"] for job in json.loads(first.stdout)], refused in first.stderr) == ([priced, str(last)], True)
+    assert run(site, "jobs", "retry", "--state", "cancelled", status=1).stdout == ""
+    assert Job.select().count() == 6
+
+
+@pytest.mark.parametrize("columns", [80, 120])
+def test_list_shows_why_a_job_failed_and_an_id_that_can_be_pasted(site, columns):
+    path = site.folder / "annual\u00a0report.pdf"
+    path.write_bytes(b"%PDF-1.4 broken")
+    job = site.wait(json.loads(run(site, "submit", str(path), "--json").stdout)[0]["job_id"])
+    listed = run(site, "jobs", "list", "--state", "Failed", "--since", "1d", COLUMNS=str(columns)).stdout
+    [row] = [line for line in listed.splitlines() if path.name in line]
+    assert (job.reason in row, job.message in listed, len(row) <= columns) == (True, True, True)
+    assert str(job.job_id) in run(site, "jobs", "show", row.split()[0]).stdout
+
+
+def test_bash_completes_commands_and_values(tmp_path):
+    script = """
+        eval "$(parsegate completion bash)"
+        try() {
+            COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); COMPREPLY=()
+            _parsegate_completion parsegate; echo "${COMPREPLY[*]}"
+        }
+        try parsegate jo
+        try parsegate jobs retry --state f
+    """
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    done = subprocess.run(
+        ["bash", "--norc", "-c", script],
+        env={**os.environ, "PATH": path},
+        cwd=tmp_path,
+        capture_output=True,
+        check=True,
+    )
+    assert done.stdout.splitlines() == [b"jobs", b"failed"]
