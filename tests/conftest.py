@@ -25,9 +25,10 @@ from psycopg import sql
 from tests import tiers
 from tests.offline import sitecustomize
 from tests.support.decoy import decoy_server
-from tests.support.system import isolation, object_store, third_party
+from tests.support.system import isolation, object_store, rabbitmq4, third_party
 from tests.support.system.processes import Program
 from tests.support.system.raw_server import RawServer
+from tests.support.system.servers import RabbitMQ
 
 ONE_SIGNAL_S = 2.0
 
@@ -40,7 +41,7 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugins, seed Hypothesis, and make SIGTERM act like Ctrl-C so that fixtures still clean up."""
-    for plugin in (third_party, object_store, isolation):
+    for plugin in (third_party, object_store, rabbitmq4, isolation):
         config.pluginmanager.register(plugin)
     # The same examples on every run, unless --hypothesis-seed asks for others. No deadline: it measures the machine.
     has_seed = config.getoption("hypothesis_seed") is not None
@@ -130,9 +131,14 @@ def fresh_database(template: str = "template1") -> Iterator[str]:
 
 
 @contextmanager
-def fresh_vhost() -> Iterator[str]:
-    """The URL of an empty RabbitMQ vhost, deleted afterwards; without a management API, the given one as it is."""
-    broker, management = server_url("PARSEGATE_TEST_AMQP_URL"), os.environ.get("PARSEGATE_TEST_MANAGEMENT_URL")
+def fresh_vhost(node: RabbitMQ | None = None) -> Iterator[str]:
+    """The URL of an empty RabbitMQ vhost, deleted afterwards; without a management API, the given one as it is.
+
+    Args:
+        node: by default, the one that all tests share.
+    """
+    broker = node.url if node else server_url("PARSEGATE_TEST_AMQP_URL")
+    management = node.management_url if node else os.environ.get("PARSEGATE_TEST_MANAGEMENT_URL")
     if not management:
         yield broker
         return
@@ -185,6 +191,13 @@ def amqp_url() -> Iterator[str]:
 def fresh_amqp_url() -> Iterator[str]:
     """A RabbitMQ vhost of the test's own."""
     with fresh_vhost() as url:
+        yield url
+
+
+@pytest.fixture
+def rabbitmq4_url(rabbitmq4: RabbitMQ) -> Iterator[str]:
+    """A vhost of the test's own on RabbitMQ 4."""
+    with fresh_vhost(rabbitmq4) as url:
         yield url
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from tests.support.system.servers import StartFailed
 
-PACKAGES = {"seaweedfs": "4.18"}
+PACKAGES = {"rabbitmq-server": "4.2", "seaweedfs": "4.18"}
 """The version of each conda-forge package."""
 
 

@@ -251,7 +251,7 @@ class RabbitMQ(Server):
 
     def control(self, *arguments: str, program: str = "rabbitmqctl") -> str:
         """Run `rabbitmqctl`, or another of RabbitMQ's tools, for this node; answers what it said."""
-        command = [_need(_rabbitmq_binary(program), self.package), *arguments]
+        command = [self._program(program), *arguments]
         environment = _plain_environment() | self._environment()
         done = subprocess.run(
             command,
@@ -263,6 +263,9 @@ class RabbitMQ(Server):
             text=True,
         )
         return done.stdout
+
+    def _program(self, name: str) -> str:
+        return _need(_rabbitmq_binary(name), self.package)
 
     def _prepare(self) -> None:
         self.port, self.management_port, self.dist_port, self.epmd_port = (free_port() for _ in range(4))
@@ -282,7 +285,7 @@ class RabbitMQ(Server):
 
     def _start_port_mapper(self) -> None:
         # In the foreground and ours: the node would start a daemon that outlives it.
-        self._spawn([_need(shutil.which("epmd"), self.package)], self._environment())
+        self._spawn([self._program("epmd")], self._environment())
 
     def _define(self) -> None:
         self.definitions.mkdir(exist_ok=True)
@@ -312,7 +315,7 @@ class RabbitMQ(Server):
         }
 
     def _start_process(self) -> subprocess.Popen[bytes]:
-        return self._spawn([_need(_rabbitmq_binary("rabbitmq-server"), self.package)], self._environment())
+        return self._spawn([self._program("rabbitmq-server")], self._environment())
 
     def _ready(self) -> bool:
         return _answers(self.port, b"AMQP\x00\x00\x09\x01", b"\x01\x00\x00") and self._management_ready()
