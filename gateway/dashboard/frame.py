@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 import falcon
 import falcon.asgi
 
+from domain.wire.strict_json import check_text
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
+from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import Operation
+from gateway.v1.documents.filters import MAX_TEXT_LENGTH
 from models.admin.tokens import Bearer, Scope
 from models.money import drifts
 
@@ -66,6 +69,12 @@ NOTICES: Final[Mapping[str, str]] = {
     "limits": "Limit updated for all processes.",
     "replayed": "Message replayed.",
     "dropped": "Message dropped.",
+    "budget": "Budget saved.",
+    "budget_unused": "Budget saved, but no token or job has this name or id yet. Check the spelling.",
+    "token_saved": "Token saved.",
+    "token_revoked": "Token revoked.",
+    "resent": "Event queued for delivery.",
+    "enabled": "Receiver enabled. Resend the events that it missed.",
 }
 """Confirmation messages, keyed by the `done` query parameter."""
 
@@ -92,3 +101,14 @@ def single_param(req: falcon.asgi.Request, name: str) -> str | None:
     """Return a query parameter, or None if it is missing, empty or repeated."""
     value = req.params.get(name)
     return value or None if isinstance(value, str) else None
+
+
+def text_params(req: falcon.asgi.Request, names: Iterable[str]) -> dict[str, str]:
+    """Return the named query parameters, empty if missing. Raise a 400 `Problem` for text that cannot be stored."""
+    params = {name: (single_param(req, name) or "").strip()[:MAX_TEXT_LENGTH] for name in names}
+    for name, text in params.items():
+        try:
+            check_text(text)
+        except ValueError as error:
+            raise Problem(400, "bad_parameter", f"Invalid parameter '{name}': {error}.") from None
+    return params

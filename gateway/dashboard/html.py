@@ -45,7 +45,10 @@ class NavigationEntry:
 NAVIGATION: Final = (
     NavigationEntry("Money", "/dashboard"),
     NavigationEntry("Discrepancies", "/dashboard#drifts", badge="drifts"),
+    NavigationEntry("Overview", "/dashboard/overview"),
     NavigationEntry("Jobs", "/dashboard/jobs"),
+    NavigationEntry("Deliveries", "/dashboard/deliveries"),
+    NavigationEntry("Tokens", "/dashboard/tokens", admin_only=True),
     NavigationEntry("Service", "/dashboard/service"),
     NavigationEntry("Dead letters", "/dashboard/dead-letters", admin_only=True),
     NavigationEntry("Webhooks", "/dashboard/webhooks", admin_only=True),
@@ -62,7 +65,7 @@ _TEMPLATES: Final = Environment(
 _TEMPLATES.globals.update(asset=asset_url, url=url, navigation=NAVIGATION)
 
 
-def render(name: str, **context: Any) -> str:
+def render(name: str, /, **context: Any) -> str:
     return _TEMPLATES.get_template(name).render(context)
 
 

@@ -58,6 +58,7 @@ class BudgetView:
         alert: a message about the highest threshold reached, if any.
     """
 
+    key: str
     name: str
     limit: Amount | None
     spent: Amount
@@ -134,7 +135,7 @@ class MoneyOverview:
     others: tuple[int, Amount] | None
     drifts: Sequence[DriftView]
     open_drifts: int
-    may_explain: bool
+    is_admin: bool
 
 
 @dataclass(frozen=True)
@@ -157,6 +158,10 @@ class Viewer:
         if self.is_admin:
             return "all tenants"
         return f"tenant {self.bearer.tenant}" if self.user_id is None else f"user {self.bearer.given_user_id}"
+
+    def tenant(self, requested: str) -> str | None:
+        """The tenant to filter by. Only an admin can choose one, or leave it empty for all."""
+        return self.bearer.visible_tenant or requested or None
 
     def can_see(self, balance: Balance) -> bool:
         hidden = () if self.user_id is None else (BudgetScope.GLOBAL, BudgetScope.TENANT)
@@ -216,7 +221,7 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
         open_drifts=len(open_drifts)
         if is_complete
         else drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id),
-        may_explain=viewer.is_admin,
+        is_admin=viewer.is_admin,
     )
 
 
@@ -235,6 +240,7 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
     near = max((percent for percent in thresholds if percent < 100), default=100)
     spent_percent = _percent_of(balance.spent, limit)
     return BudgetView(
+        key=str(balance.key),
         name=balance.key.description.removeprefix("the ").capitalize()
         if not balance.key.subject
         else _budget_title(balance),

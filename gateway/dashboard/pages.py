@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from decimal import Decimal, InvalidOperation
+from decimal import Decimal
 from typing import Any, Final
 
 import falcon
@@ -11,11 +11,18 @@ import falcon.asgi
 import structlog
 
 from domain.errors import OrderRefused
-from gateway.dashboard.frame import NO_OPERATIONS, Page, PageLoader, layout_context, redirect, single_param
+from domain.money.amounts import Unit, parse_amount
+from gateway.dashboard.admin.budgets import EditBudgetPage, NewBudgetPage
+from gateway.dashboard.admin.deliveries import DELIVERIES_PATH, DeliveriesPage
+from gateway.dashboard.admin.tokens import TOKENS_PATH, NewTokenPage, TokenPage, TokensPage
+from gateway.dashboard.frame import NO_OPERATIONS, NOTICES, Page, PageLoader, layout_context, redirect, single_param
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.job.routes import job_routes
-from gateway.dashboard.job_pages import JOBS_PATH, JobsPage
+from gateway.dashboard.job_pages import JOBS_PATH
+from gateway.dashboard.joblist.bulk import BulkAction
+from gateway.dashboard.joblist.page import JobsPage, search_limit
 from gateway.dashboard.money import Formatter, MoneyOverview, Viewer, drift_view, load_overview
+from gateway.dashboard.overview import OverviewPage
 from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, WebhooksPage
 from gateway.dashboard.session import HOME, FailedLogins, Sessions, current_session, read_form, safe_next_path
 from gateway.dashboard.static import StaticFile
@@ -35,11 +42,20 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections: RejectionLog) -> dict[str, Resource]:
     """Return the dashboard's resources by URI template."""
+    searches = search_limit()
     return {
         HOME: MoneyPage(dependencies),
         "/dashboard/money": MoneyFragment(dependencies),
         "/dashboard/drifts/{drift_id:int(min=1,max=9223372036854775807)}": DriftPage(dependencies),
-        JOBS_PATH: JobsPage(dependencies),
+        "/dashboard/overview": OverviewPage(dependencies),
+        "/dashboard/budgets/new": NewBudgetPage(dependencies),
+        "/dashboard/budgets/edit": EditBudgetPage(dependencies),
+        TOKENS_PATH: TokensPage(dependencies),
+        f"{TOKENS_PATH}/new": NewTokenPage(dependencies),
+        f"{TOKENS_PATH}/{{token_id:uuid}}": TokenPage(dependencies),
+        DELIVERIES_PATH: DeliveriesPage(dependencies),
+        JOBS_PATH: JobsPage(dependencies, searches),
+        f"{JOBS_PATH}/bulk": BulkAction(dependencies, searches),
         **job_routes(dependencies),
         "/dashboard/service": ServicePage(dependencies),
         "/dashboard/dead-letters": DeadLettersPage(dependencies),
@@ -118,9 +134,9 @@ class MoneyPage:
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         overview = await run_in(self._dependencies.pool, self._load, bearer_of(req))
         explained = single_param(req, "explained") or ""
-        notice = (
-            f"Explanation saved for discrepancy {explained}." if explained.isdecimal() and len(explained) < 20 else None
-        )
+        notice = NOTICES.get(single_param(req, "done") or "")
+        if explained.isdecimal() and len(explained) < 20:
+            notice = f"Explanation saved for discrepancy {explained}."
         send_html(
             resp, render("money.html", today=overview, notice=notice, **layout_context(req, overview.open_drifts))
         )
@@ -177,9 +193,8 @@ def _render_login(next_path: str, form_error: str | None = None) -> str:
     return render("login.html", wanted=next_path, fault=form_error)
 
 
-def _parse_credits(text: str) -> object:
-    """Parse the credits field; None if it is empty. Invalid text is returned unchanged for validation to reject."""
+def _parse_credits(text: str) -> Decimal | None:
     try:
-        return Decimal(text.strip()) if text.strip() else None
-    except InvalidOperation:
-        return text
+        return parse_amount(text, Unit.CREDITS).value if text.strip() else None
+    except ValueError as error:
+        raise OrderRefused(f"The actual cost (billed_credits) {error}.") from None

@@ -13,6 +13,7 @@ from domain.errors import OrderRefused
 from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode
+from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
@@ -58,7 +59,7 @@ class ServicePage(Page):
         fields, pool = await read_form(req, current_session(req)), self._dependencies.pool
         try:
             if "mode" in fields:
-                done, mode = "mode", _parse_mode(fields["mode"])
+                done, mode = "mode", parse_choice("The mode", fields["mode"], Mode)
                 check_mode(mode, self._dependencies.settings)
                 await run_in(pool, self._mode.switch, mode, bearer_of(req).name)
             else:
@@ -94,13 +95,6 @@ BREAKER_LABELS: Final = {
     BreakerState.HALF_OPEN: "testing recovery",
     BreakerState.OPEN: "stopped",
 }
-
-
-def _parse_mode(text: str) -> Mode:
-    try:
-        return Mode(text)
-    except ValueError:
-        raise OrderRefused(f"Invalid mode {text[:40]!r}. Choose one of: {', '.join(MODES)}.") from None
 
 
 class DeadLettersPage(Page):

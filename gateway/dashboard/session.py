@@ -46,6 +46,8 @@ FOREIGN_FORM_MESSAGE: Final = "This form belongs to another session. Reload the 
 MAX_COOKIE_CHARS: Final = 1000
 MAX_FORM_BYTES: Final = 16 * 1024
 MAX_FIELDS: Final = 10
+SHORT_FIELD_BYTES: Final = 64
+"""A form with many fields, such as job ids, may have this many bytes for each."""
 _NEXT: Final = re.compile(r"/dashboard(/[\w/-]*)?(\?[\w=&-]*)?", re.ASCII)
 _NEVER_NEXT: Final = (LOGIN_PATH, "/dashboard/logout", "/dashboard/static")
 
@@ -115,7 +117,7 @@ def current_session(req: falcon.asgi.Request) -> Session:
     return session
 
 
-async def read_form(req: falcon.asgi.Request, session: Session | None) -> dict[str, str]:
+async def read_form(req: falcon.asgi.Request, session: Session | None, max_fields: int = MAX_FIELDS) -> dict[str, str]:
     """Read a URL-encoded form and check its CSRF token.
 
     Args:
@@ -126,14 +128,14 @@ async def read_form(req: falcon.asgi.Request, session: Session | None) -> dict[s
     """
     if media_type(req) != "application/x-www-form-urlencoded":
         raise Problem(415, "unsupported_media_type", "Send the form as application/x-www-form-urlencoded.")
-    body = await read_body(req, MAX_FORM_BYTES)
+    body = await read_body(req, max(MAX_FORM_BYTES, max_fields * SHORT_FIELD_BYTES))
     try:
         pairs = parse_qsl(
             body.decode("ascii"),
             keep_blank_values=True,
             strict_parsing=bool(body),
             errors="strict",
-            max_num_fields=MAX_FIELDS,
+            max_num_fields=max_fields,
         )
         for _, value in pairs:
             check_text(value)
@@ -143,9 +145,15 @@ async def read_form(req: falcon.asgi.Request, session: Session | None) -> dict[s
     if len(fields) != len(pairs):
         raise Problem(400, "malformed_form", "The form has a duplicate field. Send each field once.")
     key = fields.pop(FORM_KEY, "")
-    if session is not None and not hmac.compare_digest(key.encode(), session.form_key.encode()):
-        raise Problem(403, "foreign_form", FOREIGN_FORM_MESSAGE)
+    if session is not None:
+        check_form_key(key, session)
     return fields
+
+
+def check_form_key(key: str, session: Session) -> None:
+    """Raise a 403 `Problem` unless `key` is the session's CSRF token."""
+    if not hmac.compare_digest(key.encode(), session.form_key.encode()):
+        raise Problem(403, "foreign_form", FOREIGN_FORM_MESSAGE)
 
 
 def check_origin(req: falcon.asgi.Request) -> None:

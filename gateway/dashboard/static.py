@@ -22,6 +22,7 @@ TYPES: Final[Mapping[str, str]] = {
     "reference.css": "text/css; charset=utf-8",
     "job.css": "text/css; charset=utf-8",
     "job.js": "text/javascript; charset=utf-8",
+    "forms.js": "text/javascript; charset=utf-8",
     "favicon.svg": "image/svg+xml",
     "htmx.min.js": "text/javascript; charset=utf-8",
     "htmx-licence.txt": "text/plain; charset=utf-8",

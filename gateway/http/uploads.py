@@ -55,6 +55,14 @@ class Upload:
         self.is_moved = True
 
 
+@dataclass(frozen=True)
+class RefusedFile:
+    """One of a form's several files, which is empty or too large."""
+
+    filename: str | None
+    error: OrderRefused
+
+
 class UploadReceiver:
     """Receives uploads.
 
@@ -110,6 +118,46 @@ class UploadReceiver:
             finally:
                 if staged.writer is not None and not (upload and upload.is_moved):
                     await run_in(self._pool, self._discard, staged.writer, staged.path)
+
+    @asynccontextmanager
+    async def receive_many(
+        self, req: falcon.asgi.Request, max_files: int
+    ) -> AsyncIterator[tuple[Fields, list[Upload | RefusedFile]]]:
+        """Like `receive`, for a form with several files. An empty or oversized file does not stop the others."""
+        bearer = bearer_of(req)
+        fields: Fields = {}
+        files: list[Upload | RefusedFile] = []
+
+        async def receive_file(content: AsyncIterable[bytes], filename: str | None) -> None:
+            if len(files) == max_files:
+                raise OrderRefused(f"The form has more than {max_files} files. Submit fewer at a time.")
+            files.append(await self._stage(content, filename, fields))
+
+        async with self._bulkhead.permit(bearer.tenant, bearer.token_id):
+            try:
+                fields |= await read_form(req, receive_file, self._fields, self._max_parts + max_files)
+                if not files:
+                    raise file_missing()
+                await recheck_token(req)
+                yield fields, files
+            finally:
+                for file in files:
+                    if isinstance(file, Upload) and not file.is_moved:
+                        await run_in(self._pool, self._store.delete, file.path)
+
+    async def _stage(self, content: AsyncIterable[bytes], filename: str | None, fields: Fields) -> Upload | RefusedFile:
+        staged, stored = _StagedFile(self._store, self._pool, self._max_bytes), None
+        try:
+            await staged.write(content, filename)
+            assert staged.writer is not None
+            stored = await run_in(self._pool, staged.writer.commit)
+        except OrderRefused as error:
+            # Its traceback would keep the last chunk in memory.
+            return RefusedFile(filename, error.with_traceback(None))
+        finally:
+            if staged.writer is not None and stored is None:
+                await run_in(self._pool, self._discard, staged.writer, staged.path)
+        return Upload(fields, filename, staged.path, stored)
 
     def _discard(self, writer: Writer, path: str) -> None:
         writer.discard()

@@ -22,6 +22,7 @@ class ChangeKind(StrEnum):
     MODE = "mode"
     RATE_LIMIT = "limit"
     TOKEN_CREATED = "token.created"
+    TOKEN_CHANGED = "token.changed"
     TOKEN_REVOKED = "token.revoked"
     KEY_ROTATED = "secret_key.rotated"
     DRIFT_EXPLAINED = "drift.explained"

@@ -82,8 +82,7 @@ def create_token(
     if "/" in name:
         # "token:team/day" would be ambiguous: it also names the daily budget of the token "team".
         raise OrderRefused(f"Invalid token name {name!r}. Remove the slash, which budgets use in token:NAME/day.")
-    if expires_at is not None and expires_at <= now:
-        raise OrderRefused(f"The expiry time {expires_at:%Y-%m-%d %H:%M} UTC is in the past. Use a later time.")
+    _check_expiry(expires_at, now)
     token = PREFIX + secrets.token_urlsafe(32)
     try:
         with transaction():
@@ -138,6 +137,46 @@ def list_tokens() -> Sequence[Token]:
     """Return all tokens, oldest first."""
     with reading():
         return list(Token.select().order_by(Token.created_at))
+
+
+def get_token(token_id: UUID) -> Token:
+    """Return a token's record, or raise `NotFound`."""
+    with reading():
+        row: Token | None = Token.get_or_none(Token.token_id == token_id)
+    if row is None:
+        raise NotFound(f"Token {token_id} not found.")
+    return row
+
+
+def update_token(token_id: UUID, scope: Scope, expires_at: datetime | None, *, now: datetime, who: str) -> None:
+    """Narrow an active token's scope or change its expiry. Its holder never gains permissions this way.
+
+    Raises:
+        NotFound: there is no such token.
+        OrderRefused: the token is revoked or expired, `scope` allows more than it has, or `expires_at` is in the past.
+    """
+    _check_expiry(expires_at, now)
+    is_active = Token.revoked_at.is_null() & (Token.expires_at.is_null() | (Token.expires_at > now))
+    is_narrowed = Token.scope.in_([wider for wider in Scope if scope in IMPLIED_SCOPES[wider]])
+    with transaction():
+        row = get_token(token_id)
+        update = Token.update(scope=scope, expires_at=expires_at)
+        if not update.where(Token.token_id == token_id, is_active, is_narrowed).execute():
+            raise OrderRefused(
+                "A token cannot be given a wider scope, or be changed once it is revoked or expired. Create a new one."
+            )
+        before, after = _terms(row.scope, row.expires_at), _terms(scope, expires_at)
+        if before != after:
+            record_change(ChangeKind.TOKEN_CHANGED, row.name, who=who, now=now, before=before, after=after)
+
+
+def _terms(scope: str, expires_at: datetime | None) -> dict[str, str | None]:
+    return {"scope": str(scope), "expires_at": None if expires_at is None else format_utc(expires_at)}
+
+
+def _check_expiry(expires_at: datetime | None, now: datetime) -> None:
+    if expires_at is not None and expires_at <= now:
+        raise OrderRefused(f"The expiry time {expires_at:%Y-%m-%d %H:%M} UTC is in the past. Use a later time.")
 
 
 def revoke_token(name: str, now: datetime, *, who: str = OPERATOR) -> None:

@@ -74,16 +74,38 @@ def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID 
         return _resubmit(job, Mode.REAL, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at).job_id
 
 
-def create_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at: datetime) -> Job:
+def create_retry(
+    job: Job, *, who: str, token: str | None, now: datetime, due_at: datetime, only_once: bool = False
+) -> Job:
     """Create a job that retries a document, or return the later job that already does.
 
     Args:
         token: the name of the token whose budget the new job uses; None for a message.
+        only_once: return the later job even if it has ended without a result too.
 
     Raises:
         OrderConflict: the job is running, has a result or was malformed, its document was deleted, or its last
             attempt is still open at the provider, so that a retry could be billed twice.
     """
+    check_retryable(job)
+    with transaction():
+        if lock_document(job.document_id).deleted_at is not None:
+            raise OrderConflict(
+                "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
+            )
+        last = latest_job(job.document_id) or job
+        if last.state not in WITHOUT_RESULT or (only_once and last.job_id != job.job_id):
+            return get_job(last.job_id)
+        _check_no_open_attempt(last)
+        mode = None if job.mode is None else Mode(job.mode)
+        why = f"retry of job {last.job_id}"
+        retry = _resubmit(last, mode, last=last, who=who, token=token, why=why, now=now, due_at=due_at)
+        add_webhooks(retry, webhooks_of(last.job_id), now)
+        return get_job(retry.job_id)
+
+
+def check_retryable(job: Job) -> None:
+    """Raise `OrderConflict` if the job is running, has a result or was malformed."""
     if job.state not in WITHOUT_RESULT:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
         raise OrderConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
@@ -92,20 +114,6 @@ def create_retry(job: Job, *, who: str, token: str | None, now: datetime, due_at
             "The submit message was malformed and cannot be retried. Fix it and submit it again.",
             reason="nothing_to_retry",
         )
-    with transaction():
-        if lock_document(job.document_id).deleted_at is not None:
-            raise OrderConflict(
-                "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
-            )
-        last = latest_job(job.document_id) or job
-        if last.state not in WITHOUT_RESULT:
-            return get_job(last.job_id)
-        _check_no_open_attempt(last)
-        mode = None if job.mode is None else Mode(job.mode)
-        why = f"retry of job {last.job_id}"
-        retry = _resubmit(last, mode, last=last, who=who, token=token, why=why, now=now, due_at=due_at)
-        add_webhooks(retry, webhooks_of(last.job_id), now)
-        return get_job(retry.job_id)
 
 
 def _check_no_open_attempt(job: Job) -> None:

@@ -24,7 +24,8 @@ from domain.clock import format_utc
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import to_usd
 from domain.money.budgets import Period, Window, window_at
-from models.db.database import database, is_postgres, reading
+from domain.settings import Settings
+from models.db.database import database, is_postgres, reading, without_plan_cache
 from models.tables import Attempt, Document, Job
 
 MAX_ROWS: Final = 10_000
@@ -74,6 +75,12 @@ class Calendar:
     usd_per_credit: Callable[[date], Decimal]
     dollar_days: Sequence[date] = ()
 
+    @classmethod
+    def from_settings(cls, settings: Settings) -> Calendar:
+        """Return the calendar of the configured time zone and prices."""
+        prices_on = settings.prices_on
+        return cls(settings.budget_timezone, lambda day: prices_on(day).usd_per_credit, settings.price_change_days)
+
 
 @dataclass
 class UsageRow:
@@ -114,6 +121,16 @@ class Usage:
     total: UsageRow
     rows: Sequence[UsageRow]
     omitted: int
+
+
+@dataclass(frozen=True)
+class Breakdown:
+    """A period's amounts, without document or page counts. Tenants and tiers are most expensive first."""
+
+    total: UsageRow
+    days: Sequence[UsageRow]
+    tenants: Sequence[UsageRow]
+    tiers: Sequence[UsageRow]
 
 
 @dataclass(frozen=True)
@@ -194,8 +211,30 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
             row.pages += pages
     if by is GroupBy.USER:
         _name_users(rows.values())
-    ordered = sorted(rows.values(), key=lambda row: row.key if by.is_period else (-row.billed, row.key))
+    ordered = sorted(rows.values(), key=lambda row: row.key if by.is_period else _by_cost(row))
     return Usage(total, ordered[:MAX_ROWS], max(0, len(ordered) - MAX_ROWS))
+
+
+def spending_breakdown(days: Sequence[Window], filters: UsageFilter, calendar: Calendar) -> Breakdown:
+    """Sum the amounts of `usage_report` by day, tenant and tier in one query. `days` must cover the filter's period."""
+    buckets = _Buckets([date.fromisoformat(day.name) for day in days], [day.starts_at for day in days])
+    with reading(), without_plan_cache():
+        columns = (_bucket_expression(buckets).alias("bucket"), Job.tenant, Job.tier)
+        query = _select_attempts(_conditions(filters), *columns, fn.sum(Attempt.billed), fn.sum(_SAVED))
+        sums = list(query.group_by(SQL("bucket"), Job.tenant, Job.tier).tuples())
+    total, by_day = UsageRow(TOTAL), [UsageRow(day.name) for day in days]
+    prices = [calendar.usd_per_credit(day) for day in buckets.days]
+    tenants: dict[str, UsageRow] = {}
+    tiers: dict[str, UsageRow] = {}
+    for bucket, tenant, tier, billed, saved in sums:
+        groups = tenants.setdefault(tenant, UsageRow(tenant)), tiers.setdefault(tier, UsageRow(tier))
+        for row in (total, by_day[bucket - 1], *groups):
+            row.add_amounts(int(billed), int(saved), prices[bucket - 1])
+    return Breakdown(total, by_day, sorted(tenants.values(), key=_by_cost), sorted(tiers.values(), key=_by_cost))
+
+
+def _by_cost(row: UsageRow) -> tuple[int, str]:
+    return -row.billed, row.key
 
 
 def recent_days(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:

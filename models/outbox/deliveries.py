@@ -13,7 +13,7 @@ from domain.errors import NotFound
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared, create_once
 from models.db.database import reading, retry_on_reconnect, transaction
-from models.tables import Delivery
+from models.tables import Delivery, Document, Job
 
 GIVE_UP_AFTER: Final = timedelta(days=3)
 """How long a delivery is retried. An old signing key is no longer needed after this long."""
@@ -104,6 +104,12 @@ class DeliveryState(StrEnum):
     GIVEN_UP = "given_up"
 
 
+def state_of(delivery: Delivery) -> DeliveryState:
+    if delivery.due_at is not None:
+        return DeliveryState.OPEN
+    return DeliveryState.GIVEN_UP if delivery.delivered_at is None else DeliveryState.DELIVERED
+
+
 @dataclass(frozen=True)
 class DeliveryFilter:
     """Selects callback deliveries. None matches any value."""
@@ -111,6 +117,7 @@ class DeliveryFilter:
     tenant: str | None = None
     state: DeliveryState | None = None
     job_id: UUID | None = None
+    user_id: UUID | None = None
 
 
 _TIMESTAMP_BY_STATE: Final[Mapping[DeliveryState, Any]] = {
@@ -120,9 +127,14 @@ _TIMESTAMP_BY_STATE: Final[Mapping[DeliveryState, Any]] = {
 }
 
 
-def list_deliveries(filters: DeliveryFilter, limit: int) -> Sequence[Delivery]:
-    """Return callback deliveries, newest first."""
+def list_deliveries(filters: DeliveryFilter, limit: int, after: Delivery | None = None) -> Sequence[Delivery]:
+    """Return callback deliveries, newest first. `after` is the last one of the previous page."""
     query = Delivery.select().where(Delivery.target != EVENTS)
+    if after is not None:
+        later = (Delivery.created_at < after.created_at) | (Delivery.delivery_id > after.delivery_id)
+        query = query.where(Delivery.created_at <= after.created_at, later)
+    if filters.user_id is not None:
+        query = query.join(Job).join(Document).where(Document.user_id == filters.user_id)
     if filters.state is not None:
         query = query.where(_TIMESTAMP_BY_STATE[filters.state].is_null(False))
     if filters.job_id is not None:

@@ -8,17 +8,22 @@ from typing import Any, Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+from domain.errors import DocumentRefused
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable_budgets
+from domain.money.pricing import TIERS
 from domain.money.settlement import DriftKind
 from domain.wire.messages import Message
 from models.admin import rejected_webhooks
 from models.admin.rejected_webhooks import Rejection
+from models.admin.tokens import Scope as TokenScope
+from models.admin.tokens import create_token
 from models.db.database import transaction
 from models.jobs import records
 from models.money import drifts, ledger
 from models.money.budgets import grant_extra, set_budget
-from models.tables import Attempt, Document
+from models.outbox.deliveries import EventSubject, add_deliveries, mark_delivered, mark_failed
+from models.tables import Attempt, Document, Job
 from tests.support import arrange
 from tests.support.database import make_submission
 from tests.support.dead_letters import DeadLetterQueues
@@ -39,7 +44,7 @@ def spend(
     job = a_job(at, **job_fields)
     amount = Millicredits(round(credits_amount * 1000))
     attempt = attempt_of(job, amount, at)
-    keys = applicable_budgets(job.tenant, Document.get_by_id(job.document_id).user_id, job.token)
+    keys = applicable_budgets(job.tenant, Document.get_by_id(job.document_id).given_user_id, job.token)
     with transaction():
         assert ledger.reserve(attempt.attempt_id, amount, keys, now=at, zone=zone, why="estimated cost") is None
     if settle:
@@ -76,6 +81,54 @@ def seed_failures(graves: DeadLetterQueues, now: datetime = NOON) -> None:
         "order_conflict: document_id was used for a different request",
     )
     graves.add_dead_letter("notify", b"{", "The message body is not valid JSON")
+
+
+def failed_job(now: datetime = NOON, *, pages: int | None = 4, **job_fields: Any) -> Job:
+    """A job that the provider could not parse. `pages` is None if they were never counted."""
+    job = a_job(now, **job_fields)
+    Job.update(pages=pages).where(Job.job_id == job.job_id).execute()
+    arrange.fail(job, DocumentRefused("The PDF is protected by a password.", reason="pdf_is_protected"), now=now)
+    return job
+
+
+def delivery(job: Job, url: str, now: datetime = NOON, *, error: str | None = None) -> UUID:
+    """An event that was delivered, or given up with `error`."""
+    [delivery_id] = add_deliveries(EventSubject(job.tenant, job.job_id), "document.completed", {url: "{}"}, now)
+    if error is None:
+        mark_delivered(delivery_id, now)
+    else:
+        mark_failed(delivery_id, error, now=now, due_at=None)
+    return delivery_id
+
+
+def seed_activity(now: datetime = NOON) -> None:
+    """Complete the day's settled jobs, and add cached results, failed jobs, deliveries and tokens."""
+    for number, attempt in enumerate(list(Attempt.select().where(Attempt.billed.is_null(False)))):
+        tier = ("cost_effective", "agentic", "cost_effective", "fast")[number % 4]
+        columns = {"cost": attempt.billed, "tier": tier, "parsed_pages": attempt.billed // 1000 // TIERS[tier]}
+        ended = {
+            "state": "completed",
+            "provenance": "real",
+            "parsed_sha256": "0" * 64,
+            "due_at": None,
+            "finished_at": attempt.created_at,
+        }
+        Job.update(columns | ended).where(Job.job_id == attempt.job_id).execute()
+        Document.update(filename=f"invoice-{2040 + number}.pdf").where(
+            Document.document_id == attempt.job.document_id
+        ).execute()
+        if number % 5 == 2 and number > 4:
+            copy = a_job(attempt.created_at, tenant=attempt.job.tenant, tier=tier, filename="invoice-copy.pdf")
+            attempt_of(copy, 0, attempt.created_at, billed=0)
+            cached = {"provenance": "cached", "reused_from": attempt.job_id}
+            Job.update(ended | cached).where(Job.job_id == copy.job_id).execute()
+    for minutes, name in ((2, "payroll.pdf"), (4, "contract-signed.pdf")):
+        failed_job(now - timedelta(minutes=minutes), tenant="harbour-claims", filename=name)
+    first, second = Job.select().where(Job.state == "completed").limit(2)
+    delivery(first, "https://app.northlight.example/hooks/parsed", now - timedelta(minutes=7))
+    delivery(second, "https://claims.harbour.example/events", now - timedelta(days=3), error="HTTP 502 Bad Gateway")
+    create_token("claims-import", TokenScope.SUBMIT, now=now, tenant="harbour-claims", expires_at=now + timedelta(90))
+    create_token("ada", TokenScope.READ, now=now, tenant="northlight", user_id="auth0|ada")
 
 
 def budgets(now: datetime) -> None:

@@ -25,6 +25,14 @@ class InputDriver:
         else:
             what.click()
 
+    def tick(self, box: Locator) -> None:
+        """Toggle a checkbox."""
+        if self.keys:
+            self._reach(box)
+            self.page.keyboard.press("Space")
+        else:
+            box.click()
+
     def write(self, field: Locator, text: str) -> None:
         """Text in place of what a field has."""
         if self.keys:

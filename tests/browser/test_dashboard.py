@@ -7,6 +7,7 @@ Every test also fails on console errors, CSP violations and requests to other ho
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
 from typing import Any, Final
@@ -20,7 +21,8 @@ from models.admin.tokens import Scope, create_token, revoke_token
 from models.jobs.listing import JobFilter, list_jobs
 from models.money import drifts
 from tests.browser.conftest import NARROW, WIDE, Visit
-from tests.browser.day import NOON, drifted, seed_failures, spend
+from tests.browser.day import NOON, drifted, seed_activity, seed_failures, spend
+from tests.browser.forms import open_forms
 from tests.support.dead_letters import DeadLetterQueues
 
 DRAWN: Final = "document.querySelector('#chart canvas').toDataURL()"
@@ -190,7 +192,7 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
     page.keyboard.press("Enter")
     page.wait_for_url(f"{visit.gateway.url}/dashboard")
     order = []
-    for _ in range(16):
+    for _ in range(23):
         page.keyboard.press("Tab")
         order.append(focused(page))
     assert order == [
@@ -198,22 +200,24 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
         "Parsegate",
         "Money",
         "Discrepancies 2 open",
-        "Jobs",
+        *("Overview", "Jobs", "Deliveries", "Tokens"),
         "Service",
         "Dead letters",
         "Webhooks",
         "Log out",
+        "New budget",
+        *(f"Edit {name}" for name in page.locator(".budget h3").all_inner_texts()),
         "Show as a table",
         "Table of tenants",
         "Table of discrepancies",
         "Explain discrepancy 2",
         "Explain discrepancy 1",
-        *order[14:],
     ]
     page.get_by_role("link", name="Skip to content").focus()
     page.keyboard.press("Enter")
     page.keyboard.press("Tab")
-    assert focused(page) == "Show as a table"
+    assert focused(page) == "New budget"
+    page.get_by_text("Show as a table").focus()
     page.keyboard.press("Enter")
     expect(page.locator("#hours-details")).to_have_attribute("open", "")
     page.get_by_role("link", name="Explain discrepancy 2").focus()
@@ -226,7 +230,7 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
     assert drifts.get_drift(2).explanation == "By keyboard"
 
 
-def pages_of(visit: Visit, graves: DeadLetterQueues) -> list[Page]:
+def pages_of(visit: Visit, graves: DeadLetterQueues) -> Iterator[Page]:
     """Every kind of page there is, none of them empty."""
     visit.expected += ["status of 404", "status of 403"]
     log_in = visit.page()
@@ -235,15 +239,18 @@ def pages_of(visit: Visit, graves: DeadLetterQueues) -> list[Page]:
     log_in.get_by_role("button", name="Log in").click()
     money = visit.log_in()
     money.locator("#hours-details summary").click()
-    found = [log_in, money]
+    yield from (log_in, money)
     [job] = list_jobs(JobFilter(), 1)
     seed_failures(graves)
+    seed_activity()
     work = ("/dashboard/jobs", f"/dashboard/jobs/{job.job_id}", "/dashboard/service", "/dashboard/dead-letters")
-    for path in (*work, "/dashboard/webhooks", "/dashboard/drifts/1", "/dashboard/nowhere"):
-        page = visit.page()
+    lists = ("/dashboard/webhooks", "/dashboard/overview", "/dashboard/deliveries", "/dashboard/tokens")
+    page = visit.page()
+    for path in (*work, *lists, "/dashboard/drifts/1", "/dashboard/nowhere"):
         page.goto(f"{visit.gateway.url}{path}")
-        found.append(page)
-    return found
+        yield page
+    for _ in open_forms(page, visit.gateway.url):
+        yield page
 
 
 @pytest.mark.parametrize("visit", [pytest.param({"viewport": NARROW}, id="375")], indirect=True)

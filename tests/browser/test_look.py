@@ -10,7 +10,8 @@ import pytest
 from PIL import Image
 
 from tests.browser.conftest import NARROW, WIDE, Visit
-from tests.browser.day import seed_failures
+from tests.browser.day import seed_activity, seed_failures
+from tests.browser.forms import open_forms
 from tests.support.dead_letters import DeadLetterQueues
 
 LOOKS: Final = [
@@ -26,6 +27,7 @@ def test_every_page_can_be_seen(visit: Visit, graves: DeadLetterQueues, request:
     folder: Path | None = request.config.getoption("--screenshots")
     look = request.node.callspec.id
     seed_failures(graves)
+    seed_activity()
     log_in = visit.page()
     log_in.goto(f"{visit.gateway.url}/dashboard")
     page = visit.log_in()
@@ -33,12 +35,13 @@ def test_every_page_can_be_seen(visit: Visit, graves: DeadLetterQueues, request:
     pictures = {f"dashboard-{look}": page.screenshot(full_page=True), f"log-in-{look}": log_in.screenshot()}
     page.get_by_role("link", name="Explain discrepancy 2").click()
     pictures[f"drift-{look}"] = page.screenshot(full_page=True)
-    for name in ("jobs", "service", "dead-letters", "webhooks"):
+    for name in ("overview", "deliveries", "tokens", "jobs", "service", "dead-letters", "webhooks"):
         page.goto(f"{visit.gateway.url}/dashboard/{name}")
         pictures[f"{name}-{look}"] = page.screenshot(full_page=name != "jobs")
         if name == "jobs":
             page.locator(".jobs a").first.click()
             pictures[f"job-{look}"] = page.screenshot(full_page=True)
+    pictures |= {f"{name}-{look}": page.screenshot(full_page=True) for name in open_forms(page, visit.gateway.url)}
     for name, picture in pictures.items():
         assert len(picture) > 10_000
         if folder is not None:

@@ -41,9 +41,9 @@ def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
     user = visit.hands(page)
     user.press(page.get_by_role("link", name="Jobs", exact=True))
     user.press(page.locator("#order summary"))
-    page.get_by_label("File").set_input_files(LETTER)
+    page.get_by_label("Files").set_input_files(LETTER)
     user.choose(page.get_by_label("Tier"), "agentic")
-    user.press(page.get_by_role("button", name="Submit"))
+    user.press(page.get_by_role("button", name="Submit", exact=True))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["ordered"])
     expect(page.get_by_role("heading", level=1)).to_have_text(LETTER.name)
     [job] = list_jobs(JobFilter(text=LETTER.name), 2)
@@ -91,8 +91,8 @@ def test_rejected_submission_shows_an_error_on_the_form(visit: Visit) -> None:
     page = visit.log_in(Scope.SUBMIT)
     page.goto(f"{visit.gateway.url}/dashboard/jobs")
     page.locator("#order summary").click()
-    page.get_by_label("File").set_input_files({"name": "empty.pdf", "mimeType": "application/pdf", "buffer": b""})
-    page.get_by_role("button", name="Submit").click()
+    page.get_by_label("Files").set_input_files({"name": "empty.pdf", "mimeType": "application/pdf", "buffer": b""})
+    page.get_by_role("button", name="Submit", exact=True).click()
     expect(page.get_by_role("alert")).to_contain_text("empty")
 
 

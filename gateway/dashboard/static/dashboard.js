@@ -9,8 +9,8 @@
   let plot = null;
 
   const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-  const rows = () => [...document.querySelectorAll("#hours tbody tr")];
-  const label = (index) => rows()[index]?.querySelector("th").textContent.trim() ?? "";
+  const rows = () => [...document.querySelectorAll(`#${chart.dataset.table} tbody tr`)];
+  const label = (index) => rows()[index]?.dataset.tick ?? rows()[index]?.querySelector("th").textContent.trim() ?? "";
   const dollars = (amount) => "$" + (amount && amount < 0.01 ? Number(amount.toPrecision(3)) : amount.toFixed(2));
 
   function data() {
@@ -47,7 +47,7 @@
       cursor: { x: false, y: false, drag: { x: false, y: false }, points: { show: false } },
       scales: { x: { time: false, range: (_, low, high) => [low - 0.6, high + 0.6] }, y: { range: (_, low, high) => [0, high > 0 ? high * 1.15 : 1] } },
       axes: [
-        { ...axis, grid: { show: false }, incrs: [1, 2, 3, 4, 6, 12], space: 46, values: (_, splits) => splits.map((at) => (Number.isInteger(at) ? label(at) : "")) },
+        { ...axis, grid: { show: false }, incrs: [1, 2, 3, 4, 6, 12, 28, 56, 112, 224], space: 46, values: (_, splits) => splits.map((at) => (Number.isInteger(at) ? label(at) : "")) },
         { ...axis, size: 60, space: 40, incrs: (_, __, ___, high) => STEPS.filter((step) => high <= 0.01 || step >= 0.01), values: (_, splits) => splits.map(dollars) },
       ],
       series: [{}, { fill: colour("--spent"), width: 0, paths: uPlot.paths.bars({ size: [0.7, 40], radius: 0.15 }), points: { show: false } }],

@@ -19,7 +19,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from models.admin.tokens import Bearer, Scope
-from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, resend
+from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, resend, state_of
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
 from models.service_tables import Endpoint
@@ -127,9 +127,14 @@ class Redelivery:
             NotFound: there is none that the token may see.
             OrderConflict: 409, its body is not kept any more, it is on its way, or was sent again just now.
         """
-        resp.media = await run_in(self._pool, self._redeliver, delivery_id, bearer_of(req))
+        resp.media = await self.redeliver(delivery_id, bearer_of(req))
         resp.status = falcon.HTTP_202
+
+    async def redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
+        """Reopen the delivery and enqueue it."""
+        response = await run_in(self._pool, self._redeliver, delivery_id, bearer)
         await self._enqueue("notify", delivery_id=delivery_id)
+        return response
 
     def _redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
         tenant, now = bearer.visible_tenant, self._clock()
@@ -203,15 +208,13 @@ def _list_page(filters: DeliveryFilter, limit: int) -> DeliveriesResponse:
 
 
 def _serialize_delivery(delivery: Delivery, url: str) -> DeliveryResponse:
-    final_state = DeliveryState.GIVEN_UP if delivery.delivered_at is None else DeliveryState.DELIVERED
-    state = final_state if delivery.due_at is None else DeliveryState.OPEN
     return {
         "delivery_id": str(delivery.delivery_id),
         "event": delivery.event_type,
         "job_id": None if delivery.job_id is None else str(delivery.job_id),
         "batch_id": None if delivery.batch_id is None else str(delivery.batch_id),
         "url": redact_query(url),
-        "state": state,
+        "state": state_of(delivery),
         "tries": delivery.tries,
         "created_at": time_text(delivery.created_at),
         "due_at": time_text(delivery.due_at),

@@ -92,13 +92,15 @@ class JobRetry:
         }
         resp.media = response
 
-    async def retry(self, job_id: UUID, bearer: Bearer) -> Job:
-        """Create and enqueue the new job."""
-        job = await run_in(self._pool, self._create_retry, job_id, bearer)
+    async def retry(self, job_id: UUID, bearer: Bearer, *, only_once: bool = False) -> Job:
+        """Create and enqueue the new job. For `only_once`, see `create_retry`."""
+        job = await run_in(self._pool, self._create_retry, job_id, bearer, only_once)
         actor = "fetch_source" if job.document.raw_sha256 is None else "check_budget"
         await self._enqueue(actor, job)
         return job
 
-    def _create_retry(self, job_id: UUID, bearer: Bearer) -> Job:
+    def _create_retry(self, job_id: UUID, bearer: Bearer, only_once: bool) -> Job:
         job, now = changeable_job(job_id, bearer), self._clock()
-        return create_retry(job, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)
+        return create_retry(
+            job, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY, only_once=only_once
+        )

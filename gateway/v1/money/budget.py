@@ -127,10 +127,14 @@ class BudgetResource:
             NotFound: 404, an increase of a budget that is not set.
         """
         body, bearer = await _read_json(req), bearer_of(req)
+        resp.media = await run_in(self._pool, self._list_budgets, bearer, await self.apply(body, bearer))
+
+    async def apply(self, body: object, bearer: Bearer) -> BudgetKey:
+        """Apply the change that a request body describes, and resume the jobs that it makes room for."""
         key, next_job_id = await run_in(self._pool, self._change, body, bearer.name)
         if next_job_id is not None:
             await self._enqueue("check_budget", job_id=next_job_id)
-        resp.media = await run_in(self._pool, self._list_budgets, bearer, key)
+        return key
 
     def _list_budgets(self, bearer: Bearer, changed: BudgetKey | None = None) -> BudgetsResponse:
         now = self._clock()

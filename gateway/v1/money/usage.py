@@ -86,9 +86,7 @@ class UsageResource:
     def __init__(self, dependencies: Dependencies) -> None:
         settings, self._clock = dependencies.settings, dependencies.clock
         self._pool, self._report_limit = dependencies.pool, asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
-        self._calendar = Calendar(
-            settings.budget_timezone, lambda day: settings.prices_on(day).usd_per_credit, settings.price_change_days
-        )
+        self._calendar = Calendar.from_settings(settings)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a usage report.
@@ -112,14 +110,22 @@ class UsageResource:
             resp.media = _serialize_report(report, by, span)
 
 
-def to_csv(report: Usage, by: GroupBy) -> str:
-    """Format the rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula gets a leading apostrophe."""
+def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
+    """Format the rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula gets a leading apostrophe.
+
+    Args:
+        for_excel: add the cache's savings, and a byte order mark, without which Excel assumes a legacy encoding. Quote
+            every cell, because in some locales a semicolon in a key would start a new one.
+    """
     text = io.StringIO()
-    writer = csv.writer(text)
-    writer.writerow([by.value, *COLUMNS[1:]])
+    text.write("\ufeff" if for_excel else "")
+    writer = csv.writer(text, quoting=csv.QUOTE_ALL if for_excel else csv.QUOTE_MINIMAL)
+    writer.writerow([by.value, *COLUMNS[1:], *(("saved_credits", "saved_usd") if for_excel else ())])
     for row in report.rows:
         key = f"'{row.key}" if row.key.lstrip(" ").startswith(FORMULA_PREFIXES) else row.key
-        writer.writerow([key, row.documents, row.pages, f"{to_credits(row.billed).normalize():f}", f"{row.usd:f}"])
+        amounts = [(row.billed, row.usd), *([(row.saved, row.saved_usd)] if for_excel else [])]
+        cells = [f"{number:f}" for amount, usd in amounts for number in (to_credits(amount).normalize(), usd)]
+        writer.writerow([key, row.documents, row.pages, *cells])
     return text.getvalue()
 
 

@@ -250,7 +250,7 @@ def test_every_form_requires_its_form_key_and_the_same_origin(
                 own = {name: text for name, text in fields.items() if name == "form_key"}
                 refused = visitor.http.post(path, data=own, files=document, headers={"Origin": visitor.url})
             assert (refused.status_code, "session" in detail_of(refused)) == (403, True), path
-    assert tried == 8
+    assert tried == 14
 
 
 def table(folder: Path) -> dict[str, Resource]:
@@ -350,7 +350,7 @@ def test_static_file_urls_contain_a_content_hash(gateway: Gateway, visitor: Visi
     visitor.log_in(gateway.token(Scope.READ))
     page += visitor.http.get("/dashboard").text
     found = set(re.findall(r'(?:src|href)="(/dashboard/static/[^"]+)"', page))
-    assert len(found) == 6
+    assert len(found) == 7
     for path in found:
         answer = visitor.http.get(path)
         assert answer.status_code == 200

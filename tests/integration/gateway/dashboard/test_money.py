@@ -244,7 +244,7 @@ def test_an_admin_sees_all() -> None:
         ("acme", "32 credits", 49),
     ]
     assert found.total.credits == "65 credits"
-    assert (len(found.drifts), found.open_drifts, found.may_explain) == (2, 2, True)
+    assert (len(found.drifts), found.open_drifts, found.is_admin) == (2, 2, True)
 
 
 @pytest.mark.usefixtures("everybodys")
@@ -255,7 +255,7 @@ def test_others_see_their_tenants() -> None:
     assert [(one.name, one.amount.credits) for one in found.tenants] == [("acme", "32 credits")]
     assert (found.total.credits, settled(found)) == ("32 credits", {"12:00": "32 credits"})
     assert [one.tenant for one in found.drifts] == ["acme"]
-    assert (found.open_drifts, found.may_explain) == (1, False)
+    assert (found.open_drifts, found.is_admin) == (1, False)
     assert "tenant other" not in str(found)
 
 
@@ -266,7 +266,7 @@ def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
     assert [one.name for one in found.budgets] == [f"Daily budget of user {USER}"]
     assert only(found).spent.credits == "10 credits"
     assert (found.total.credits, settled(found)) == ("10 credits", {"12:00": "10 credits"})
-    assert (found.drifts, found.open_drifts, found.may_explain) == ([], 0, False)
+    assert (found.drifts, found.open_drifts, found.is_admin) == ([], 0, False)
     drifted(NOON, DriftKind.OVER_PRICE, 4, 5, "acme", user_id=USER)
     found = seen(BOUND)
     assert (found.total.credits, len(found.drifts), found.open_drifts) == ("15 credits", 1, 1)

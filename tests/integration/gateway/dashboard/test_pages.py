@@ -17,7 +17,7 @@ from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
 from domain.settings import Mode
 from gateway.dashboard.frame import NOTICES
-from gateway.dashboard.job_pages import PAGE_SIZE
+from gateway.dashboard.joblist.page import PAGE_SIZE
 from gateway.dependencies import host_now
 from models.admin import audit_log
 from models.admin.runtime_settings import effective_mode

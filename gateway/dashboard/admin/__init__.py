@@ -1,0 +1,1 @@
+"""Pages that manage budgets, tokens and event deliveries."""

@@ -1,0 +1,154 @@
+"""Forms that create and edit budgets, through the same code as ``PUT /v1/budget``."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any, Final
+
+import falcon.asgi
+
+from domain.clock import format_utc
+from domain.errors import OrderRefused
+from domain.ids import DEFAULT_TENANT
+from domain.money.amounts import Amount, to_credits
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, parse_budget_key, user_budget
+from domain.money.budgets import Scope as BudgetScope
+from domain.wire.strict_json import check_text
+from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
+from gateway.dashboard.frame import Page, PageLoader, redirect, single_param, text_params
+from gateway.dashboard.money import Formatter, Viewer, budget_view
+from gateway.dashboard.session import HOME, current_session, read_form
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.problems import capitalize_detail
+from gateway.http.threads import run_in
+from gateway.v1.money.budget import BudgetResource
+from models.admin.tokens import Scope
+from models.money.budgets import Balance, find_balances, get_balance, is_known_subject
+from models.money.forecasts import forecast_budgets
+
+FIELDS: Final = ("scope", "subject", "tenant", "period", "limit", "extra", "until")
+
+
+class _BudgetForm(Page, ABC):
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "POST": Scope.ADMIN}
+    template: str
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        super().__init__(dependencies)
+        self._budgets, self._zone = BudgetResource(dependencies), dependencies.settings.budget_timezone
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Show the form. Query parameters fill it in."""
+        fields = {name: text for name, text in text_params(req, FIELDS).items() if text}
+        await self._render_page(req, resp, self.template, self._loader(req, fields))
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Apply the change, or show the form again with the error and the values entered."""
+        fields, pool = await read_form(req, current_session(req)), self._dependencies.pool
+        try:
+            body = await run_in(pool, lambda: self._request_body(req, fields, self._dependencies.clock()))
+            key = await self._budgets.apply(body, bearer_of(req))
+        except OrderRefused as error:
+            load = self._loader(req, fields)
+            await self._render_page(req, resp, self.template, load, form_error=capitalize_detail(str(error)))
+            return
+        redirect(resp, f"{HOME}?done={'budget' if await run_in(pool, is_known_subject, key) else 'budget_unused'}")
+
+    @abstractmethod
+    def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
+        """Return the loader of the form's page, filled in with `fields`."""
+
+    @abstractmethod
+    def _request_body(self, req: falcon.asgi.Request, fields: Mapping[str, str], now: datetime) -> dict[str, str]:
+        """Translate the form into the body of ``PUT /v1/budget``."""
+
+
+class NewBudgetPage(_BudgetForm):
+    """``/dashboard/budgets/new``."""
+
+    template = "admin/new_budget.html"
+
+    def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
+        return lambda _, formatter: {"fields": fields, "zone": formatter.zone.key}
+
+    def _request_body(self, req: falcon.asgi.Request, fields: Mapping[str, str], now: datetime) -> dict[str, str]:
+        key, limit = _parse_key(fields), parse_money("Limit", fields.get("limit", ""))
+        wanted = (
+            None if limit is None else limit.millicredits(self._dependencies.settings.prices_at(now).usd_per_credit)
+        )
+        # The same limit is accepted, so that a form sent twice is no error.
+        if any(found.amount not in {None, wanted} for found in find_balances([key], now, self._zone)):
+            raise OrderRefused(f"{key.description} already has a limit. Edit it on the Money page.")
+        return _amount_body(key, "limit", limit)
+
+
+class EditBudgetPage(_BudgetForm):
+    """``/dashboard/budgets/edit?budget=``. A budget's key may contain slashes, so it is not part of the path."""
+
+    template = "admin/edit_budget.html"
+
+    def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            balance = get_balance(_key_of(req), formatter.now, self._zone)
+            forecast = forecast_budgets([balance], formatter.now, self._zone)[balance.key]
+            return {
+                "budget": budget_view(balance, forecast, self._dependencies.settings.thresholds, formatter),
+                "fields": {"limit": _limit_text(balance), **fields},
+                "changed": f"{formatter.time(balance.changed_at)} by {balance.changed_by}",
+                "is_required": balance.key == GLOBAL_DAY,
+                "zone": formatter.zone.key,
+            }
+
+        return load
+
+    def _request_body(self, req: falcon.asgi.Request, fields: Mapping[str, str], now: datetime) -> dict[str, str]:
+        key = _key_of(req)
+        match fields.get("do"):
+            case "limit":
+                return _amount_body(key, "limit", parse_money("Limit", fields.get("limit", "")))
+            case "remove_limit":
+                return _amount_body(key, "limit", None)
+            case "increase":
+                extra = parse_money("Amount", fields.get("extra", ""), allow_unlimited=False)
+                until = parse_end("Until", fields.get("until", ""), now, self._zone)
+                return _amount_body(key, "extra", extra) | {"until": format_utc(until)}
+            case "remove_increase":
+                return {"budget": str(key), "extra_usd": "0"}
+        raise OrderRefused("Unknown action. Reload the page and try again.")
+
+
+def _amount_body(key: BudgetKey, field: str, amount: Amount | None) -> dict[str, str]:
+    """Return the body of ``PUT /v1/budget`` that sets a budget's ``limit`` or ``extra``."""
+    if amount is None:
+        return {"budget": str(key), f"{field}_usd": "unlimited"}
+    return {"budget": str(key), f"{field}_{amount.unit}": str(amount.value)}
+
+
+def _key_of(req: falcon.asgi.Request) -> BudgetKey:
+    text = single_param(req, "budget") or ""
+    try:
+        check_text(text)
+    except ValueError as error:
+        raise OrderRefused(f"Invalid budget: {error}.") from None
+    return parse_budget_key(text)
+
+
+def _parse_key(fields: Mapping[str, str]) -> BudgetKey:
+    scope = parse_choice("Applies to", fields.get("scope", ""), BudgetScope)
+    period, subject = parse_choice("Resets", fields.get("period", ""), Period), fields.get("subject", "")
+    if scope is BudgetScope.GLOBAL:
+        return BudgetKey(scope, period)
+    if scope is BudgetScope.USER:
+        tenant = parse_name("The user's tenant", fields.get("tenant", "").strip() or DEFAULT_TENANT)
+        return user_budget(tenant, parse_user("The user id", subject), period)
+    return BudgetKey(scope, period, parse_name(f"The {scope} name", subject))
+
+
+def _limit_text(balance: Balance) -> str:
+    """Format a limit exactly, in the unit in which it was set."""
+    if balance.amount is None:
+        return "unlimited"
+    return f"{to_credits(balance.amount).normalize():f} credits" if balance.usd is None else f"${balance.usd:f}"

@@ -1,0 +1,130 @@
+"""The page of outgoing events: each delivery's outcome, resending, and receivers that keep failing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+from uuid import UUID
+
+import falcon.asgi
+
+from domain.config.servers import redact_query
+from domain.errors import NotFound, OrderConflict
+from gateway.dashboard.frame import Page, redirect
+from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.session import current_session, read_form
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.authorization import visible_or_deleted_job
+from gateway.http.parameters import UuidParameter
+from gateway.http.problems import Problem
+from gateway.http.threads import run_in
+from gateway.v1.admin.deliveries import JOB, STATE, Redelivery
+from models.admin.tokens import Scope
+from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, state_of
+from models.outbox.endpoints import enable, list_endpoints
+from models.outbox.job_webhooks import urls_of
+from models.tables import Delivery
+
+DELIVERIES_PATH: Final = "/dashboard/deliveries"
+PAGE_SIZE: Final = 50
+AFTER: Final = UuidParameter("after", "The last delivery of the previous page.")
+STATE_LABELS: Final[Mapping[DeliveryState, str]] = {
+    DeliveryState.OPEN: "pending",
+    DeliveryState.DELIVERED: "delivered",
+    DeliveryState.GIVEN_UP: "failed",
+}
+
+
+@dataclass(frozen=True)
+class DeliveryView:
+    """A delivery formatted for display. `at` is when it ended, or when it is tried next."""
+
+    row: Delivery
+    url: str
+    state: DeliveryState
+    created: str
+    at: str
+
+    @classmethod
+    def from_delivery(cls, row: Delivery, url: str, formatter: Formatter) -> DeliveryView:
+        at = row.due_at or row.delivered_at or row.given_up_at or row.created_at
+        return cls(row, redact_query(url), state_of(row), formatter.time(row.created_at), formatter.time(at))
+
+
+class DeliveriesPage(Page):
+    """``/dashboard/deliveries``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "POST": Scope.SUBMIT}
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        super().__init__(dependencies)
+        self._redelivery = Redelivery(dependencies)
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        await self._list(req, resp)
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Resend a delivery, or enable a receiver again."""
+        fields, viewer = await read_form(req, current_session(req)), Viewer(bearer_of(req))
+        if "endpoint" in fields:
+            await run_in(self._dependencies.pool, self._enable, _parse_id(fields["endpoint"]), viewer)
+            redirect(resp, f"{DELIVERIES_PATH}?done=enabled")
+            return
+        delivery_id = _parse_id(fields.get("delivery", ""))
+        await run_in(self._dependencies.pool, _check_own, delivery_id, viewer)
+        try:
+            await self._redelivery.redeliver(delivery_id, viewer.bearer)
+        except OrderConflict as error:
+            await self._list(req, resp, str(error))
+            return
+        redirect(resp, f"{DELIVERIES_PATH}?done=resent")
+
+    def _enable(self, endpoint_id: UUID, viewer: Viewer) -> None:
+        if viewer.user_id is not None:
+            raise Problem(
+                403, "foreign_user", "This token is bound to a user and cannot change its tenant's receivers."
+            )
+        enable(endpoint_id, viewer.bearer.visible_tenant, who=viewer.bearer.name, now=self._dependencies.clock())
+
+    async def _list(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: str | None = None) -> None:
+        state, job_id, after = STATE.parse(req), JOB.parse(req), AFTER.parse(req)
+
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            tenant = viewer.bearer.visible_tenant
+            last = None if after is None else get_delivery(after, tenant)
+            rows = list_deliveries(DeliveryFilter(tenant, state, job_id, viewer.user_id), PAGE_SIZE + 1, last)
+            urls = urls_of([row.target for row in rows])
+            endpoints = list_endpoints(tenant, PAGE_SIZE) if viewer.user_id is None else []
+            return {
+                "deliveries": [
+                    DeliveryView.from_delivery(row, urls[row.target], formatter) for row in rows[:PAGE_SIZE]
+                ],
+                "endpoints": [(row, redact_query(row.url), formatter.time(row.failing_since)) for row in endpoints],
+                "labels": STATE_LABELS,
+                "state": state,
+                "job_id": job_id,
+                "more": rows[PAGE_SIZE - 1].delivery_id if len(rows) > PAGE_SIZE else None,
+                "is_later": after is not None,
+                "whose": viewer.description,
+                "may_resend": viewer.bearer.has_scope(Scope.SUBMIT),
+            }
+
+        await self._render_page(req, resp, "admin/deliveries.html", load, form_error=form_error)
+
+
+def _parse_id(text: str) -> UUID:
+    try:
+        return UUID(text)
+    except ValueError:
+        raise Problem(400, "malformed_form", "The form data is invalid. Reload the page and try again.") from None
+
+
+def _check_own(delivery_id: UUID, viewer: Viewer) -> None:
+    """Raise `NotFound` if the session is bound to a user and the delivery is not about that user's job."""
+    if viewer.user_id is None:
+        return
+    job_id = get_delivery(delivery_id, viewer.bearer.visible_tenant).job_id
+    if job_id is None or visible_or_deleted_job(job_id, viewer.bearer).document.user_id != viewer.user_id:
+        raise NotFound(f"Delivery {delivery_id} not found.")

@@ -1,0 +1,230 @@
+"""Pages that list, create, edit and revoke API tokens."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final
+from uuid import UUID
+
+import falcon.asgi
+
+from domain.errors import OrderRefused
+from domain.ids import DEFAULT_TENANT, internal_id
+from domain.money.amounts import Unit
+from domain.money.budgets import BudgetKey, Period
+from domain.money.budgets import Scope as BudgetScope
+from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
+from gateway.dashboard.frame import Page, PageLoader, redirect
+from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.session import HOME, current_session, read_form
+from gateway.http.auth import bearer_of
+from gateway.http.problems import Problem, capitalize_detail
+from gateway.http.threads import run_in
+from models.admin.tokens import (
+    IMPLIED_SCOPES,
+    Bearer,
+    Scope,
+    create_token,
+    find_bearer_by_id,
+    get_token,
+    list_tokens,
+    revoke_token,
+    update_token,
+)
+from models.db.database import transaction
+from models.money.budgets import find_balances, set_budget
+from models.service_tables import Token
+
+TOKENS_PATH: Final = "/dashboard/tokens"
+SCOPES: Final[Mapping[Scope, str]] = {
+    Scope.READ: "reads its tenant's jobs, results and spending",
+    Scope.SUBMIT: "also submits, cancels and retries jobs",
+    Scope.ADMIN: "does everything, for all tenants",
+}
+
+
+@dataclass(frozen=True)
+class TokenView:
+    """A token formatted for display. `status` is ``active``, ``expired`` or ``revoked``."""
+
+    token_id: UUID
+    name: str
+    scope: str
+    tenant: str
+    user: str | None
+    status: str
+    created: str
+    expires: str
+    last_used: str
+
+    @classmethod
+    def from_token(cls, token: Token, formatter: Formatter) -> TokenView:
+        is_expired = token.expires_at is not None and token.expires_at <= formatter.now
+        return cls(
+            token.token_id,
+            token.name,
+            token.scope,
+            token.tenant,
+            None if token.user_id is None else str(token.given_user_id),
+            "revoked" if token.revoked_at is not None else "expired" if is_expired else "active",
+            formatter.time(token.created_at),
+            "never" if token.expires_at is None else formatter.time(token.expires_at),
+            "never" if token.last_used_at is None else formatter.time(token.last_used_at),
+        )
+
+
+class TokensPage(Page):
+    """``GET /dashboard/tokens``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """List the tokens, active ones first, then newest first."""
+
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            views = [TokenView.from_token(token, formatter) for token in reversed(list_tokens())]
+            return {"tokens": sorted(views, key=lambda view: view.status != "active"), "own": viewer.bearer.token_id}
+
+        await self._render_page(req, resp, "admin/tokens.html", load)
+
+
+class NewTokenPage(Page):
+    """``/dashboard/tokens/new``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "POST": Scope.ADMIN}
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        await self._render_page(req, resp, "admin/new_token.html", _form_loader({}))
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Create a token and show it in this response only. A redirect would put it in a URL or in storage."""
+        fields = await read_form(req, current_session(req))
+        try:
+            name, secret = await run_in(self._dependencies.pool, self._create, fields, bearer_of(req))
+        except OrderRefused as error:
+            message = capitalize_detail(str(error))
+            await self._render_page(req, resp, "admin/new_token.html", _form_loader(fields), form_error=message)
+            return
+        await self._render_page(req, resp, "admin/token_created.html", lambda *_: {"name": name, "secret": secret})
+
+    def _create(self, fields: Mapping[str, str], bearer: Bearer) -> tuple[str, str]:
+        now, settings = self._dependencies.clock(), self._dependencies.settings
+        _check_still_admin(bearer, now)
+        zone, given = settings.budget_timezone, {name: text for name, text in fields.items() if text.strip()}
+        name, scope = (
+            parse_name("The name", given.get("name", "")),
+            parse_choice("Scope", given.get("scope", ""), Scope),
+        )
+        tenant = parse_name("The tenant", given.get("tenant", DEFAULT_TENANT))
+        user = parse_user("The user id", given["user"]) if "user" in given else None
+        expires_at = _parse_expiry(fields.get("expires", ""), Formatter.at(now, settings))
+        budget = parse_money("Daily budget", given.get("budget", "unlimited"))
+        _check_grant(bearer, expires_at, None if user is None else internal_id(tenant, user))
+        with transaction():
+            # This must come first: creating a budget requires that no other lock is held yet.
+            if budget is not None:
+                amount = budget.millicredits(settings.prices_at(now).usd_per_credit)
+                usd = budget.value if budget.unit is Unit.USD else None
+                set_budget(_budget_key(name, Period.DAY), amount, who=bearer.name, now=now, zone=zone, usd=usd)
+            return name, create_token(
+                name, scope, now=now, tenant=tenant, expires_at=expires_at, user_id=user, who=bearer.name
+            )
+
+
+class TokenPage(Page):
+    """``/dashboard/tokens/{token_id}``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "POST": Scope.ADMIN}
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, token_id: UUID) -> None:
+        await self._render_page(req, resp, "admin/token.html", _token_loader(token_id, {}))
+
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, token_id: UUID) -> None:
+        """Change the token's scope and expiry, or revoke it."""
+        fields = await read_form(req, current_session(req))
+        try:
+            done = await run_in(self._dependencies.pool, self._change, token_id, fields, bearer_of(req))
+        except OrderRefused as error:
+            load = _token_loader(token_id, fields)
+            await self._render_page(req, resp, "admin/token.html", load, form_error=capitalize_detail(str(error)))
+            return
+        keeps_access = token_id != bearer_of(req).token_id or fields.get("scope") == Scope.ADMIN
+        redirect(resp, f"{TOKENS_PATH if keeps_access else HOME}?done={done}")
+
+    def _change(self, token_id: UUID, fields: Mapping[str, str], bearer: Bearer) -> str:
+        token, formatter = get_token(token_id), Formatter.at(self._dependencies.clock(), self._dependencies.settings)
+        _check_still_admin(bearer, formatter.now)
+        if fields.get("do") == "revoke":
+            if token.revoked_at is None:
+                revoke_token(token.name, formatter.now, who=bearer.name)
+            return "token_revoked"
+        scope, text = parse_choice("Scope", fields.get("scope", ""), Scope), fields.get("expires")
+        # The form shows minutes, so an untouched field must not round the stored time.
+        if text is None or text == _expiry_text(token, formatter):
+            expires_at = token.expires_at
+        else:
+            expires_at = _parse_expiry(text, formatter)
+        if _outlives(expires_at, token.expires_at):
+            _check_grant(bearer, expires_at, token.user_id)
+        update_token(token_id, scope, expires_at, now=formatter.now, who=bearer.name)
+        return "token_saved"
+
+
+def _check_still_admin(bearer: Bearer, now: datetime) -> None:
+    """Look the session's token up again. A cached look-up would let a revoked or narrowed token create another."""
+    current = find_bearer_by_id(bearer.token_id, now)
+    if current is None or not current.has_scope(Scope.ADMIN):
+        raise Problem(403, "scope_missing", "This request requires a token with the 'admin' scope.")
+
+
+def _check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | None) -> None:
+    """Keep a token from escaping its own expiry or user through a token that it creates or extends."""
+    own = get_token(bearer.token_id)
+    if _outlives(expires_at, own.expires_at):
+        raise OrderRefused(
+            f"Your token expires at {own.expires_at:%Y-%m-%d %H:%M} UTC and cannot grant access beyond that. "
+            "Enter an earlier expiry, or use 'parsegate token create'."
+        )
+    if own.user_id not in {None, user_id}:
+        raise OrderRefused(f"Your token is bound to user {own.given_user_id}, so this one must be bound to it too.")
+
+
+def _outlives(expires_at: datetime | None, other: datetime | None) -> bool:
+    return other is not None and (expires_at is None or expires_at > other)
+
+
+def _parse_expiry(text: str, formatter: Formatter) -> datetime | None:
+    return None if text.strip().lower() in {"", "never"} else parse_end("Expires", text, formatter.now, formatter.zone)
+
+
+def _expiry_text(token: Token, formatter: Formatter) -> str:
+    return "" if token.expires_at is None else f"{token.expires_at.astimezone(formatter.zone):%Y-%m-%d %H:%M}"
+
+
+def _budget_key(name: str, period: Period) -> BudgetKey:
+    return BudgetKey(BudgetScope.TOKEN, period, name)
+
+
+def _form_loader(fields: Mapping[str, str]) -> PageLoader:
+    return lambda _, formatter: {"fields": fields, "scopes": SCOPES, "zone": formatter.zone.key}
+
+
+def _token_loader(token_id: UUID, fields: Mapping[str, str]) -> PageLoader:
+    def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+        token = get_token(token_id)
+        balances = find_balances([_budget_key(token.name, period) for period in Period], formatter.now, formatter.zone)
+        return {
+            "token": TokenView.from_token(token, formatter),
+            "is_own": token_id == viewer.bearer.token_id,
+            "fields": {"scope": token.scope, "expires": _expiry_text(token, formatter), **fields},
+            "scopes": {scope: text for scope, text in SCOPES.items() if scope in IMPLIED_SCOPES[Scope(token.scope)]},
+            "budgets": [
+                (balance.key, None if balance.amount is None else formatter.amount(balance.amount))
+                for balance in balances
+            ],
+            "zone": formatter.zone.key,
+        }
+
+    return load

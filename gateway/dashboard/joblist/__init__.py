@@ -1,0 +1,1 @@
+"""The job list, with its upload form and its actions on many jobs."""

@@ -1,0 +1,26 @@
+"""What an action on many jobs or files did to each."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+from uuid import UUID
+
+from domain.errors import Permanent
+from gateway.http.problems import Problem, capitalize_detail
+
+ITEM_ERRORS: Final = (Permanent, Problem)
+"""Errors that concern one job or file and do not stop the others."""
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """The result for one job or file. `problem` says why nothing was done, and `job_id` is the job to link to."""
+
+    name: str
+    job_id: UUID | None = None
+    problem: str | None = None
+
+    @classmethod
+    def from_error(cls, name: str, error: Permanent | Problem, job_id: UUID | None = None) -> Outcome:
+        return cls(name, job_id, capitalize_detail(error.detail if isinstance(error, Problem) else str(error)))

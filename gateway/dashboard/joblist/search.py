@@ -1,0 +1,41 @@
+"""The job list's search form, which also selects the jobs for an action on all matches."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from typing import Final
+
+from domain.job.states import JobState
+from domain.spelling import canonical_name
+from domain.time_ranges import BOUND_HINT, parse_bound
+from gateway.dashboard.money import Formatter, Viewer
+from gateway.http.problems import Problem
+from models.jobs.listing import JobFilter
+
+PARAMETERS: Final = ("q", "state", "tenant", "since", "until")
+
+
+def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> JobFilter:
+    """Return the jobs that match a search and that the session can see. Raise a 400 `Problem` for an invalid search."""
+    state = canonical_name(search["state"], JobState)
+    if state and state not in set(JobState):
+        raise Problem(400, "bad_parameter", f"Unknown state {state[:40]!r}. Use one of {', '.join(JobState)}.")
+    until = _bound(search, "until", formatter)
+    return JobFilter(
+        tenant=viewer.tenant(search["tenant"]),
+        states=[JobState(state)] if state else None,
+        text=search["q"] or None,
+        user_id=viewer.user_id,
+        since=_bound(search, "since", formatter),
+        until=None if until is None else until - timedelta(microseconds=1),
+    )
+
+
+def _bound(search: Mapping[str, str], name: str, formatter: Formatter) -> datetime | None:
+    try:
+        return (
+            parse_bound(search[name], formatter.now, formatter.zone, is_end=name == "until") if search[name] else None
+        )
+    except ValueError:
+        raise Problem(400, "bad_parameter", f"Invalid search parameter '{name}'. {BOUND_HINT}") from None

@@ -1,0 +1,156 @@
+"""The overview of a period: jobs by state, spending by day, tenant and tier, and its CSV export."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+from typing import Any, Final
+from zoneinfo import ZoneInfo
+
+import falcon.asgi
+
+from domain.errors import OrderRefused
+from domain.job.states import FINAL, JobState
+from domain.money.amounts import format_credits_with_unit, format_usd
+from domain.money.budgets import Period, Window, window_at
+from gateway.dashboard.fields import parse_choice
+from gateway.dashboard.frame import Page, text_params
+from gateway.dashboard.money import MAX_TENANTS, Amount, Formatter, Viewer
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.threads import run_in
+from gateway.v1.money.usage import CSV, MAX_CONCURRENT_REPORTS, to_csv
+from models.jobs.counts import count_by_state
+from models.money.usage import Calendar, GroupBy, UsageFilter, UsageRow, spending_breakdown, usage_report
+
+DEFAULT_DAYS: Final = 7
+MAX_DAYS: Final = 731
+YEARS: Final = range(2000, 3000)
+PARAMETERS: Final = ("since", "until", "tenant")
+
+
+@dataclass(frozen=True)
+class Days:
+    """A range of days in the budget's time zone, including the first and the last."""
+
+    first: date
+    last: date
+
+    @classmethod
+    def parse(cls, params: Mapping[str, str], today: date) -> Days:
+        """Read `since` and `until`. The default is the last `DEFAULT_DAYS` days. Raises `OrderRefused`."""
+        last = _parse_date("To", params["until"]) if params["until"] else today
+        first = _parse_date("From", params["since"]) if params["since"] else last - timedelta(days=DEFAULT_DAYS - 1)
+        if last < first:
+            raise OrderRefused("The period ends before it starts. Swap the dates.")
+        if (last - first).days >= MAX_DAYS:
+            raise OrderRefused("The period is longer than two years. Shorten it, or use 'parsegate usage'.")
+        return cls(first, last)
+
+    def windows(self, zone: ZoneInfo) -> list[Window]:
+        days = (self.first + timedelta(days=number) for number in range((self.last - self.first).days + 1))
+        return [window_at(Period.DAY, datetime(day.year, day.month, day.day, 12, tzinfo=zone), zone) for day in days]
+
+    @property
+    def description(self) -> str:
+        first, last = (f"{day.day} {day:%B %Y}" for day in (self.first, self.last))
+        return first if first == last else f"{first} to {last}"
+
+
+@dataclass(frozen=True)
+class SpendingView:
+    """A row of spending formatted for display. `percent` is its share of the total."""
+
+    name: str
+    spent: Amount
+    saved: Amount
+    usd: float
+    percent: int
+
+    @classmethod
+    def from_row(cls, row: UsageRow, total: UsageRow) -> SpendingView:
+        spent = Amount(format_usd(row.usd), format_credits_with_unit(row.billed))
+        saved = Amount(format_usd(row.saved_usd), format_credits_with_unit(row.saved))
+        return cls(row.key, spent, saved, float(row.usd), round(row.billed * 100 / (total.billed or 1)))
+
+
+class OverviewPage(Page):
+    """``GET /dashboard/overview?since=&until=&tenant=``. With ``csv=day``, ``tenant`` or ``tier``, it is a download."""
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        super().__init__(dependencies)
+        self._calendar = Calendar.from_settings(dependencies.settings)
+        self._reports = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        params = text_params(req, (*PARAMETERS, "csv"))
+        async with self._reports:
+            if params["csv"]:
+                name, resp.text = await run_in(self._dependencies.pool, self._export, params, Viewer(bearer_of(req)))
+                resp.content_type, resp.downloadable_as = CSV, name
+                return
+            try:
+                await self._render_page(req, resp, "overview.html", lambda *args: self._load(params, *args))
+            except OrderRefused as error:
+                await self._render_page(
+                    req, resp, "overview.html", lambda *args: _form(params, *args), form_error=str(error)
+                )
+
+    def _export(self, params: Mapping[str, str], viewer: Viewer) -> tuple[str, str]:
+        by, zone = parse_choice("Parameter csv", params["csv"], GroupBy), self._calendar.zone
+        days = Days.parse(params, self._dependencies.clock().astimezone(zone).date())
+        report = usage_report(by, _usage_filter(days.windows(zone), params, viewer), self._calendar)
+        return f"usage-by-{by}-{days.first}-to-{days.last}.csv", to_csv(report, by, for_excel=True)
+
+    def _load(self, params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+        days = Days.parse(params, formatter.now.astimezone(formatter.zone).date())
+        windows = days.windows(formatter.zone)
+        filters = _usage_filter(windows, params, viewer)
+        spending = spending_breakdown(windows, filters, self._calendar)
+        counts = count_by_state(windows[0].starts_at, windows[-1].ends_at, filters.tenant, filters.user_id)
+        total = spending.total
+        return _form({**params, "since": str(days.first), "until": str(days.last)}, viewer, formatter) | {
+            "period": days.description,
+            "total": SpendingView.from_row(total, total),
+            "jobs": sum(counts.values()),
+            "states": {state: counts.get(state, 0) for state in JobState if state in FINAL or state in counts},
+            "days": [SpendingView.from_row(row, total) for row in spending.days],
+            "tenants": [SpendingView.from_row(row, total) for row in spending.tenants[:MAX_TENANTS]],
+            "more_tenants": len(spending.tenants[MAX_TENANTS:]),
+            "tiers": [SpendingView.from_row(row, total) for row in spending.tiers],
+        }
+
+
+def _form(params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    """Return the context of the period form, which is shown also when the period is invalid."""
+    today = formatter.now.astimezone(formatter.zone).date()
+    end_of_last_month = today.replace(day=1) - timedelta(days=1)
+    tenant = params["tenant"] if viewer.is_admin else ""
+    return {
+        "query": {"since": params["since"], "until": params["until"], "tenant": tenant},
+        "presets": {
+            "Today": Days(today, today),
+            "7 days": Days(today - timedelta(days=6), today),
+            "30 days": Days(today - timedelta(days=29), today),
+            "This month": Days(today.replace(day=1), today),
+            "Last month": Days(end_of_last_month.replace(day=1), end_of_last_month),
+        },
+        "whose": f"tenant {tenant}" if tenant else viewer.description,
+        "zone": formatter.zone.key,
+    }
+
+
+def _usage_filter(windows: list[Window], params: Mapping[str, str], viewer: Viewer) -> UsageFilter:
+    return UsageFilter(windows[0].starts_at, windows[-1].ends_at, viewer.tenant(params["tenant"]), viewer.user_id)
+
+
+def _parse_date(label: str, text: str) -> date:
+    try:
+        day = date.fromisoformat(text)
+    except ValueError:
+        day = date.min
+    if day.year not in YEARS:
+        raise OrderRefused(f"{label} must be a date such as 2026-11-24, not {text[:40]!r}.")
+    return day

@@ -1,0 +1,37 @@
+"""Walks through the dashboard's forms, for the tests that look at every page."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from playwright.sync_api import Page
+
+
+def open_forms(page: Page, base_url: str) -> Iterator[str]:
+    """Show each form and its result in turn, and yield its name. Needs an admin session and `seed_activity`."""
+    for name, path in (
+        ("new-budget", "budgets/new"),
+        ("budget", "budgets/edit?budget=tenant:northlight/day"),
+        ("new-token", "tokens/new"),
+    ):
+        page.goto(f"{base_url}/dashboard/{path}")
+        yield name
+    page.get_by_label("Name").fill("uploads")
+    page.get_by_label("Daily budget").fill("$5")
+    page.get_by_role("button", name="Create token").click()
+    page.wait_for_selector("#secret")
+    yield "token-created"
+    page.get_by_role("link", name="Done").click()
+    page.get_by_role("link", name="uploads").click()
+    page.get_by_text("Revoke this token").click()
+    yield "token"
+    page.goto(f"{base_url}/dashboard/jobs?state=failed")
+    page.locator("#order summary").click()
+    page.get_by_label("Select all").check()
+    yield "upload"
+    page.get_by_role("button", name="Retry selected").click()
+    page.wait_for_selector("#cost")
+    yield "retry"
+    page.get_by_role("button", name="Retry 2 jobs").click()
+    page.wait_for_selector(".outcomes")
+    yield "outcomes"

@@ -1,0 +1,179 @@
+"""The overview, budgets, tokens, deliveries and actions on many jobs, in a real browser."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Final
+
+import pytest
+from playwright.sync_api import expect
+
+from gateway.dashboard.frame import NOTICES
+from models.admin.tokens import Scope, find_bearer
+from models.jobs.listing import JobFilter, list_jobs
+from models.tables import Job
+from tests.browser.conftest import Visit
+from tests.browser.day import NOON, delivery, failed_job, seed_activity
+from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE, SOON_MS
+from tests.support.money import a_job
+
+DROP: Final = """files => {
+    const dataTransfer = new DataTransfer();
+    for (const [name, text] of files) dataTransfer.items.add(new File([text], name));
+    document.querySelector("h1").dispatchEvent(new DragEvent("drop", {dataTransfer, bubbles: true, cancelable: true}));
+}"""
+
+
+@BOTH_WAYS
+def test_overview_exports_csv_and_leads_to_the_jobs_of_a_state(visit: Visit) -> None:
+    seed_activity()
+    page = visit.log_in()
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Overview"))
+    expect(page.locator("#chart canvas")).to_be_visible()
+    user.press(page.get_by_role("link", name="Today"))
+    expect(page.locator("#spent .credits")).to_have_text("4,305 credits")
+    with page.expect_download() as download:
+        user.press(page.get_by_role("link", name="Export CSV by tenant"))
+    assert download.value.suggested_filename == "usage-by-tenant-2026-11-24-to-2026-11-24.csv"
+    assert Path(download.value.path()).read_bytes().startswith(b'\xef\xbb\xbf"tenant",')
+    user.press(page.get_by_role("link", name="2 failed"))
+    expect(page.locator(".jobs tbody tr")).to_have_count(2)
+    expect(page.locator(".jobs tbody tr").first).to_contain_text("protected by a password")
+
+
+@BOTH_WAYS
+def test_budget_is_created_increased_and_removed(visit: Visit) -> None:
+    visit.expected.append("status of 422")
+    page = visit.log_in()
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="New budget"))
+    user.pick(page.get_by_label("One user"))
+    user.write(page.get_by_label("Name or id"), "auth0|a/b")
+    user.write(page.get_by_label("The user's tenant"), "northlight")
+    user.write(page.get_by_label("Limit"), "1,000")
+    user.press(page.get_by_role("button", name="Create budget"))
+    expect(page.get_by_role("alert")).to_contain_text("comma")
+    user.write(page.get_by_label("Limit"), "5 USD")
+    user.press(page.get_by_role("button", name="Create budget"))
+    card = page.locator(".budget", has_text="auth0|a/b in tenant northlight")
+    expect(card.locator(".big")).to_have_text("$5.00")
+    user.press(card.get_by_role("link", name="Edit"))
+    user.write(page.get_by_label("Amount"), "$2")
+    user.write(page.get_by_label("Until"), "2h")
+    user.press(page.get_by_role("button", name="Grant increase"))
+    expect(card).to_contain_text("Extra until 16:20")
+    for button, remaining in (("Remove increase", "$5.00"), ("Remove limit", "Unlimited")):
+        user.press(card.get_by_role("link", name="Edit"))
+        user.press(page.get_by_role("button", name=button))
+        expect(card.locator(".big")).to_have_text(remaining)
+
+
+@BOTH_WAYS
+def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
+    visit.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    page = visit.log_in()
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Tokens"))
+    user.press(page.get_by_role("link", name="New token"))
+    user.write(page.get_by_label("Name"), "ci <b>")
+    user.press(page.get_by_role("button", name="Create token"))
+    user.press(page.get_by_role("button", name="Copy"))
+    expect(page.locator("#copied")).to_have_text("Copied.")
+    secret = page.evaluate("navigator.clipboard.readText()")
+    assert find_bearer(secret, NOON).scope is Scope.SUBMIT
+    user.press(page.get_by_role("link", name="Done"))
+    user.press(page.get_by_role("link", name="ci <b>"))
+    user.pick(page.get_by_label("read:"))
+    assert secret not in page.content()
+    user.press(page.get_by_role("button", name="Save"))
+    expect(page.locator(".notice")).to_have_text(NOTICES["token_saved"])
+    assert find_bearer(secret, NOON).scope is Scope.READ
+    user.press(page.get_by_role("link", name="ci <b>"))
+    user.press(page.get_by_text("Revoke this token"))
+    user.press(page.get_by_role("button", name="Revoke"))
+    expect(page.get_by_role("row", name="ci <b>")).to_contain_text("revoked")
+    assert find_bearer(secret, NOON) is None
+
+
+@BOTH_WAYS
+def test_failed_delivery_is_resent(visit: Visit) -> None:
+    delivery(a_job(NOON), "https://a.example/hook")
+    failed = delivery(a_job(NOON), "https://b.example/hook", error=HOSTILE)
+    page = visit.log_in(Scope.SUBMIT)
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Deliveries"))
+    user.press(page.get_by_role("link", name="Failed"))
+    expect(page.locator(".deliveries tbody tr")).to_have_count(1)
+    expect(page.locator(".deliveries")).to_contain_text(HOSTILE)
+    user.press(page.get_by_role("button", name="Resend"))
+    expect(page.locator(f"#delivery-{failed} .tag")).to_have_text("pending")
+
+
+@BOTH_WAYS
+def test_selected_jobs_are_retried_once_and_cancelled(visit: Visit) -> None:
+    for name in ("a.pdf", "b.pdf", "c.pdf"):
+        failed_job(tenant="acme", filename=name, tier="agentic")
+    page = visit.log_in(Scope.SUBMIT, "acme")
+    user = visit.hands(page)
+    user.press(page.get_by_role("link", name="Jobs", exact=True))
+    user.tick(page.get_by_label("Select all"))
+    expect(page.get_by_label("Select a.pdf")).to_be_checked()
+    user.tick(page.get_by_label("Select c.pdf"))
+    expect(page.locator("#selected")).to_contain_text("2 selected")
+    user.press(page.get_by_role("button", name="Retry selected"))
+    expect(page.locator("#cost")).to_contain_text("80 credits")
+    page.get_by_role("button", name="Retry 2 jobs").dblclick()
+    expect(page.get_by_role("heading", level=1)).to_have_text("2 jobs retried")
+    assert sorted(job.document.filename for job in Job.select().where(Job.redoes.is_null(False))) == ["a.pdf", "b.pdf"]
+    user.press(page.get_by_role("link", name="Back to jobs"))
+    user.tick(page.get_by_label("Select all"))
+    user.press(page.get_by_role("button", name="Cancel selected"))
+    user.press(page.get_by_role("button", name="Cancel 2 jobs"))
+    expect(page.get_by_role("heading", level=1)).to_have_text("2 jobs cancelled")
+
+
+def test_live_updates_wait_while_jobs_are_selected(visit: Visit) -> None:
+    failed_job(tenant="acme", filename="a.pdf")
+    page = visit.log_in(Scope.SUBMIT, "acme")
+    page.clock.install()
+    page.get_by_role("link", name="Jobs", exact=True).click()
+    page.get_by_label("Select a.pdf").check()
+    polls = []
+    page.on("request", polls.append)
+    failed_job(tenant="acme", filename="b.pdf")
+    page.clock.run_for(7000)
+    expect(page.get_by_label("Select a.pdf")).to_be_checked()
+    assert polls == []
+    page.get_by_label("Select a.pdf").uncheck()
+    expect(page.get_by_label("Select b.pdf")).to_be_visible(timeout=SOON_MS)
+
+
+def test_dropped_files_become_jobs_despite_a_bad_one(visit: Visit) -> None:
+    page = visit.log_in(Scope.SUBMIT, "acme")
+    page.get_by_role("link", name="Jobs", exact=True).click()
+    page.wait_for_load_state()
+    page.evaluate(DROP, [["one.txt", "One"], ["empty.txt", ""]])
+    page.evaluate(DROP, [["zwei ü.txt", "Two"]])
+    expect(page.locator("#chosen")).to_have_text("one.txt, empty.txt, zwei ü.txt")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("heading", level=1)).to_have_text("2 of 3 files submitted")
+    expect(page.get_by_role("row", name="empty.txt")).to_contain_text(re.compile("skipped.*empty"))
+    assert {job.document.filename for job in list_jobs(JobFilter("acme"), 9)} == {"one.txt", "zwei ü.txt"}
+
+
+@pytest.mark.parametrize("visit", [pytest.param({"java_script_enabled": False}, id="no-script")], indirect=True)
+def test_several_files_are_submitted_and_cancelled_without_javascript(visit: Visit) -> None:
+    page = visit.log_in(Scope.SUBMIT, "acme")
+    page.get_by_role("link", name="Jobs", exact=True).click()
+    page.locator("#order summary").click()
+    files = [{"name": name, "mimeType": "text/plain", "buffer": b"A letter"} for name in ("a.txt", "b.txt")]
+    page.get_by_label("Files").set_input_files(files)
+    page.get_by_role("button", name="Submit", exact=True).click()
+    page.get_by_role("link", name="Follow their progress").click()
+    page.get_by_label("Select all").check()
+    page.get_by_role("button", name="Cancel selected").click()
+    page.get_by_role("button", name="Cancel 2 jobs").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("2 jobs cancelled")
+    assert [job.state for job in list_jobs(JobFilter("acme"), 9)] == ["cancelled"] * 2

@@ -1,0 +1,103 @@
+"""Actions on many jobs, and uploads of several files."""
+
+from __future__ import annotations
+
+import re
+from concurrent.futures import ThreadPoolExecutor
+from uuid import uuid4
+
+from domain.errors import DocumentRefused
+from gateway.dashboard.joblist import bulk, upload
+from models.admin.tokens import Scope
+from models.jobs.records import get_job
+from models.tables import Job
+from tests.browser.day import NOON, failed_job
+from tests.integration.gateway.dashboard.test_access import detail_of
+from tests.support import arrange
+from tests.support.money import a_job
+
+
+def ticked(*jobs):
+    return {f"job-{job.job_id}": "on" for job in jobs}
+
+
+def confirmation(review):
+    return dict(re.findall(r'type="hidden" name="([\w-]+)" value="([^"]*)"', review.text))
+
+
+def heading(answer):
+    return re.search(r"<h1>([^<]+)", answer.text)[1]
+
+
+def retries():
+    return list(Job.select().where(Job.redoes.is_null(False)))
+
+
+def send_files(session, files, **fields):
+    data = {"form_key": session.key, "document_id": "form-1", "tier": "fast", **fields}
+    parts = [("file", one) for one in files]
+    return session.http.post("/dashboard/jobs", data=data, files=parts, headers={"Origin": session.url})
+
+
+def test_review_shows_the_cost_and_changes_nothing(site):
+    jobs = failed_job(pages=4, tier="agentic"), failed_job(pages=2, tier="fast"), failed_job(pages=None), a_job(NOON)
+    review = site.log_in(Scope.SUBMIT).send("jobs/bulk", do="retry", **ticked(*jobs))
+    cost = re.search(r'<p id="cost">.*?</p>', review.text, re.DOTALL)[0]
+    assert ("42 credits" in cost, "plus 1 job " in cost) == (True, True)
+    assert {name for name in confirmation(review) if name.startswith("job-")} == set(ticked(*jobs[:3]))
+    assert retries() == []
+
+
+def test_concurrent_and_repeated_confirmations_retry_each_job_once(site):
+    jobs, user = [failed_job() for _ in range(3)], site.log_in(Scope.SUBMIT)
+    form = confirmation(user.send("jobs/bulk", do="retry", all="on", state="failed"))
+    with ThreadPoolExecutor(3) as pool:
+        answers = list(pool.map(lambda _: user.send("jobs/bulk", **form), range(3)))
+    assert {heading(answer) for answer in answers} == {"3 jobs retried"}
+    for job in retries():
+        arrange.fail(job, DocumentRefused("Still broken."), now=NOON)
+    user.send("jobs/bulk", **form)
+    assert sorted(job.redoes for job in retries()) == sorted(job.job_id for job in jobs)
+    assert heading(user.send("jobs/bulk", do="retry", **ticked(*jobs))) == "Nothing to retry"
+
+
+def test_repeating_an_action_on_all_matches_reaches_the_rest(site, monkeypatch):
+    monkeypatch.setattr(bulk, "MAX_JOBS", 2)
+    jobs, user = [failed_job(tenant="acme") for _ in range(3)], site.log_in()
+    failed_job(tenant="other")
+    for expected in ("2 jobs retried", "1 job retried"):
+        review = user.send("jobs/bulk", do="retry", all="on", tenant="acme")
+        assert heading(user.send("jobs/bulk", **confirmation(review))) == expected
+    assert {job.redoes for job in retries()} == {job.job_id for job in jobs}
+    assert heading(user.send("jobs/bulk", do="cancel", all="on", state="failed")) == "Nothing to cancel"
+
+
+def test_each_job_has_its_own_outcome(site):
+    own, ended = a_job(NOON, user_id="ada"), failed_job(user_id="ada")
+    colleague, foreign = a_job(NOON, user_id="bob", filename="bob.pdf"), a_job(NOON, tenant="x", filename="x.pdf")
+    unknown = {f"job-{uuid4()}": "on" for _ in range(bulk.MAX_JOBS - 4)}
+    ada, jobs = site.log_in(Scope.SUBMIT, user_id="ada"), (colleague, foreign, ended, own)
+    answer = ada.send("jobs/bulk", do="cancel", confirmed="yes", **ticked(*jobs), **unknown)
+    assert heading(answer) == f"1 of {bulk.MAX_JOBS} jobs cancelled"
+    assert [get_job(job.job_id).state for job in jobs] == ["received", "received", "failed", "cancelled"]
+    assert not re.search(r"(bob|x)\.pdf", answer.text)
+    assert ada.send("jobs/bulk", do="cancel", **{"job-1": "on"}).status_code == 400
+    assert site.log_in(Scope.READ).send("jobs/bulk", do="cancel", all="on").status_code == 403
+
+
+def test_bad_files_do_not_stop_the_rest_and_a_repeated_form_adds_nothing(site):
+    user = site.log_in(Scope.SUBMIT)
+    files = [("big.txt", b"x" * 3_000_000), ("a.txt", b"One"), ("empty.txt", b""), ("a.txt", b"Another")]
+    assert {heading(send_files(user, files)) for _ in range(2)} == {"2 of 4 files submitted"}
+    jobs = list(Job.select())
+    assert sorted((job.tier, job.document.raw_bytes) for job in jobs) == [("fast", 3), ("fast", 7)]
+    assert site.gateway.files() == {job.document.raw_path for job in jobs}
+
+
+def test_refused_upload_leaves_no_files_and_keeps_the_tier(site, monkeypatch):
+    monkeypatch.setattr(upload, "MAX_FILES", 2)
+    user, files = site.log_in(Scope.SUBMIT), [("a.txt", b"One"), ("b.txt", b"Two")]
+    assert send_files(user, files, form_key="another session's").status_code == 403
+    assert "more than 2 files" in detail_of(send_files(user, files * 2))
+    assert "<option selected>agentic<" in send_files(user, [("a.txt", b"")], tier="agentic").text
+    assert (Job.select().count(), site.gateway.files()) == (0, set())

@@ -1,0 +1,96 @@
+"""The overview: its figures are those of ``/v1/usage``, and each token sees only its own."""
+
+from __future__ import annotations
+
+import csv
+import re
+from datetime import UTC, datetime, timedelta
+from html import unescape
+
+import pytest
+
+from domain.money.budgets import GLOBAL_DAY
+from models.admin.tokens import Scope
+from models.money.budgets import set_budget
+from tests.browser.day import BERLIN, NOON, failed_job, seed_activity, seed_day, spend
+from tests.integration.gateway.dashboard.test_access import detail_of
+from tests.integration.gateway.dashboard.test_pages import shown
+
+
+@pytest.fixture(autouse=True)
+def daily_budget(site):
+    set_budget(GLOBAL_DAY, None, who="test", now=datetime(2026, 1, 1, tzinfo=UTC), zone=BERLIN)
+
+
+def credits_by(page, by):
+    table = re.search(rf'<table id="by-{by}".*?</table>', page, re.DOTALL)[0]
+    rows = re.findall(r'<th scope="row">(?:<a [^>]*>)?([^<]+).*?([\d,.]+) credits?<', table, re.DOTALL)
+    return {unescape(name).strip(): float(amount.replace(",", "")) for name, amount in rows}
+
+
+def tile(page, name):
+    return float(re.search(rf'<li id="{name}">.*?([\d,.]+) credits?<', page)[1].replace(",", ""))
+
+
+def test_figures_agree_with_the_usage_api(site):
+    seed_day()
+    seed_activity()
+    period = {"since": "2026-11-21", "until": "2026-11-24"}
+    page = site.log_in().get("overview", **period).text
+    api = site.gateway.client(Scope.ADMIN)
+    for by in ("day", "tenant", "tier"):
+        report = api.get("/v1/usage", params={"by": by, **period}).json()
+        assert credits_by(page, by) == {row["key"]: row["credits"] for row in report["rows"]}
+    assert tile(page, "spent") == report["credits"] > 0
+    exported = csv.DictReader(site.log_in().get("overview", csv="day", **period).text.splitlines())
+    assert tile(page, "saved") == sum(float(row["saved_credits"]) for row in exported) > 0
+
+
+def test_days_and_state_links_follow_the_budget_time_zone(site):
+    midnight = datetime(2026, 10, 25, 23, tzinfo=UTC)  # the end of a day of 25 hours
+    spend(1, midnight - timedelta(hours=25))
+    spend(2, midnight - timedelta(microseconds=1))
+    spend(4, midnight)
+    inside = failed_job(midnight - timedelta(microseconds=1))
+    failed_job(midnight)
+    admin = site.log_in()
+    page = admin.get("overview", since="2026-10-24", until="2026-10-25").text
+    assert credits_by(page, "day") == {"2026-10-24": 0, "2026-10-25": 3}
+    link, count = re.search(r'href="([^"]*state=failed[^"]*)"><strong>(\d+)', page).groups()
+    assert (count, shown(admin.http.get(unescape(link)).text)) == ("1", [str(inside.job_id)])
+
+
+def test_bound_tokens_see_only_their_own_figures(site):
+    spend(1, NOON, tenant="acme", user_id="ada")
+    spend(2, NOON, tenant="acme", user_id="bob")
+    spend(4, NOON, tenant="other", user_id="ada")
+    for session, spent, jobs in (
+        (site.log_in(Scope.READ, tenant="acme"), 3, 2),
+        (site.log_in(Scope.READ, tenant="acme", user_id="ada"), 1, 1),
+        (site.log_in(), 4, 1),
+    ):
+        page = session.get("overview", tenant="other").text
+        [row] = csv.DictReader(session.get("overview", tenant="other", csv="tier").text.splitlines())
+        assert (tile(page, "spent"), row["credits"]) == (spent, str(spent))
+        assert f'<strong>{jobs}</strong> <span class="tag received">' in page
+
+
+def test_export_has_a_byte_order_mark_and_no_formulas(site):
+    spend(2, NOON, tenant='=HYPERLINK("x","y")')
+    spend(1, NOON, tenant="Müller, Söhne")
+    answer = site.log_in().get("overview", csv="tenant")
+    assert answer.content.startswith(b"\xef\xbb\xbf")
+    names = [row[0] for row in csv.reader(answer.content.decode("utf-8-sig").splitlines())]
+    assert names == ["tenant", '\'=HYPERLINK("x","y")', "Müller, Söhne"]
+
+
+def test_invalid_period_is_explained(site):
+    admin = site.log_in()
+    for since, until in (("2026-11-25", "2026-11-24"), ("soon", ""), ("", "0001-01-01"), ("2020-01-01", "")):
+        answer = admin.get("overview", since=since, until=until)
+        assert (answer.status_code, f'value="{since}"' in answer.text) == (422, True)
+        assert detail_of(answer)
+        assert admin.get("overview", since=since, until=until, csv="day").status_code == 422
+    assert admin.get("overview", csv="colour").status_code == 422
+    assert admin.get("overview", tenant="a\0b").status_code == 400
+    assert admin.get("jobs", since="soon").status_code == 400
