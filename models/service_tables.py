@@ -146,10 +146,14 @@ class Change(Base):
 
 
 class IdempotencyKey(Base):
-    """An `Idempotency-Key` and the request that it was first used with."""
+    """An `Idempotency-Key` and the request that it was first used with.
+
+    `response` has the `job_id` and `state` that the request got, if its document already existed.
+    """
 
     key_id = UUIDField(primary_key=True)
     stands_for = TextField()
+    response = JSONField(null=True)
     made_at = UtcField()
 
 

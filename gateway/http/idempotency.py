@@ -23,7 +23,7 @@ from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.openapi.description import Parameter
 from models.db.database import transaction
-from models.jobs.idempotency import acquire_key, bind_key, release_key
+from models.jobs.idempotency import acquire_key, bind_key, release_key, was_key_used
 
 MAX_KEY_LENGTH: Final = 255
 _PRINTABLE: Final = "!-~\u00a1-\u00ac\u00ae-\u00ff"
@@ -49,16 +49,16 @@ def derived_id(req: falcon.asgi.Request) -> UUID | None:
 
 
 @contextmanager
-def idempotent_transaction(key_id: UUID | None, stands_for: str, now: datetime) -> Iterator[None]:
+def idempotent_transaction(key_id: UUID | None, stands_for: str, now: datetime) -> Iterator[bool]:
     """Open a transaction that binds the request's key, if it has one, to what the block creates.
+
+    Yields True if this is the key's first use.
 
     Raises:
         OrderConflict: the key is bound to something else.
     """
     with transaction():
-        if key_id is not None:
-            bind_key(key_id, stands_for, now)
-        yield
+        yield key_id is not None and bind_key(key_id, stands_for, now)
 
 
 class InFlightKeys:
@@ -75,7 +75,7 @@ class InFlightKeys:
 
         Raises:
             Problem: 400 invalid key, 409 a request with this key is running (section 2.6 of the draft), 422 the
-                block raised `OrderConflict` for a request with a key.
+                block raised `OrderConflict` and the key was used before.
         """
         key_id = derived_id(req)
         if key_id is None:
@@ -88,6 +88,8 @@ class InFlightKeys:
             async with self._lock_in_database(key_id):
                 yield
         except OrderConflict as error:
+            if not await run_in(self._pool, was_key_used, key_id):
+                raise
             detail = f"{str(error).rstrip('.')}. A different request needs a new Idempotency-Key."
             raise Problem(422, "idempotency_key_reused", detail) from None
         finally:

@@ -11,10 +11,12 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.errors import OrderConflict
+from domain.job.states import JobState
 from models.db.compiled_queries import Prepared
 from models.db.database import is_postgres, reading, transaction
+from models.jobs.records import Accepted, first_job_id
 from models.service_tables import IdempotencyKey
-from models.tables import MadeCall
+from models.tables import Batch, Document, MadeCall
 
 RETENTION: Final = timedelta(hours=24)
 """How long keys and calls are kept. An upload may take hours. A document id derived from a key never expires."""
@@ -48,20 +50,55 @@ def release_key(key_id: UUID) -> None:
         IdempotencyKey.delete().where(IdempotencyKey.key_id == key_id, IdempotencyKey.stands_for == IN_FLIGHT).execute()
 
 
-def bind_key(key_id: UUID, stands_for: str, now: datetime) -> None:
+def bind_key(key_id: UUID, stands_for: str, now: datetime) -> bool:
     """Bind a key to what its request creates, such as ``document <id>``. Call it in the creating transaction.
+
+    Returns True if the key was not bound yet.
 
     Raises:
         OrderConflict: the key is bound to something else.
     """
     # A concurrent request with the same key blocks here.
-    IdempotencyKey.insert(key_id=key_id, stands_for=stands_for, made_at=now).on_conflict_ignore().execute()
-    IdempotencyKey.update(stands_for=stands_for, made_at=now).where(
+    insert = IdempotencyKey.insert(key_id=key_id, stands_for=stands_for, made_at=now).on_conflict_ignore()
+    update = IdempotencyKey.update(stands_for=stands_for, made_at=now).where(
         IdempotencyKey.key_id == key_id, IdempotencyKey.stands_for == IN_FLIGHT
-    ).execute()
+    )
+    if insert.as_rowcount().execute() or update.execute():
+        return True
     first = IdempotencyKey.get_by_id(key_id).stands_for
     if first != stands_for:
-        raise OrderConflict(f"This idempotency key was already used for {first}. Use that id or a new key.")
+        raise OrderConflict(f"This idempotency key was already used for another {first.partition(' ')[0]}.")
+    return False
+
+
+def response_for_key(key_id: UUID | None, accepted: Accepted, *, is_new_key: bool) -> tuple[UUID, JobState]:
+    """The job and state to answer a submission with. A key always gets its first answer, whatever has happened since.
+
+    Call it in the transaction of `bind_key`.
+    """
+    job = accepted.job
+    if key_id is None or accepted.created:
+        return job.job_id, JobState(job.state)
+    # A document whose id is the key's was created with this key, even if the key's row has expired since.
+    if is_new_key and job.document_id != key_id:
+        response = {"job_id": str(job.job_id), "state": job.state}
+        IdempotencyKey.update(response=response).where(IdempotencyKey.key_id == key_id).execute()
+        return job.job_id, JobState(job.state)
+    key = IdempotencyKey.get_or_none(IdempotencyKey.key_id == key_id)
+    if key is None or key.response is None:
+        return first_job_id(job.document_id), JobState.RECEIVED
+    return UUID(key.response["job_id"]), JobState(key.response["state"])
+
+
+def was_key_used(key_id: UUID) -> bool:
+    """Whether an earlier request with this key was accepted."""
+    queries: tuple[Any, ...] = (
+        IdempotencyKey.select().where(IdempotencyKey.key_id == key_id, IdempotencyKey.stands_for != IN_FLIGHT),
+        Document.select().where(Document.document_id == key_id),
+        Batch.select().where(Batch.batch_id == key_id),
+    )
+    with reading():
+        return any(query.exists() for query in queries)
 
 
 def create_once(

@@ -22,7 +22,6 @@ from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
 from gateway.http.bodies import media_type, read_body
 from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
-from gateway.http.middleware import raw_headers
 from gateway.http.problems import Problem
 from gateway.http.serializers import GivenId, Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
@@ -47,9 +46,10 @@ from gateway.v1.documents.submission import (
 )
 from models.admin.tokens import Bearer, Scope
 from models.db.database import transaction
+from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
-from models.jobs.records import Accepted, accept_submission, first_job_id, history
+from models.jobs.records import Accepted, accept_submission, history
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.storage.store import Store
 from models.tables import History, Job
@@ -193,36 +193,29 @@ class Documents:
         Raises:
             Problem: 400, 403, 415.
             OrderRefused: 413, 422.
-            OrderConflict: 409; 422 where an `Idempotency-Key` was sent, 409 while that is in flight.
+            OrderConflict: 409; 422 if the `Idempotency-Key` was used for another request.
             StoreUnavailable: 503.
         """
         async with self._in_flight.lock(req):
-            accepted = await self._accept(req)
-        document, job_id, state = accepted.job.document, accepted.job.job_id, JobState(accepted.job.state)
-        if not accepted.created and raw_headers(req, b"idempotency-key"):
-            # Replay the key's first response, whatever has happened to the document since.
-            job_id, state = await run_in(self._pool, first_job_id, document.document_id), JobState.RECEIVED
+            resp.media = await self._accept(req)
         resp.status = falcon.HTTP_202
-        resp.location = f"/v1/documents/{job_id}"
-        response: SubmissionResponse = {"job_id": str(job_id), "document_id": str(document.given_id), "state": state}
-        resp.media = response
+        resp.location = f"/v1/documents/{resp.media['job_id']}"
 
-    async def _accept(self, req: falcon.asgi.Request) -> Accepted:
-        who = bearer_of(req).name
+    async def _accept(self, req: falcon.asgi.Request) -> SubmissionResponse:
         match media_type(req):
             case "multipart/form-data":
                 async with self._uploads.receive(req) as upload:
                     submission = await self._read(
                         req, text_size(upload.fields), lambda: self._validator.validate(req, uploaded_fields(upload))
                     )
-                    accepted = await run_in(self._pool, self._accept_upload, submission, derived_id(req), upload, who)
+                    accepted, response = await run_in(self._pool, self._store_submission, req, submission, upload)
                 actor = "check_budget"
             case "application/json":
                 body = await read_body(req, MAX_JSON)
                 submission = await self._read(
                     req, len(body), lambda: self._validator.validate(req, json_submission_fields(body))
                 )
-                accepted = await run_in(self._pool, self._accept_url, submission, derived_id(req), who)
+                accepted, response = await run_in(self._pool, self._store_submission, req, submission, None)
                 actor = "fetch_source"
             case _:
                 raise Problem(
@@ -230,17 +223,19 @@ class Documents:
                 )
         if accepted.created:
             await self._enqueue(actor, accepted.job)
-        return accepted
+        return response
 
-    def _accept_upload(self, submission: Submission, key_id: UUID | None, upload: Upload, who: str) -> Accepted:
-        now = self._clock()
-        with idempotent_transaction(key_id, f"document {submission.document_uuid}", now):
-            return accept_upload(submission, upload, self._store, who=who, now=now)
-
-    def _accept_url(self, submission: Submission, key_id: UUID | None, who: str) -> Accepted:
-        now = self._clock()
-        with idempotent_transaction(key_id, f"document {submission.document_uuid}", now):
-            return accept_submission(submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, token=who)
+    def _store_submission(
+        self, req: falcon.asgi.Request, submission: Submission, upload: Upload | None
+    ) -> tuple[Accepted, SubmissionResponse]:
+        who, key_id, now = bearer_of(req).name, derived_id(req), self._clock()
+        with idempotent_transaction(key_id, f"document {submission.document_uuid}", now) as is_new_key:
+            if upload is None:
+                accepted = accept_submission(submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, token=who)
+            else:
+                accepted = accept_upload(submission, upload, self._store, who=who, now=now)
+            job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
+        return accepted, {"job_id": str(job_id), "document_id": str(submission.document_id), "state": state}
 
 
 class DocumentJob:

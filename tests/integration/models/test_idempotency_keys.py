@@ -54,7 +54,7 @@ def test_one_process_at_a_time_works_on_a_key() -> None:
     bind_key(key_id, "document 1", NOW)
     release_key(key_id)
     assert acquire_key(key_id, NOW), "what it stands for is known"
-    with pytest.raises(OrderConflict, match="document 1"):
+    with pytest.raises(OrderConflict):
         bind_key(key_id, "document 2", NOW)
 
 
@@ -62,7 +62,7 @@ def test_key_expires_after_a_day() -> None:
     key_id = uuid4()
     bind_key(key_id, "document 1", NOW)
     assert delete_expired_keys(NOW + RETENTION) == 0
-    with pytest.raises(OrderConflict, match="document 1"):
+    with pytest.raises(OrderConflict):
         bind_key(key_id, "document 2", NOW)
     assert delete_expired_keys(NOW + RETENTION + timedelta(seconds=1)) == 1
     assert not IdempotencyKey.select().exists()

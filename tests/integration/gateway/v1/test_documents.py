@@ -26,6 +26,7 @@ from domain.wire.messages import ACTORS, check_payload
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from models.admin.tokens import Scope
 from models.jobs import records
+from models.jobs.idempotency import delete_expired_keys
 from models.jobs.records import StoredFile, find_job
 from models.jobs.redo import create_retry
 from models.storage.store import Store, Writer
@@ -422,6 +423,39 @@ def test_idempotent_replay_returns_original_response_after_retry(either: Gateway
         first.json(),
         first.headers["location"],
     )
+
+
+def test_new_key_for_a_known_document_gets_its_latest_job_and_keeps_that_response(either: Gateway) -> None:
+    http = either.client()
+    first = submit_url(http, key="k1", document_id="12345")
+    http.post(f"{first.headers['location']}/cancel").raise_for_status()
+    retry = http.post(f"{first.headers['location']}/retry")
+    http.post(f"{retry.headers['location']}/cancel").raise_for_status()
+    second = submit_url(http, key="k2", document_id="12345").json()
+    assert (second["job_id"], second["state"]) == (retry.json()["job_id"], "cancelled")
+    http.post(f"{retry.headers['location']}/retry").raise_for_status()
+    assert [submit_url(http, key=key, document_id="12345").json() for key in ("k1", "k2")] == [first.json(), second]
+
+
+def test_id_conflict_under_a_new_key_does_not_blame_the_key(either: Gateway) -> None:
+    http = either.client()
+    submit_url(http, key="k1", document_id="12345").raise_for_status()
+    batch = {"documents": [{"source_url": "https://example.org/b.pdf", "document_id": "12345"}]}
+    for conflict in (
+        submit_url(http, key="k2", document_id="12345", tier="fast"),
+        http.post("/v1/batches", json=batch, headers={"Idempotency-Key": "k2"}),
+    ):
+        assert (conflict.status_code, reason(conflict)) == (409, "order_conflict")
+    assert reason(submit_url(http, key="k1", document_id="12345", tier="fast")) == "idempotency_key_reused"
+
+
+def test_key_without_a_document_id_outlives_its_record(either: Gateway) -> None:
+    http = either.client()
+    first = submit_url(http, key="k1")
+    http.post(f"{first.headers['location']}/cancel").raise_for_status()
+    assert delete_expired_keys(datetime.max.replace(tzinfo=UTC)) == 1
+    assert reason(submit_url(http, key="k1", tier="fast")) == "idempotency_key_reused"
+    assert submit_url(http, key="k1").json() == first.json()
 
 
 @pytest.mark.parametrize("order", [upload, submit_url])
