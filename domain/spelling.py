@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Iterable
 from typing import Final, TypeVar
 
@@ -44,5 +45,5 @@ def parse_boolean(text: str) -> bool:
 
 
 def _fold(text: str) -> str:
-    folded = _SEPARATORS.sub("", text).lower()
+    folded = _SEPARATORS.sub("", unicodedata.normalize("NFKC", text)).lower()
     return _SYNONYMS.get(folded, folded)

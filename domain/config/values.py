@@ -61,9 +61,10 @@ def parse_time_zone(text: object) -> ZoneInfo:
 
 def parse_http_url(text: object) -> object:
     """Validate an HTTP URL and strip trailing slashes."""
-    if not _has_host(str(text), "http", "https"):
+    url = str(text).strip()
+    if not _has_host(url, "http", "https"):
         raise ValueError("must be an http:// or https:// URL")
-    return str(text).rstrip("/")
+    return url.rstrip("/")
 
 
 def parse_amqp_url(text: object) -> object:

@@ -29,7 +29,7 @@ def test_spelling_does_not_change_a_submission(tier):
     assert (typed, typed.fingerprint()) == (canonical, canonical.fingerprint())
 
 
-@pytest.mark.parametrize(("text", "state"), [("In Doubt", "in_doubt"), ("Canceled", "cancelled"), ("Fail", "Fail")])
+@pytest.mark.parametrize(("text", "state"), [("In Doubt", "in_doubt"), ("Canceled", "cancelled"), ("\uff26ailed", "failed"), ("Fail", "Fail")])
 def test_only_a_whole_name_matches(text, state):
     assert canonical_name(text, JobState) == state
 
@@ -78,6 +78,7 @@ def test_spelling_does_not_change_settings():
         "PARSEGATE_BUDGET_THRESHOLDS": ("50%, 80 %", "50,80"),
         "PARSEGATE_PRICES": ("Cost Effective = 4", "cost_effective=4"),
         "PARSEGATE_USD_PER_CREDIT": ("$0.002", "0.002"),
+        "PARSEGATE_URL": (" http://127.0.0.1:8080/ ", "http://127.0.0.1:8080"),
         "PARSEGATE_PARSE_LIMIT": ("5 / 10", "5/10"),
     }
     typed, canonical = (read_settings({name: pair[side] for name, pair in pairs.items()}, None) for side in (0, 1))
