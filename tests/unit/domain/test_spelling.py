@@ -29,7 +29,10 @@ def test_spelling_does_not_change_a_submission(tier):
     assert (typed, typed.fingerprint()) == (canonical, canonical.fingerprint())
 
 
-@pytest.mark.parametrize(("text", "state"), [("In Doubt", "in_doubt"), ("Canceled", "cancelled"), ("\uff26ailed", "failed"), ("Fail", "Fail")])
+@pytest.mark.parametrize(
+    ("text", "state"),
+    [("In Doubt", "in_doubt"), ("Canceled", "cancelled"), ("\uff26ailed", "failed"), ("Fail", "Fail")],
+)
 def test_only_a_whole_name_matches(text, state):
     assert canonical_name(text, JobState) == state
 
