@@ -11,6 +11,7 @@ from gateway.openapi.description import FORM
 
 Json = dict[str, Any]
 
+_BY_NAME: Final = {"file": "@document.pdf", "version": "latest"}
 _PLACEHOLDERS: Final[Json] = {"integer": 1, "number": 1, "boolean": True, "object": {}}
 
 
@@ -27,7 +28,7 @@ def curl_example(method: str, path: str, operation: Json, schemas: Json) -> str:
         media = FORM if FORM in content else next(iter(content))
         body = _example("body", content[media].get("schema", {}), schemas)
         if media == FORM:
-            lines += [f"-F {name}={'@document.pdf' if name == 'file' else value}" for name, value in body.items()]
+            lines += [f"-F {shlex.quote(f'{name}={value}')}" for name, value in body.items()]
         else:
             lines += [f"-H 'Content-Type: {media}'", f"-d {shlex.quote(json.dumps(body))}"]
     return " \\\n  ".join(lines)
@@ -45,7 +46,7 @@ def _example(name: str, schema: Json, schemas: Json) -> Any:
         return _example(name, option, schemas)
     if "items" in schema:
         return [_example(name, schema["items"], schemas)]
-    return _PLACEHOLDERS.get(str(schema.get("type")), _capitals(name))
+    return _BY_NAME.get(name) or _PLACEHOLDERS.get(str(schema.get("type")), _capitals(name))
 
 
 def _first_option(schema: Json) -> Json:

@@ -6,6 +6,8 @@ and the common errors are added by `gateway.openapi.document`.
 
 from __future__ import annotations
 
+import inspect
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
@@ -65,6 +67,12 @@ class Operation:
 def json_response(shape: Any, **headers: str) -> ResponseSpec:
     """Describe a JSON response. Underscores in header names become hyphens."""
     return ResponseSpec({JSON: shape}, {name.replace("_", "-"): description for name, description in headers.items()})
+
+
+def documented_arguments(model: type) -> dict[str, str]:
+    """Return the `Args` entries of a class's docstring as sentences, by name."""
+    entries = re.findall(r"^    (\w+): (.+(?:\n {8}.+)*)", inspect.getdoc(model) or "", re.M)
+    return {name: " ".join((text[0].upper() + text[1:]).split()) for name, text in entries}
 
 
 NO_CONTENT: Final = ResponseSpec()

@@ -11,6 +11,7 @@ from markdown_it import MarkdownIt
 from markupsafe import Markup
 
 from gateway.openapi.curl import curl_example
+from gateway.openapi.description import JSON
 
 Json = dict[str, Any]
 
@@ -133,7 +134,10 @@ def _type(schema: Json) -> Markup:
     """Describe a type in a few words, with links to the named schemas."""
     if "$ref" in schema:
         return Markup('<a href="#schema-{0}">{0}</a>').format(_name(schema))
-    if options := list(_options(schema)):
+    if "contentMediaType" in schema:
+        return Markup("JSON text") if schema["contentMediaType"] == JSON else Markup("file")
+    # In a form, an empty value means omitted.
+    if options := [option for option in _options(schema) if option.get("const") != ""]:
         return Markup(" or ").join(dict.fromkeys(map(_type, options)))
     if "enum" in schema or "const" in schema:
         values = schema.get("enum") or [schema["const"]]

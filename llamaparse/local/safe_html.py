@@ -13,11 +13,13 @@ from urllib.parse import unquote
 
 import nh3
 from markdown_it import MarkdownIt
+from markdown_it.token import Token
 
 MAX_CHARACTERS: Final = 200_000
 """How much of one page is rendered, not counting inline images."""
 MAX_INLINE_CHARACTERS: Final = 1_000_000
 """The total size of one page's inline images."""
+WRAPPED_LINE_CHARACTERS: Final = 50
 
 _HEADINGS: Final = ("h1", "h2", "h3", "h4", "h5", "h6")
 _TAGS: Final = {
@@ -36,7 +38,7 @@ _ADDED: Final = {
 }
 _LINK: Final = re.compile(r"https?://|mailto:", re.I)
 _INLINE_IMAGE: Final = re.compile(r"data:image/(?:png|jpeg|gif|webp);base64,[A-Za-z0-9+/=]+")
-_MARKDOWN: Final = MarkdownIt("commonmark", {"breaks": True}).enable(["table", "strikethrough"])
+_MARKDOWN: Final = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 
 
 def render_markdown(markdown: str, images: Mapping[str, str]) -> tuple[str, bool]:
@@ -44,6 +46,7 @@ def render_markdown(markdown: str, images: Mapping[str, str]) -> tuple[str, bool
     text, inline = _extract_inline_images(markdown.encode(errors="replace").decode())
     tokens = _MARKDOWN.parse(text[:MAX_CHARACTERS])
     for token in tokens:
+        _keep_short_lines(token.children or [])
         if style := token.attrs.pop("style", None):  # a table column's alignment
             token.attrs["align"] = str(style).removeprefix("text-align:")
 
@@ -61,6 +64,15 @@ def render_markdown(markdown: str, images: Mapping[str, str]) -> tuple[str, bool
         link_rel="noopener noreferrer nofollow",
     )
     return html, len(text) > MAX_CHARACTERS
+
+
+def _keep_short_lines(inline: list[Token]) -> None:
+    """Keep the break after a short line, as in an address or a receipt. Longer lines are wrapped prose, and reflow."""
+    length = 0
+    for token in inline:
+        if token.type == "softbreak" and length < WRAPPED_LINE_CHARACTERS:
+            token.type = "hardbreak"
+        length = 0 if token.type in ("softbreak", "hardbreak") else length + len(token.content)
 
 
 def _extract_inline_images(markdown: str) -> tuple[str, dict[str, str]]:

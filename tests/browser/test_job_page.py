@@ -10,6 +10,7 @@ from playwright.sync_api import expect
 
 from domain.job.documents import ParsedPage
 from models.admin.tokens import Scope
+from models.tables import Job
 from tests.browser.test_dashboard import BOTH_WAYS
 from tests.browser.test_look import LOOKS
 from tests.support.gateway_harness import complete
@@ -59,6 +60,11 @@ def test_document_is_shown_with_its_result(visit, request):
     pages = [ParsedPage(1, REPORT, "", True), ParsedPage(2, "", "", False, "The page timed out.")]
     ids = {"document_id": "report-2026-q3", "user_id": "auth0|maria", "metadata": json.dumps({"case": "A-1042"})}
     page = open_job(visit, report_pdf(2), pages, **ids)
+    paid = {"provenance": "real", "parsed_pages": 2, "failed_pages": [2], "estimate": 6000, "cost": 6000}
+    Job.update(**paid).where(Job.job_id == page.url.rpartition("/")[2]).execute()
+    page.reload()
+    expect(page.get_by_role("note")).to_contain_text("target_pages")
+    expect(page.locator(".summary")).to_contain_text("6 credits")
     for image in page.locator(".preview img").all():
         wait_for_image(image)
     expect(page.locator("#page-1").get_by_role("cell", name="$96,320")).to_have_css("text-align", "right")

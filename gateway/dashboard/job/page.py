@@ -13,6 +13,7 @@ import falcon.asgi
 
 from domain.errors import ResultLost
 from domain.job.states import FINAL, JobState
+from domain.job.submission import NO_USER
 from domain.ratelimit.policy import configured_limits
 from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from gateway.dashboard.frame import Page, redirect, single_param
@@ -34,7 +35,7 @@ from models.jobs.redo import WITHOUT_RESULT, job_with_result
 from models.storage.completeness import completeness_of
 from models.tables import Job
 
-MAX_LISTED_IMAGES: Final = 100
+MAX_LISTED_FILES: Final = 100
 _HEADERS: Final = {
     # The provider can return a page's images inside its Markdown.
     "Content-Security-Policy": HEADERS["Content-Security-Policy"].replace("img-src 'self'", "img-src 'self' data:"),
@@ -67,13 +68,13 @@ class JobPage(Page):
         view = await self._renderer.run("results", bearer.tenant, lambda: load_view(dependencies, source, first_page))
         if isinstance(view.problem, ResultLost):
             await dependencies.enqueue("refetch_result", job_id=source.job_id)
-        listed_images = None if single_param(req, "images") == "all" else MAX_LISTED_IMAGES
+        listed_files = None if single_param(req, "files") == "all" else MAX_LISTED_FILES
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             return self._context(job, source, viewer, formatter) | {
                 "view": view,
                 "is_lost": isinstance(view.problem, ResultLost),
-                "listed_images": view.images[:listed_images],
+                "listed_files": view.artifacts[:listed_files],
             }
 
         await self._render_page(req, resp, "job.html", load)
@@ -94,6 +95,7 @@ class JobPage(Page):
             "source": source,
             "seen": JobView.from_job(job, formatter, completeness_of(source)),
             "stem": PurePosixPath(job.document.filename).stem,
+            "has_user": job.document.user_id != NO_USER,
             "is_final": state in FINAL,
             "estimate": None if job.estimate is None else formatter.amount(job.estimate),
             "before": position.jobs_ahead,

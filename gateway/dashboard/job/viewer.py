@@ -62,8 +62,7 @@ class DocumentView:
     start: int = 0
     is_unpaged: bool = False
     formats: dict[str, tuple[str, str]] = field(default_factory=dict)
-    images: Sequence[Artifact] = ()
-    files: Sequence[Artifact] = ()
+    artifacts: Sequence[Artifact] = ()
     problem: ResultLost | StoreUnavailable | None = None
 
     @property
@@ -90,7 +89,7 @@ def load_view(dependencies: Dependencies, job: Job, first_page: int) -> Document
             view.is_unpaged = job.parsed_pages is None and len(pages) == 1
             later = (index for index, number in enumerate(view.numbers) if number >= first_page)
             view.start = next(later, max(0, len(pages) - 1))
-            view.pages = _render(dependencies, job, pages[view.start : view.start + PAGES_PER_VIEW], view.images)
+            view.pages = _render(dependencies, job, pages[view.start : view.start + PAGES_PER_VIEW], view.artifacts)
     except (ResultLost, StoreUnavailable) as error:
         view.problem = error
     return view
@@ -101,18 +100,16 @@ def _add_downloads(view: DocumentView, parts: ResultParts) -> None:
     rebuilt = [name for name in PART_BUILDERS if not is_missing_on_fast_tier(parts.job, archive, name)]
     available = {"markdown", "text", "json", *rebuilt, *(archive.parts if archive else ())}
     view.formats = {name: described for name, described in FORMATS.items() if name in available}
-    artifacts = list(archive.artifacts.values()) if archive else []
-    view.images = [artifact for artifact in artifacts if artifact.kind == IMAGE]
-    view.files = [artifact for artifact in artifacts if artifact.kind != IMAGE]
+    view.artifacts = sorted(archive.artifacts.values() if archive else (), key=lambda each: each.kind == IMAGE)
 
 
 def _render(
-    dependencies: Dependencies, job: Job, pages: Sequence[ParsedPage], images: Sequence[Artifact]
+    dependencies: Dependencies, job: Job, pages: Sequence[ParsedPage], artifacts: Sequence[Artifact]
 ) -> list[PageView]:
     urls = {
         name: url(JOBS_PATH, job.job_id, "artifacts", image.name)
-        for image in images
-        if image.is_stored and "svg" not in image.content_type.lower()
+        for image in artifacts
+        if image.kind == IMAGE and image.is_stored and "svg" not in image.content_type.lower()
         for name in (str(image.attributes.get("filename", image.name)), image.name)
     }
     try:

@@ -21,6 +21,7 @@ from gateway.http.bodies import check_text, parse_json, parse_json_body
 from gateway.http.idempotency import derived_id
 from gateway.http.middleware import correlation_id
 from gateway.http.problems import Problem
+from gateway.openapi.description import documented_arguments
 from gateway.v1.admin.operations import check_mode
 from llamaparse.egress.address_guard import AddressGuard
 from models.admin.tokens import Scope
@@ -65,7 +66,11 @@ def _fields(alternative: Any, overrides: Mapping[str, Any]) -> dict[str, Any]:
         ]
         for name, field in fields.items()
     }
-    return {name: (kind | alternative, None) for name, kind in {**kinds, **overrides}.items()}
+    described = documented_arguments(Submission)
+    return {
+        name: (kind | alternative, Field(None, description=described.get(name)))
+        for name, kind in {**kinds, **overrides}.items()
+    }
 
 
 def _constraints(field: FieldInfo) -> list[Any]:

@@ -32,6 +32,7 @@ def test_reference_covers_every_operation_and_its_first_example_works(gateway, t
     assert set(anchors) >= {operation["operationId"] for item in paths.values() for operation in item.values()}
     assert set(anchors) >= set(re.findall(r'href="#([^"]+)"', page))
     assert re.findall(r'(?:href|src)="(?!#|/\w)[^"]*"', page) == []
+    assert re.search(r"<code>priority</code>.*\n<dd><p>From -100", page)
     submit = paths["/v1/documents"]["post"]["operationId"]
     command = unescape(re.search(rf'id="{submit}".*?<pre>(.*?)</pre>', page, re.S)[1])
     (tmp_path / "document.pdf").write_bytes(b"A letter")

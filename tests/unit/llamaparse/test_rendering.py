@@ -39,6 +39,11 @@ def test_only_listed_and_inline_images_get_a_source():
     assert [names.get("src") for tag, names in found if tag == "img"] == ["/one", "/two", inline, None]
 
 
+def test_short_lines_keep_their_breaks_and_wrapped_prose_reflows():
+    prose = "word " * 12 + "end"
+    assert render_markdown(f"Street\n{prose}\nmore", {})[0] == f"<p>Street<br>\n{prose}\nmore</p>\n"
+
+
 def test_long_page_is_shortened():
     html, is_shortened = render_markdown("\ud800" + "a" * MAX_CHARACTERS + "END", {})
     assert (is_shortened, "END" in html) == (True, False)

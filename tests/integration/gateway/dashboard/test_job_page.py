@@ -10,6 +10,7 @@ from PIL import Image
 from domain.job.documents import ParsedPage
 from models.admin.tokens import Scope
 from models.jobs.records import get_job
+from models.tables import Job
 from tests.integration.gateway.dashboard.test_access import Visitor
 from tests.support.gateway_harness import complete, uuid_of
 from tests.support.serving_site import site_of
@@ -88,6 +89,14 @@ def test_long_result_is_shown_ten_pages_at_a_time(site, reader):
     assert set(re.findall(r"\?page=(\d+)", middle.text)) == {"82", "122"}
     assert shown_pages(reader.get(f"{path}?page=9999")) == [4000]
     assert reader.get(f"{path}?page=x").status_code == 400
+
+
+def test_unpaged_result_is_shown_beside_every_page_of_the_original(site, reader):
+    """As the 003 pipeline delivers it."""
+    job_id, path = upload(site, "a.pdf", b"%PDF-1.7")
+    complete(site.gateway, job_id, [ParsedPage(1, "All three pages", "", True)])
+    Job.update(pages=3).execute()
+    assert re.findall(r'src="[^"]+/pages/(\d+)"', reader.get(path).text) == ["1", "2", "3"]
 
 
 def test_markdown_that_expands_beyond_the_limit_is_shown_as_text(site, reader):
