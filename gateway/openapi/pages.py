@@ -36,7 +36,7 @@ class ApiReference:
 
     def __init__(self, pool: ThreadPoolExecutor, source: OpenApi) -> None:
         self._pool, self._source = pool, source
-        self._html: str | None = None
+        self._html = ""
         self._lock = asyncio.Lock()
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:

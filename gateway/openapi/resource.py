@@ -26,7 +26,7 @@ class OpenApi:
 
     def __init__(self, pool: ThreadPoolExecutor, table: Mapping[str, Resource]) -> None:
         self._pool, self._table = pool, table
-        self._content: bytes | None = None
+        self._content = b""
         self._lock = asyncio.Lock()
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:

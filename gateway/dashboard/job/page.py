@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import datetime
 from functools import partial
 from pathlib import PurePosixPath
 from typing import Any, Final
@@ -61,7 +62,9 @@ class JobPage(Page):
             resp.set_header("HX-Refresh", "true")
             return
         if job.document.deleted_at is not None:
-            await self._render_page(req, resp, "job_deleted.html", partial(_deleted_context, job))
+            await self._render_page(
+                req, resp, "job_deleted.html", partial(_deleted_context, job_id, job.document.deleted_at)
+            )
             resp.status = falcon.HTTP_410
             return
         source = await run_in(dependencies.pool, job_with_result, job)
@@ -105,8 +108,8 @@ class JobPage(Page):
         }
 
 
-def _deleted_context(job: Job, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-    return {"job_id": job.job_id, "deleted_at": formatter.time(job.document.deleted_at)}
+def _deleted_context(job_id: UUID, deleted_at: datetime, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    return {"job_id": job_id, "deleted_at": formatter.time(deleted_at)}
 
 
 class CancelJobAction(Page):
