@@ -27,6 +27,7 @@ _AMQP_REJECTION: Final = re.compile(r"(?:ACCESS_REFUSED|NOT_ALLOWED|PRECONDITION
 _DATABASE_REJECTION: Final = re.compile(
     r"password authentication failed.*|(?:database|role) \"[^\"]*\" does not exist.*|no pg_hba\.conf entry.*"
     r"|permission denied for database.*|no password supplied.*"
+    r"|SASL authentication failed.*|no such (?:database|user).*"  # PgBouncer's words
 )
 """The PostgreSQL client exposes no error code while connecting, so the message is matched.
 

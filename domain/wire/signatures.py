@@ -22,11 +22,14 @@ _LC_SIGNATURE: Final = re.compile(LC_SIGNATURE_PATTERN.encode())
 _HEX_SIGNATURE: Final = re.compile(HEX_SIGNATURE_PATTERN.encode())
 
 
+SIGNATURE_FAULTS: Final = ("signature_missing", "signature_doubled", "signature_malformed", "signature_wrong")
+
+
 class BadSignature(ParsegateError):
     """The webhook's signature is missing or invalid. The message does not reveal which check failed.
 
     Args:
-        fault: an internal code: ``signature_missing``, ``_doubled``, ``_malformed`` or ``_wrong``.
+        fault: an internal code, one of `SIGNATURE_FAULTS`.
     """
 
     reason = "bad_signature"

@@ -16,6 +16,7 @@ from domain.errors import StoreUnavailable
 from domain.money.amounts import to_credits
 from domain.money.settlement import DriftKind
 from domain.ratelimit.breaker import BreakerState
+from domain.wire.signatures import SIGNATURE_FAULTS
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, ResponseSpec
@@ -116,6 +117,7 @@ class _GaugeCollector(Collector):
         rejected = CounterMetricFamily(
             "parsegate_rejected_webhooks", "Webhooks that were rejected or had no effect.", labels=["reason"]
         )
-        for reason, count in self._gauges.rejections.items():
+        # Prometheus sees no increase in the first value of a series, so the reasons that raise an alert start at 0.
+        for reason, count in {**dict.fromkeys(SIGNATURE_FAULTS, 0), **self._gauges.rejections}.items():
             rejected.add_metric([reason], count)
         yield rejected

@@ -8,7 +8,7 @@ from uuid import uuid4
 import psycopg
 import pytest
 
-from domain.errors import BadSetting, StoreUnavailable, WrongSchema
+from domain.errors import BadSetting, StoreRefused, StoreUnavailable, WrongSchema
 from domain.settings import Mode
 from models.admin import runtime_settings
 from models.db.database import (
@@ -294,3 +294,11 @@ def test_a_second_installation_beside_public_can_be_requested(postgres_url, admi
     with opened(url):
         assert migrate() == []
     assert admin.execute("SELECT count(*) FROM ours.schema_migration").fetchone() == (len(steps()),)
+
+
+@pytest.mark.parametrize("auth_type", ["md5", "scram-sha-256"])
+def test_a_wrong_login_at_the_pooler_is_not_taken_for_an_outage(postgres_url, auth_type):
+    with pgbouncer(postgres_url, auth_type=auth_type) as pooler:
+        for url in (pooler.url.replace("@", "x@"), pooler.url.replace("://", "://x")):
+            with opened(url), pytest.raises(StoreRefused):
+                check_schema()

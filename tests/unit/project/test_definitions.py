@@ -49,7 +49,7 @@ def with_more(rights: Rights, **more: set[str]) -> Rights:
 ROLES: Final[dict[str, Rights]] = {
     "gateway": with_more(for_declaring(), configure={LOCK_QUEUE}, read=DEAD_LETTERS),
     "worker": with_more(for_declaring(), configure={LOCK_QUEUE}, read=DEAD_LETTERS, write={EVENTS_EXCHANGE}),
-    "clock": with_more(for_declaring(), configure={LOCK_QUEUE}, read=DEAD_LETTERS),
+    "clock": with_more(for_declaring(), configure={LOCK_QUEUE}, read=DEAD_LETTERS, write={EVENTS_EXCHANGE}),
     "uploads": with_more({}, write={SUBMIT_EXCHANGE}),
     "events": with_more({}, configure={"events.mine"}, write={"events.mine"}, read={"events.mine", EVENTS_EXCHANGE}),
 }
