@@ -7,9 +7,11 @@ import os
 import re
 import threading
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from typing import Any, Final
 
 from peewee import PostgresqlDatabase, SqliteDatabase
+from psycopg import RawCursor
 
 from models.db.pooler import PooledSession, Pooler, configure
 from models.db.session_settings import parse_server_url
@@ -55,6 +57,7 @@ class EmbeddedDatabase(SqliteDatabase):
 class _CachedCursor(threading.local):
     connection: Any = None
     cursor: Any = None
+    raw_cursor: Any = None
 
 
 class ServerDatabase(PostgresqlDatabase):
@@ -82,14 +85,16 @@ class ServerDatabase(PostgresqlDatabase):
             self.pooler = Pooler(connect, self.settings, connection)
         return PooledSession(self.pooler)
 
-    def cursor(self, named_cursor: str | None = None, *, fresh: bool = False) -> Any:
-        """Return the connection's cached cursor, or a new one if `fresh`."""
+    def cursor(self, named_cursor: str | None = None, *, fresh: bool = False, raw: bool = False) -> Any:
+        """Return the connection's cached cursor, or a new one if `fresh`. A `raw` one takes `$1` for placeholders."""
         connection, cached = self.connection(), self._cached  # type: ignore[no-untyped-call]
         if fresh:
             return connection.cursor()
         if cached.connection is not connection:
-            cached.connection, cached.cursor = connection, connection.cursor()
-        return cached.cursor
+            cached.connection, cached.cursor, cached.raw_cursor = connection, connection.cursor(), None
+        if raw and cached.raw_cursor is None:
+            cached.raw_cursor = RawCursor(connection)
+        return cached.raw_cursor if raw else cached.cursor
 
     def execute_sql(self, sql: str, params: Any = None) -> Any:
         """Execute on a new cursor: Peewee reads rows lazily and may run other statements in between."""
@@ -98,3 +103,15 @@ class ServerDatabase(PostgresqlDatabase):
     def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
         """Execute on the cached cursor and return it. Fetch the rows before running the next statement."""
         return self._execute_cursor(sql, parameters)  # type: ignore[attr-defined]
+
+    def run_long_sql(self, sql: str, parameters: Sequence[Any]) -> Any:
+        """Like `run_sql`, for SQL that is too long for psycopg's cache of placeholders and has no `%` but `%s`."""
+        if isinstance(self.connection(), PooledSession):  # type: ignore[no-untyped-call]
+            return self.run_sql(sql, parameters)
+        return self._execute_cursor(_numbered(sql), parameters, raw=True)  # type: ignore[attr-defined]
+
+
+@lru_cache(maxsize=COMPILED_STATEMENTS)
+def _numbered(sql: str) -> str:
+    first, *pieces = sql.split("%s")
+    return first + "".join(f"${number}{piece}" for number, piece in enumerate(pieces, 1))

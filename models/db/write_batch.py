@@ -43,7 +43,7 @@ def write_batch(writes: Sequence[Write]) -> bool:
             return all(database.run_sql(*write).rowcount for write in writes)
     parameters = [parameter for write in writes for parameter in write.parameters]
     sql = _chained(tuple(write.sql for write in writes))
-    return retry_on_reconnect(lambda: database.run_sql(sql, parameters).fetchone() is not None)
+    return retry_on_reconnect(lambda: database.run_long_sql(sql, parameters).fetchone() is not None)
 
 
 @cache

@@ -12,7 +12,6 @@ from domain.errors import BadSetting, StoreRefused, StoreUnavailable, WrongSchem
 from domain.settings import Mode
 from models.admin import runtime_settings
 from models.db.database import (
-    allow_long_idle,
     close_connection,
     database,
     open_database,
@@ -70,9 +69,9 @@ def opened(url, options=""):
         close_connection()
 
 
-def row(query, *values):
+def row(query, *values, **named):
     with reading():
-        return database.execute_sql(query, values).fetchone()
+        return database.execute_sql(query, values or named).fetchone()
 
 
 @every_route
@@ -83,9 +82,6 @@ def test_settings_are_in_effect_in_and_outside_transactions(url, admin):
     with opened(url):
         assert row(SETTINGS) == expected
         with transaction():
-            assert row(SETTINGS) == expected
-            with allow_long_idle():
-                assert row(SETTINGS)[1] == "1h"
             assert row(SETTINGS) == expected
 
 
@@ -143,6 +139,7 @@ def test_values_arrive_unchanged(url):
     values = (-1, 2**40, 0.1, True, None, "it's 100% \\ %s; é", uuid4(), datetime.now(UTC), b"\0'", [1, 2])
     with opened(url):
         assert row(f"SELECT {', '.join(['%s'] * len(values))}", *values) == values
+        assert row("SELECT %(a)s + %(a)s", a=2) == (4,)
         assert row("SELECT count(*) FROM pg_class WHERE false GROUP BY %s ORDER BY %s", 0, 7) is None
 
 

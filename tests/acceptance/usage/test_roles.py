@@ -14,7 +14,7 @@ import httpx
 import pika
 import pytest
 
-from domain.wire.messages import SUBMIT_EXCHANGE
+from domain.wire.messages import EVENTS_EXCHANGE, SUBMIT_EXCHANGE
 from tests.support.samples.documents import make_documents
 from tests.support.samples.fifty_documents import judge, stats_of, submit_message, upload
 from tests.support.system.installation import Start, installation
@@ -68,3 +68,13 @@ def test_each_part_works_with_the_rights_of_its_role(
         for document, document_id in ((one, by_message), (two, by_http)):
             judge(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
         assert stats_of(system.simulator_url)["webhooks"]["delivered"] > 0
+
+
+def test_the_scheduler_may_publish_events(urls: dict[str, str]) -> None:
+    """It publishes the event of a job that it ends itself."""
+    with pika.BlockingConnection(pika.URLParameters(urls["clock"])) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.exchange_declare(EVENTS_EXCHANGE, "topic", durable=True)
+        channel.basic_publish(EVENTS_EXCHANGE, "document.failed", b"{}")
+        assert channel.is_open
