@@ -34,7 +34,7 @@ from models.db.database import DatabaseClock, server_now
 from models.db.startup import configure_budget, open_shared_database, store_url, wait_for
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.limiter import RateLimiter
-from models.storage.store import Store
+from models.storage.store import WORKER_PATIENCE_S, Store
 
 
 def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> Context:
@@ -61,7 +61,7 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
     return Context(
         settings=settings,
         clock=clock,
-        store=Store(store_url(settings)),
+        store=Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S),
         mode=lambda: flags().mode(settings.effective_mode).mode,
         flags=flags,
         provider=provider,
@@ -92,6 +92,7 @@ def check_storage(context: Context) -> None:
     """Raise `StoreUnavailable` unless both the database and the file store accept writes."""
     check_writable(context.clock())
     context.store.write_bytes("probe", datetime.now(UTC).isoformat().encode())
+    context.store.delete("probe")
 
 
 class Startup(Middleware):

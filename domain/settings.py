@@ -117,15 +117,16 @@ class Settings(BaseModel):
     data_dir: Path = _setting("PARSEGATE_DATA_DIR", default=Path("parsegate-data"))
     """Directory for the embedded database, the store, the secret key and the admin token."""
     results_url: str | None = _setting("PARSEGATE_RESULTS_URL")
-    """Any fsspec URL where uploaded files and results are stored. Must be the same location for every process. Unset:
-    `store` in the data directory.
+    """Where uploaded files and results are stored: a folder, `s3://bucket/prefix` or any other fsspec URL (see
+    `docs/storage.md`). Must be the same location for every process. Unset: `store` in the data directory.
     """
-    source_roots: Annotated[tuple[Path, ...], BeforeValidator(parse_directories)] = _setting(
+    source_roots: Annotated[tuple[Path | str, ...], BeforeValidator(parse_directories)] = _setting(
         "PARSEGATE_SOURCE_ROOTS", default=()
     )
     """Directories that `file://` sources may be read from, besides the data directory: comma-separated absolute paths
     that exist and that Parsegate's user can read. With containers, mount each one (`- /srv/files:/srv/files:ro` under
-    `volumes` of `x-parsegate` in `docker-compose.yml`). With systemd they cannot be under `/home`. Unset: none.
+    `volumes` of `x-parsegate` in `docker-compose.yml`). With systemd they cannot be under `/home`. An entry such as
+    `s3://bucket/inbox` allows `s3://` sources below that prefix. Unset: none.
     """
     private_hosts: Annotated[tuple[str, ...], BeforeValidator(split_commas)] = _setting(
         "PARSEGATE_PRIVATE_HOSTS", default=()

@@ -423,12 +423,25 @@ class ErasedThing(Base):
     at = UtcField()
 
 
+class PendingWrite(Base):
+    """A writer's claim on a path in an object store, until the file is committed (`models.storage.placement`)."""
+
+    path = TextField()
+    write_id = UUIDField()
+    owner_id = UUIDField()
+    sha256 = TextField()
+    expires_at = UtcField()
+
+    class Meta:
+        primary_key = CompositeKey("path", "write_id")
+
+
 TABLES = (
     *(Document, Job, Attempt, Result, Delivery, Setting, Token, History),
     *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantTurn),
     *(Slot, PastCall, PastMessage, Pace),
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, MadeCall, JobWebhook),
-    *(Erasure, ErasedThing),
+    *(Erasure, ErasedThing, PendingWrite),
     *(Batch, Endpoint, Change, IdempotencyKey),
 )

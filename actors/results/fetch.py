@@ -56,7 +56,7 @@ def with_archive(context: Context, parsed: ParsedDocument, archive: StagedArchiv
     try:
         yield replace(parsed, archive=archive, warnings=archive.warnings)
     finally:
-        context.store.delete(archive.path)
+        context.store.discard(archive.path)
 
 
 def _lease_renewer(context: Context, job: Job) -> Callable[[], None]:

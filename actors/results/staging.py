@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,6 +12,7 @@ from domain.job.results import page_chunks
 from domain.job.states import Provenance
 from domain.job.submission import archive_path, pages_path
 from models.jobs.records import StoredFile
+from models.storage.placement import placing
 from models.storage.store import Store, staged_path
 from models.tables import Document, Job
 
@@ -34,19 +35,26 @@ class StagedResult:
         archive = self.parsed.archive
         return {"archive_bytes": None if archive is None else archive.size, "warnings": list(self.parsed.warnings)}
 
+    def placing(
+        self, document: Document, markdown_path: str, is_wanted: Callable[[], bool]
+    ) -> AbstractContextManager[None]:
+        """Enter this before the transaction that calls `move_into_place`; see `placement.placing`."""
+        return placing(self.store, document.document_id, self._moves(document, markdown_path), is_wanted)
+
+    def _moves(self, document: Document, markdown_path: str) -> dict[str, str]:
+        ids, archive = (document.user_id, document.document_id), self.parsed.archive
+        moves = {} if archive is None else {archive.path: archive_path(*ids)}
+        return moves | {self.pages_staged: pages_path(*ids), self.markdown_staged: markdown_path}
+
     def move_into_place(self, document: Document, markdown_path: str) -> dict[str, Any]:
         """Move the files, and the archive if there is one, to their paths. Returns the columns of the result's row."""
-        pages = pages_path(document.user_id, document.document_id)
-        moves = {self.pages_staged: pages, self.markdown_staged: markdown_path}
-        if self.parsed.archive is not None:
-            moves = {self.parsed.archive.path: archive_path(document.user_id, document.document_id), **moves}
-        self.store.move_all(moves)
+        self.store.move_all(self._moves(document, markdown_path))
         self.in_place = True
         return {
             "markdown_path": markdown_path,
             "markdown_sha256": self.markdown.sha256,
             "markdown_bytes": self.markdown.size,
-            "pages_path": pages,
+            "pages_path": pages_path(document.user_id, document.document_id),
             "pages": len(self.parsed.pages),
             "failed_pages": len(self.parsed.failed_pages),
             "truncated": self.truncated,
@@ -67,8 +75,8 @@ def stage_result(
         yield staged
     finally:
         if staged is None or not staged.in_place:
-            store.delete(markdown_staged)
-            store.delete(pages_staged)
+            store.discard(markdown_staged)
+            store.discard(pages_staged)
 
 
 def markdown_chunks(parsed: ParsedDocument, *, is_paged: bool) -> Iterator[bytes]:

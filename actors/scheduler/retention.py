@@ -9,6 +9,7 @@ from actors.context import Context, log
 from domain.errors import StoreUnavailable
 from models.outbox import deliveries, endpoints
 from models.storage import erasures, files
+from models.storage.placement import remove_abandoned
 from models.tables import UploadFile
 
 BATCH: Final = 100
@@ -18,9 +19,10 @@ SOON_S: Final = 60.0
 
 
 def remove_leftover_files(context: Context) -> None:
-    """Remove partial files that are at least a day old. A failure is logged, and the next pass retries."""
+    """Remove the files that interrupted writes left behind. A failure is logged, and the next pass retries."""
     try:
         context.store.delete_stale_staged(context.clock())
+        remove_abandoned(context.store)
     except StoreUnavailable as error:
         log.warning("could not remove leftover files", error=str(error))
 
@@ -38,7 +40,12 @@ def apply_retention(context: Context) -> bool:
         if erasures.open_expired_erasure(document_id, cutoff, why=why, now=now):
             context.enqueue("erase_document", document_id=document_id)
             opened += 1
-    removed = sum(_remove_upload(context, file, days) for file in files.find_expired(cutoff, BATCH))
+    removed = 0
+    for file in files.find_expired(cutoff, BATCH):
+        if _remove_upload(context, file, days):
+            removed += 1
+        elif context.store.remote:
+            break  # In an outage, every further file would hold up the scheduler for as long.
     deliveries.delete_old(cutoff)
     endpoints.delete_old(min(cutoff, now - endpoints.MIN_RETENTION))
     return opened > 0 or not capacity or removed == BATCH

@@ -12,6 +12,7 @@ from domain.errors import CallRefused, Misconfigured, Transient
 from llamaparse.provider import Unsearchable
 from models.storage import erasures
 from models.storage.erasures import ProviderResource, Removal, ResourceKind
+from models.storage.placement import has_pending_writes
 from models.tables import Erasure
 
 GIVE_UP_AFTER: Final = timedelta(days=30)
@@ -28,6 +29,8 @@ def erase_document(context: Context, document_id: UUID) -> None:
         return
     erasures.remove_stored(context.store, erasure.document, context.clock())
     blocker = _remove_at_provider(context, erasure) or _blank_payloads(document_id, context.clock())
+    if blocker is None and context.store.remote and has_pending_writes(document_id):
+        blocker = "A write of one of the document's files may still be in progress."
     if blocker is None and not erasures.finish_erasure(document_id, context.clock()):
         blocker = "More data for this document arrived during the deletion and will be removed next."
     if blocker is None:

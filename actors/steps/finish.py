@@ -16,7 +16,7 @@ from domain.job.submission import parsed_path
 from domain.money.settlement import Bill
 from models.db.database import transaction
 from models.jobs import records
-from models.jobs.snapshot import Snapshot, locked
+from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
 from models.tables import Attempt, Job
 
@@ -48,6 +48,7 @@ def complete_job(
     path = parsed_path(job.document.user_id, job.document_id)
     with (
         stage_result(context.store, job, parsed, provenance, truncated=truncated, is_paged=is_paged) as staged,
+        staged.placing(job.document, path, lambda: _awaits_result(get_snapshot(job.job_id), attempt)),
         locked(snapshot) as current,
     ):
         job_columns = {
@@ -61,13 +62,17 @@ def complete_job(
         }
         # Only the first worker moves its files into place: another's would not be those that the job describes.
         # It does so before the transition, which locks budget rows that every job needs.
-        completes = current.is_active(attempt.attempt_id) and current.job.state in _AWAITING_RESULT
+        completes = _awaits_result(current, attempt)
         result = {"provenance": provenance, **staged.move_into_place(job.document, path)} if completes else {}
         event = events.ResultStored(attempt.attempt_id, why, cost, job_columns, result, is_003)
         outcome = apply(context, current, event)
     if completes:
         log.info("job completed", job_id=str(job.job_id), provenance=provenance.value, pages=pages)
     return outcome
+
+
+def _awaits_result(snapshot: Snapshot, attempt: Attempt) -> bool:
+    return snapshot.is_active(attempt.attempt_id) and snapshot.job.state in _AWAITING_RESULT
 
 
 def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
@@ -78,6 +83,7 @@ def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
     provenance = Provenance(str(job.provenance))
     with (
         stage_result(context.store, job, parsed, provenance, truncated=job.truncated, is_paged=True) as staged,
+        staged.placing(job.document, str(job.parsed_path), lambda: not records.get_job(job.job_id).document.deleted_at),
         transaction(),
     ):
         document = records.lock_document(job.document_id)

@@ -1,4 +1,4 @@
-"""Reads a document from its source URL: a local file or an HTTP address."""
+"""Reads a document from its source URL: a local file or an HTTP address. For S3, see `s3_source`."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from domain.config.sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.errors import OrderRefused, SourceUnavailable
 from domain.settings import Settings
 from llamaparse.egress.redirects import MAX_REDIRECTS, follow_redirects
+from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
 
 DEADLINE_S: Final = 600.0
@@ -82,7 +83,7 @@ def _file_identity(path: Path) -> tuple[int, int] | None:
 
 
 def is_remote(source: str) -> bool:
-    return _scheme(source) in {"http", "https"}
+    return _scheme(source) in {"http", "https", "s3"}
 
 
 def read_source(source: str, *, allowed: AllowedPaths, http: httpx.Client) -> Iterator[bytes]:
@@ -95,11 +96,11 @@ def read_source(source: str, *, allowed: AllowedPaths, http: httpx.Client) -> It
         OrderRefused: the source can never be read: a missing file, a folder, a forbidden path or host, or a 4xx.
         SourceUnavailable: the source cannot be read now.
     """
-    if is_remote(source):
+    if _scheme(source) in {"http", "https"}:
         return _read_http(source, http)
     if _scheme(source) == "file":
         return _read_file(source, allowed)
-    raise OrderRefused("The source must begin with file://, http:// or https://.", reason="source_refused")
+    raise OrderRefused("The source must begin with file://, http://, https:// or s3://.", reason="source_refused")
 
 
 def _scheme(source: str) -> str:
@@ -149,12 +150,13 @@ def allowed_paths(settings: Settings, store: Path | None, raw_path: str) -> Allo
     An upload service may keep its raw files in Parsegate's store, so a submission may name its own file there. Other
     stored files are allowed only if the store, or a folder in it, is itself a source root.
     """
-    roots, default_store = (*settings.source_roots, settings.data_dir), settings.data_dir / "store"
+    folders = [Path(root) for root in settings.source_roots if split_s3_url(str(root)) is None]
+    roots, default_store = (*folders, settings.data_dir), settings.data_dir / "store"
     secret = _secret_paths(settings)
     if store is None:
         return AllowedPaths(roots, [default_store], secret=secret)
     own_file, store_root, files = store / raw_path, store.resolve(), (store / FILES).resolve()
-    source_roots = {root.resolve() for root in settings.source_roots}
+    source_roots = {root.resolve() for root in folders}
     # The data folder is always a source root, so listing it does not expose a store inside it.
     exposed = (source_roots & {store_root}) - {settings.data_dir.resolve()} | {
         root for root in source_roots if root.is_relative_to(files)

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import timedelta
 from typing import Final
 
 from structlog.contextvars import bind_contextvars
 
 from actors.context import LEASE, Context, log
+from actors.steps.s3_source import read_s3_source
 from actors.steps.source import DEADLINE_S, allowed_paths, is_remote, read_source
 from actors.transitions import apply
-from domain.errors import OrderRefused, SourceUnavailable
+from domain.errors import OrderRefused, SourceUnavailable, Waiting
 from domain.job import events
 from domain.job.states import WAITING
 from domain.job.submission import Submission
@@ -20,7 +22,10 @@ from models.jobs import records
 from models.jobs.correlation import remember_labels
 from models.jobs.redo import create_retry
 from models.jobs.snapshot import Snapshot, get_snapshot
+from models.storage.placement import placing
+from models.storage.remote.urls import split_s3_url
 from models.storage.store import staged_path
+from models.tables import Document
 
 SUBMITTER: Final = "submit message"
 FETCH_LEASE: Final = timedelta(seconds=DEADLINE_S + 60.0)
@@ -28,6 +33,8 @@ FETCH_LEASE: Final = timedelta(seconds=DEADLINE_S + 60.0)
 SOURCES_BUSY: Final = "Waiting for other source downloads to finish."
 MAX_FETCH_TRIES: Final = 6
 """Tries of an unreachable source, over about a minute, before the job fails."""
+OUTAGE_RETRY_S: Final = 10.0
+"""The retry delay while the object store that holds a source is unavailable."""
 
 
 def submit_document(context: Context, submission: Submission) -> None:
@@ -82,10 +89,9 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
     job = snapshot.job
     if job.due_at is None or job.due_at < context.after(DEADLINE_S):
         records.postpone(job, context.clock() + FETCH_LEASE, counts=False)
-    settings, source, staged = context.settings, job.document.source or "", staged_path(job.job_id)
+    settings, staged = context.settings, staged_path(job.job_id)
     try:
-        allowed = allowed_paths(settings, context.store.folder, job.document.raw_path)
-        chunks = read_source(source, allowed=allowed, http=context.http)
+        chunks = _read(context, job.document)
         content = context.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
     except (OrderRefused, SourceUnavailable) as error:
         if isinstance(error, OrderRefused) or job.tries + 1 >= MAX_FETCH_TRIES:
@@ -93,12 +99,36 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
         else:
             records.postpone(job, context.retry_at(job.tries), message=f"Source not fetched yet, will retry: {error}")
         return False
-    with transaction():
-        # Lock the document before the job, in the same order as deletion.
-        document = records.lock_document(job.document_id)
-        is_missing = document.raw_sha256 is None and document.deleted_at is None
-        if is_missing and apply(context, snapshot, events.FileStored(content.sha256, content.size)):
-            context.store.move(staged, document.raw_path)
-            return True
-    context.store.delete(staged)
+    except Waiting as error:
+        records.postpone(job, context.after(OUTAGE_RETRY_S), message=str(error), counts=False)
+        return False
+    try:
+        _store(context, snapshot, staged, content)
+    finally:
+        context.store.discard(staged)
     return True
+
+
+def _read(context: Context, document: Document) -> Iterator[bytes]:
+    source = document.source or ""
+    if split_s3_url(source) is not None:
+        return read_s3_source(source, context.settings, document.raw_path)
+    allowed = allowed_paths(context.settings, context.store.folder, document.raw_path)
+    return read_source(source, allowed=allowed, http=context.http)
+
+
+def _store(context: Context, snapshot: Snapshot, staged: str, content: records.StoredFile) -> None:
+    """Move a fetched document into place, unless another worker was first or it was deleted."""
+    document_id, path = snapshot.job.document_id, snapshot.job.document.raw_path
+    with (
+        placing(context.store, document_id, {staged: path}, lambda: _lacks_file(records.find_document(document_id))),
+        transaction(),
+    ):
+        # Lock the document before the job, in the same order as deletion.
+        is_missing = _lacks_file(records.lock_document(document_id))
+        if is_missing and apply(context, snapshot, events.FileStored(content.sha256, content.size)):
+            context.store.move(staged, path)
+
+
+def _lacks_file(document: Document | None) -> bool:
+    return document is not None and document.raw_sha256 is None and document.deleted_at is None

@@ -15,6 +15,7 @@ from pydantic import SecretStr
 from domain.money.amounts import Unit, parse_amount_or_unlimited
 from domain.spelling import parse_boolean
 
+_S3_PREFIX: Final = re.compile(r"s3://[A-Za-z0-9._-]+(/(?!\.\.?(/|$))[^/]+)*/?")
 _SECRET_KEY: Final = re.compile(r"[0-9a-fA-F]{64}")
 
 
@@ -100,11 +101,19 @@ def _has_valid_port(url: str) -> bool:
 def parse_directories(text: object) -> object:
     parts = split_commas(text)
     for part in parts if isinstance(parts, list) else []:
+        if _S3_PREFIX.fullmatch(str(part)):
+            continue
         if not Path(part).is_absolute():
-            raise ValueError("must list absolute directory paths, such as /srv/files")
+            raise ValueError(
+                "must list absolute directory paths or S3 prefixes, such as /srv/files or s3://bucket/inbox"
+            )
         if not Path(part).is_dir():
             raise ValueError(f"the directory {part[:200]} does not exist")
-    return parts
+    return (
+        [part if _S3_PREFIX.fullmatch(str(part)) else Path(part) for part in parts]
+        if isinstance(parts, list)
+        else parts
+    )
 
 
 def parse_hex_keys(text: object) -> tuple[SecretStr, ...]:

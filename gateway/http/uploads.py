@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterable, AsyncIterator, Collection
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import AbstractContextManager, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Final
 from uuid import uuid4
@@ -15,7 +15,7 @@ from uuid import uuid4
 import falcon.asgi
 
 from domain.errors import OrderRefused
-from domain.job.submission import describe_size_limit
+from domain.job.submission import Submission, describe_size_limit, raw_path
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import declared_length, in_chunks
 from gateway.http.bulkhead import Bulkhead
@@ -24,7 +24,8 @@ from gateway.http.middleware import recheck_token
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS
-from models.jobs.records import StoredFile
+from models.jobs.records import StoredFile, find_document
+from models.storage.placement import placing
 from models.storage.store import STAGING, Store, Writer
 
 MAX_PARTS: Final = 64
@@ -48,6 +49,12 @@ class Upload:
     path: str
     content: StoredFile
     is_moved: bool = False
+
+    def placing(self, store: Store, submission: Submission) -> AbstractContextManager[None]:
+        """Enter this before the transaction that accepts the submission; see `placement.placing`."""
+        document_id = submission.document_uuid
+        target = raw_path(submission.user_uuid, document_id, submission.display_name)
+        return placing(store, document_id, {self.path: target}, lambda: find_document(document_id) is None)
 
     def move(self, store: Store, target: str) -> None:
         """Move the staged file to its final path."""
@@ -161,7 +168,7 @@ class UploadReceiver:
 
     def _discard(self, writer: Writer, path: str) -> None:
         writer.discard()
-        self._store.delete(path)
+        self._store.discard(path)
 
 
 @dataclass

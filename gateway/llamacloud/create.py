@@ -115,11 +115,9 @@ class JobCreator:
         upload = Upload({}, file.name, staged, StoredFile(file.sha256, file.bytes))
         try:
             await self._check_budget(req, call, submission, upload)
-            return await self._create_and_enqueue(
-                call, lambda: self._accept_upload(submission, upload, extras, call.who), "check_budget"
-            )
+            return await self._create_with_file(call, submission, upload, extras)
         finally:
-            await run_in(self._pool, self._store.delete, staged)
+            await run_in(self._pool, self._store.discard, staged)
 
     async def from_upload(self, req: falcon.asgi.Request, upload: Upload, request: object) -> Job:
         """Create a job for a file sent with the request. Raises as `from_reference` does."""
@@ -150,7 +148,7 @@ class JobCreator:
         submission = self._submissions.validate(req, fields | {"source_url": url, "document_id": str(uuid4())})
         await self._check_budget(req, call, submission, None)
         return await self._create_and_enqueue(
-            call, lambda: self._accept_url(submission, extras, call.who), "fetch_source"
+            lambda: self._create_once(call, lambda: self._accept_url(submission, extras, call.who)), "fetch_source"
         )
 
     async def _create_from_upload(
@@ -160,9 +158,7 @@ class JobCreator:
             req, fields | {"filename": upload.filename or DEFAULT_FILENAME, "document_id": str(uuid4())}
         )
         await self._check_budget(req, call, submission, upload)
-        return await self._create_and_enqueue(
-            call, lambda: self._accept_upload(submission, upload, extras, call.who), "check_budget"
-        )
+        return await self._create_with_file(call, submission, upload, extras)
 
     def _parse_request(self, request: object) -> tuple[dict[str, Any], dict[str, Any], Extras]:
         """Return the request as a dict, its submission fields and its extras."""
@@ -200,8 +196,15 @@ class JobCreator:
             # Copying or counting takes time, and the token may have been revoked meanwhile.
             await recheck_token(req)
 
-    async def _create_and_enqueue(self, call: _Call, create: Callable[[], UUID], actor: str) -> Job:
-        job, created = await run_in(self._pool, self._create_once, call, create)
+    async def _create_with_file(self, call: _Call, submission: Submission, upload: Upload, extras: Extras) -> Job:
+        def create_job() -> tuple[Job, bool]:
+            with upload.placing(self._store, submission):
+                return self._create_once(call, lambda: self._accept_upload(submission, upload, extras, call.who))
+
+        return await self._create_and_enqueue(create_job, "check_budget")
+
+    async def _create_and_enqueue(self, create_job: Callable[[], tuple[Job, bool]], actor: str) -> Job:
+        job, created = await run_in(self._pool, create_job)
         if created:
             await self._enqueue(actor, job)
         return job

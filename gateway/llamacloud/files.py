@@ -37,6 +37,7 @@ from gateway.openapi.description import FORM, JSON, NO_CONTENT, Operation, Param
 from gateway.v1.documents.submission import FILE
 from models.admin.tokens import Bearer, Scope
 from models.storage.files import SORT_KEYS, FileFilter, add_file, delete_file, get_file, list_files
+from models.storage.placement import placing
 from models.tables import UploadFile
 
 PURPOSES: Final = ("user_data", "parse", "extract", "split", "classify", "sheet", "agent_app")
@@ -150,7 +151,8 @@ class Files:
             path=f"files/uploads/{file_id}",
             created_at=self._clock(),
         )
-        add_file(file, lambda: upload.move(self._store, file.path))
+        with placing(self._store, file_id, {upload.path: file.path}, lambda: True):
+            add_file(file, lambda: upload.move(self._store, file.path))
         return file_view(file)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:

@@ -126,8 +126,8 @@ class Downloads:
         if kind == FILE:
             resp.content_type = BYTES
             file = await run_in(self._pool, get_file_of_any_tenant, verified_id)
+            resp.stream = await stream_file(self._pool, self._store, file.path)
             resp.content_length = file.bytes
-            resp.stream = stream_file(self._pool, self._store, file.path)
         else:
             resp.content_type = falcon.MEDIA_JSON
             resp.data = await run_in(self._pool, _read_part, verified_id, kind, self._store)
@@ -168,11 +168,16 @@ class ArtifactDownloads:
 
 
 async def stream_file(pool: ThreadPoolExecutor, store: Store, path: str) -> AsyncIterator[bytes]:
-    """Stream a stored file in chunks, to bound memory use."""
-    with ExitStack() as stack:
-        opened = await run_in(pool, stack.enter_context, store.open(path))
-        while chunk := await run_in(pool, opened.read, CHUNK_BYTES):
-            yield chunk
+    """Stream a stored file in chunks, to bound memory use. It is opened first, so that a failure gets a status."""
+    stack = ExitStack()
+    opened = await run_in(pool, lambda: stack.enter_context(store.open_lazily(path)))
+
+    async def chunks() -> AsyncIterator[bytes]:
+        with stack:
+            while chunk := await run_in(pool, opened.read, CHUNK_BYTES):
+                yield chunk
+
+    return chunks()
 
 
 def _linked_job(job_id: UUID) -> Job:

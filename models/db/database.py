@@ -103,18 +103,6 @@ def is_postgres() -> bool:
     return isinstance(database.obj, ServerDatabase)
 
 
-@contextlib.contextmanager
-def allow_long_idle() -> Iterator[None]:
-    """Lift the idle timeout for a slow step of a transaction. Do not hold a shared lock meanwhile."""
-    has_timeout = is_postgres() and database.transaction_depth()
-    if has_timeout:
-        database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '1h'")
-    yield
-    if has_timeout:
-        name = "idle_in_transaction_session_timeout"
-        database.execute_sql("SELECT set_config(%s, %s, true)", (name, database.obj.settings[name]))
-
-
 def advisory_lock(key: int, *, shared: bool = False) -> None:
     """Take this installation's lock `key` until the transaction ends. On SQLite, writers are serialized anyway."""
     if is_postgres():

@@ -152,6 +152,13 @@ def first_job_id(document_id: UUID) -> UUID:
         return Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.created_at).scalar()  # type: ignore[no-any-return]
 
 
+def find_document(document_id: UUID) -> Document | None:
+    """The document, even if it was deleted, or None."""
+    with reading():
+        found: Document | None = Document.get_or_none(Document.document_id == document_id)
+    return found
+
+
 def lock_document(document_id: UUID) -> Document:
     """Lock a document, so that no job is added to it until the transaction ends. Take this lock before any job's."""
     [document] = _LOCKED_DOCUMENT.rows(document_id)

@@ -44,14 +44,21 @@ class ReaderResult:
         self.stored = read_pages(store, job)
         self.parsed_pages = pages_of(self.stored).pages
         self._format = format_of(requested)
+        self._pages: list[Json] | None = None
 
     def part_by_page(self, name: str) -> Mapping[int, Json]:
         """The pages of one part of the provider's response, by page number; empty if it sent no such part."""
         return {} if self.archive is None else by_page(self.archive.load_part(name))
 
-    @cached_property
+    @property
     def pages(self) -> list[Json]:
         """Every page, including failed ones: `page`, `text`, `md`, `status`, and its header and footer."""
+        # Python 3.11's `cached_property` has one lock for all instances, which a slow store would hold.
+        if self._pages is None:
+            self._pages = self._read_pages()
+        return self._pages
+
+    def _read_pages(self) -> list[Json]:
         markdown = self.part_by_page("markdown")
         # A page whose Markdown failed may still have raw text.
         texts = {} if all(page.success for page in self.parsed_pages) else self.part_by_page("text")

@@ -20,7 +20,8 @@ from uuid import UUID
 from domain.errors import NotFound, ResultLost
 from domain.job.artifacts import LINK_FIELD, Artifact
 from domain.job.submission import archive_path
-from models.storage.store import CHUNK_BYTES, Store, Writer, store_errors
+from models.storage.errors import store_errors
+from models.storage.store import CHUNK_BYTES, Store, Writer
 from models.tables import Job
 
 FORMAT_VERSION: Final = 1
@@ -122,7 +123,7 @@ def open_archive(store: Store, job: Job) -> Iterator[ResultArchive | None]:
         return
     with ExitStack() as stack:
         try:
-            file = stack.enter_context(store.open(archive_path(job.document.user_id, job.document_id)))
+            file = stack.enter_context(store.open_lazily(archive_path(job.document.user_id, job.document_id)))
         except NotFound:
             raise _lost(job.job_id) from None
         yield ResultArchive(file, job.job_id)
@@ -176,7 +177,9 @@ class ArchiveWriter:
         """Add the manifest, after everything else."""
         artifacts = [{key.name: getattr(artifact, key.name) for key in fields(Artifact)} for artifact in self.artifacts]
         manifest = {"version": FORMAT_VERSION, "parts": self._parts, "files": self._files, "artifacts": artifacts}
-        self._zip.writestr(MANIFEST, json.dumps(manifest))
+        # Unlike `writestr`, this adds no timestamp: a repeated write has the same bytes, which `placement` relies on.
+        with self._zip.open(MANIFEST, "w") as opened:
+            opened.write(json.dumps(manifest).encode())
 
     def _add(self, folder: str, chunks: Iterable[bytes | memoryview], *, compress: bool = True) -> str:
         self._members += 1

@@ -1,7 +1,8 @@
-"""The file store for documents and results: any fsspec URL, a local folder by default.
+"""The file store for documents and results: a local folder by default, or an object store.
 
 A file is written once, under a unique name in `staging`, and moved to its final path in the transaction that records
-it. Only that move makes it visible and durable.
+it. With an object store, a staged file is a temporary file of this process, and `placement` uploads it just before
+that transaction.
 """
 
 from __future__ import annotations
@@ -9,20 +10,19 @@ from __future__ import annotations
 import glob
 import os
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
-from datetime import datetime
+from contextlib import AbstractContextManager, contextmanager, suppress
+from datetime import datetime, timedelta
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, BinaryIO, Final, cast
+from typing import IO, BinaryIO, Final, cast
 from uuid import UUID, uuid4
 
-import fsspec
-from fsspec.implementations.local import LocalFileSystem
-
-from domain.errors import BadSetting, NotFound, OrderRefused, ParsegateError, StoreUnavailable
+from domain.errors import OrderRefused
 from domain.job.submission import describe_size_limit
-from models.db.database import allow_long_idle
 from models.jobs.records import StoredFile
+from models.storage.errors import must_exist, store_errors
+from models.storage.remote.files import RemoteFiles, StagedFile
+from models.storage.remote.urls import resolve
 
 CHUNK_BYTES: Final = 256 * 1024
 STAGING: Final = "staging"
@@ -30,6 +30,9 @@ STAGING: Final = "staging"
 FILES: Final = "files"
 """The folder for documents and results."""
 MAX_STAGED_AGE_S: Final = 24 * 3600.0
+REQUEST_PATIENCE_S: Final = 3.0
+WORKER_PATIENCE_S: Final = 10.0
+"""How long an object store may take to answer a probe, while an HTTP request or a worker is waiting for it."""
 
 
 def staged_path(job_id: UUID) -> str:
@@ -37,44 +40,27 @@ def staged_path(job_id: UUID) -> str:
     return f"{STAGING}/{job_id}.{uuid4().hex}"
 
 
-@contextmanager
-def store_errors(action: str, *, is_local: bool) -> Iterator[None]:
-    """Convert a storage backend's errors to `StoreUnavailable`. `action` completes "could not be ..."."""
-    try:
-        yield
-    except ParsegateError:
-        raise
-    except OSError as error:
-        raise StoreUnavailable(f"The file store could not be {action}: {error.strerror or error}") from error
-    except Exception as error:
-        # Remote backends raise their own exception types when the service is unreachable.
-        if is_local:
-            raise
-        raise StoreUnavailable(f"The file store could not be {action}: {type(error).__name__}: {error}") from error
-
-
 class Store:
     """The files below one URL. Methods raise `StoreUnavailable` if the disk is full or the service is down.
+
+    Args:
+        spool: with an object store, the folder for temporary files.
 
     Raises:
         BadSetting: the URL's scheme is unknown, or its library is not installed.
     """
 
-    def __init__(self, url: str) -> None:
-        try:
-            self._files, self._root = fsspec.core.url_to_fs(url)
-        except (ValueError, ImportError) as error:
-            raise BadSetting(f"Cannot use PARSEGATE_RESULTS_URL: {error}") from None
+    def __init__(self, url: str, *, spool: Path | None = None, patience_s: float = REQUEST_PATIENCE_S) -> None:
+        location = resolve(url, "PARSEGATE_RESULTS_URL")
         self.url = url.rstrip("/")
-        self._local = isinstance(self._files, LocalFileSystem)
+        self.folder = location if isinstance(location, Path) else None
+        self.remote = None if isinstance(location, Path) else RemoteFiles(location, patience_s, spool)
+        self._root = str(self.folder)
 
-    def __repr__(self) -> str:
-        return f"Store({self._root!r})"
-
-    @property
-    def folder(self) -> Path | None:
-        """The store's local folder; None for a remote store."""
-        return Path(self._root) if self._local else None
+    def check(self) -> None:
+        """Raise `StoreUnavailable` unless an object store answers."""
+        if self.remote:
+            self.remote.check()
 
     def write(self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None) -> StoredFile:
         """Write a file and return its hash and size. Raises `OrderRefused` if it is empty or too large."""
@@ -110,42 +96,55 @@ class Store:
         return self._writer(path, max_bytes, allow_empty=allow_empty, in_place=path.startswith(f"{STAGING}/"))
 
     def _writer(self, path: str, max_bytes: int | None, *, allow_empty: bool, in_place: bool) -> Writer:
-        part = f"{self._root}/{path if in_place else f'{STAGING}/{uuid4().hex}.part'}" if self._local else None
-        return Writer(self._files, f"{self._root}/{path}", part, max_bytes, allow_empty)
+        if self.remote:
+            return _SpoolWriter(self.remote, path, max_bytes, allow_empty, is_staged=in_place)
+        part = f"{self._root}/{path if in_place else f'{STAGING}/{uuid4().hex}.part'}"
+        return _DiskWriter(f"{self._root}/{path}", part, max_bytes, allow_empty)
 
     def delete_stale_staged(self, now: datetime) -> int:
-        """Delete the files that interrupted writes left in `staging` over a day ago. Return their number."""
+        """Delete what interrupted writes left in `staging` over a day ago. Return the number of files and uploads."""
+        before = now - timedelta(seconds=MAX_STAGED_AGE_S)
+        if self.remote:
+            stale = [path for path, at in self.remote.list_files(STAGING) if at and at.timestamp() < before.timestamp()]
+            for path in stale:
+                self.remote.delete(path)
+            return len(stale) + self.remote.abort_uploads(STAGING, before, now)
         folder, removed = f"{self._root}/{STAGING}", 0
-        if not self._local or not os.path.isdir(folder):
+        if not os.path.isdir(folder):
             return 0
-        with self._store_errors("cleaned up"), os.scandir(folder) as entries:
+        with _disk_errors("cleaned up"), os.scandir(folder) as entries:
             for entry in entries:
                 # Its writer may have just moved it.
                 with suppress(FileNotFoundError):
-                    if now.timestamp() - entry.stat().st_mtime > MAX_STAGED_AGE_S:
+                    if entry.stat().st_mtime < before.timestamp():
                         os.unlink(entry.path)
                         removed += 1
         return removed
 
     def delete_staged(self, prefix: str) -> None:
         """Delete the files in `staging` whose names start with `prefix`."""
-        with self._store_errors("read"):
-            found = self._files.glob(f"{glob.escape(self._root)}/{STAGING}/{prefix}*")
+        if self.remote:
+            found = [path for path, _ in self.remote.list_files(STAGING, prefix)]
+        else:
+            found = glob.glob(f"{STAGING}/{prefix}*", root_dir=self._root)
         for path in found:
-            self.delete(f"{STAGING}/{os.path.basename(path)}")
+            self.delete(path)
 
     @contextmanager
     def open(self, path: str) -> Iterator[BinaryIO]:
-        """Open a seekable file for reading. Raises `NotFound` if it is missing."""
-        with self._store_errors("read"), _must_exist(path):
-            # fsspec's wrapper of a local file costs more than reading a small document.
-            opened = (open if self._local else self._files.open)(f"{self._root}/{path}", "rb")
+        """Open a seekable file for reading; an object is downloaded first. Raises `NotFound` if it is missing."""
+        with _disk_errors("read"), must_exist(path):
+            opened = self.remote.download(path) if self.remote else open(f"{self._root}/{path}", "rb")  # noqa: SIM115
         with opened:
             yield cast(BinaryIO, opened)
 
+    def open_lazily(self, path: str) -> AbstractContextManager[IO[bytes]]:
+        """Like `open`, but an object is downloaded as it is read, so reading may raise `StoreUnavailable`."""
+        return self.remote.open_ranged(path) if self.remote else self.open(path)
+
     def read(self, path: str) -> bytes:
         """Read a whole file. Raises `NotFound` if it is missing."""
-        with self._store_errors("read"), self.open(path) as opened:
+        with _disk_errors("read"), self.open(path) as opened:
             return opened.read()
 
     def link(self, source: str, target: str) -> None:
@@ -153,78 +152,66 @@ class Store:
 
         Sharing the bytes is safe because files are never modified in place.
         """
-        old, new = f"{self._root}/{source}", f"{self._root}/{target}"
-        with self._store_errors("written"), _must_exist(source):
-            if self._local:
-                _make_parent(new)
-                os.link(old, new)
-                # Staged files are deleted by age.
-                os.utime(new)
-            else:
-                self._files.cp_file(old, new)
+        if self.remote:
+            with self.writing(target, allow_empty=True) as writer:
+                for chunk in self.remote.stream(source):
+                    writer.write(chunk)
+            return
+        new = f"{self._root}/{target}"
+        with _disk_errors("written"), must_exist(source):
+            _make_parent(new)
+            os.link(f"{self._root}/{source}", new)
+            # Staged files are deleted by age.
+            os.utime(new)
 
     def move(self, source: str, target: str) -> None:
-        """Move a file, replacing `target`. Atomic on a local disk. Raises `NotFound` if `source` is missing."""
+        """Move a staged file atomically, replacing `target`. Raises `NotFound` if `source` is missing.
+
+        In a transaction, call it inside `placement.placing`, or it would wait for an object store.
+        """
         self.move_all({source: target})
 
     def move_all(self, targets: Mapping[str, str]) -> None:
         """`move` each key to its value, in order, and then sync each target folder once."""
-        # A remote move is a copy, which can take long.
-        with nullcontext() if self._local else allow_long_idle(), self._store_errors("written"):
+        if self.remote:
+            self.remote.move_all(targets)
+            return
+        with _disk_errors("written"):
             for source, target in targets.items():
-                old, new = f"{self._root}/{source}", f"{self._root}/{target}"
-                with _must_exist(source):
-                    if self._local:
-                        _make_parent(new)
-                        os.replace(old, new)
-                    else:
-                        self._files.makedirs(os.path.dirname(new), exist_ok=True)
-                        self._files.mv(old, new)
-            if self._local:
-                for folder in {os.path.dirname(target) for target in targets.values()}:
-                    _sync_folder(f"{self._root}/{folder}")
+                new = f"{self._root}/{target}"
+                with must_exist(source):
+                    _make_parent(new)
+                    os.replace(f"{self._root}/{source}", new)
+            for folder in {os.path.dirname(target) for target in targets.values()}:
+                _sync_folder(f"{self._root}/{folder}")
+
+    def discard(self, path: str) -> None:
+        """Delete a file that this process staged, unless it was moved. It makes no request to an object store."""
+        (self.remote.discard if self.remote else self.delete)(path)
 
     def delete(self, path: str) -> None:
         """Delete a file if it exists."""
-        with self._store_errors("written"), suppress(FileNotFoundError):
-            self._files.rm_file(f"{self._root}/{path}")
+        if self.remote:
+            (self.remote.discard if path in self.remote.staged else self.remote.delete)(path)
+            return
+        with _disk_errors("written"), suppress(FileNotFoundError):
+            os.unlink(f"{self._root}/{path}")
 
     def exists(self, path: str) -> bool:
-        with self._store_errors("read"):
-            return bool(self._files.exists(f"{self._root}/{path}"))
-
-    def _store_errors(self, action: str) -> AbstractContextManager[None]:
-        return store_errors(action, is_local=self._local)
+        return self.remote.exists(path) if self.remote else os.path.exists(f"{self._root}/{path}")
 
 
-@contextmanager
-def _must_exist(path: str) -> Iterator[None]:
-    try:
-        yield
-    except FileNotFoundError:
-        raise NotFound(f"File {path} was not found in the file store.") from None
+def _disk_errors(action: str) -> AbstractContextManager[None]:
+    return store_errors(action, is_local=True)
 
 
 class Writer:
-    """A file being written. On a local disk the bytes go to `part`, which `commit` renames to `path` if they differ."""
+    """A file being written."""
 
-    def __init__(self, files: Any, path: str, part: str | None, max_bytes: int | None, allow_empty: bool) -> None:
-        self._files, self._path, self._part = files, path, part
-        self._max_bytes, self._allow_empty = max_bytes, allow_empty
-        self._file: Any
+    def __init__(self, file: IO[bytes], max_bytes: int | None, allow_empty: bool) -> None:
+        self._file, self._max_bytes, self._allow_empty = file, max_bytes, allow_empty
         self._hash, self._size = sha256(), 0
-        self._is_local = part is not None
-        with self._store_errors("written"):
-            if part is None:
-                files.makedirs(os.path.dirname(path), exist_ok=True)
-                # A remote file appears atomically when it is committed.
-                self._file = files.open(path, "wb", autocommit=False)
-            else:
-                _make_parent(part)
-                self._file = os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
-
-    def _store_errors(self, action: str) -> AbstractContextManager[None]:
-        return store_errors(action, is_local=self._is_local)
+        self._is_finished = False
 
     @property
     def content(self) -> StoredFile:
@@ -237,42 +224,73 @@ class Writer:
         if self._max_bytes is not None and self._size > self._max_bytes:
             raise OrderRefused(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
         self._hash.update(chunk)
-        with self._store_errors("written"):
+        with _disk_errors("written"):
             self._file.write(chunk)
 
     def commit(self) -> StoredFile:
-        """Finish the file and sync its content. Raises `OrderRefused` if it is empty."""
+        """Finish the file. Raises `OrderRefused` if it is empty."""
         if not self._size and not self._allow_empty:
             raise OrderRefused("The file is empty.", reason="file_empty")
-        with self._store_errors("written"):
-            if self._part is None:
-                self._file.close()
-                self._file.commit()
-                return self.content
+        with _disk_errors("written"):
             self._file.flush()
-            os.fsync(self._file.fileno())
-            self._file.close()
-            if self._part != self._path:
-                _make_parent(self._path)
-                os.replace(self._part, self._path)
-                _sync_folder(os.path.dirname(self._path))
-        self._part = None
+            self._keep()
+        self._is_finished = True
         return self.content
 
     def discard(self) -> None:
         """Delete the file unless it was committed."""
-        if self._file.closed and self._part is None:
-            return
-        with self._store_errors("cleaned up"):
-            if self._part is None:
+        if not self._is_finished:
+            # Closing flushes the buffer, which fails on a full disk. Delete the file anyway.
+            with suppress(OSError):
                 self._file.close()
-                self._file.discard()
-            else:
-                # Closing flushes the buffer, which fails on a full disk. Delete the file anyway.
-                with suppress(OSError):
-                    self._file.close()
-                Path(self._part).unlink(missing_ok=True)  # Erasing the document may have deleted it.
-        self._part = None
+            with _disk_errors("cleaned up"):
+                self._remove()
+            self._is_finished = True
+
+    def _keep(self) -> None:
+        raise NotImplementedError
+
+    def _remove(self) -> None:
+        """Nothing remains of an anonymous file."""
+
+
+class _DiskWriter(Writer):
+    """Writes to `part`, which `commit` syncs and renames to `path` if they differ."""
+
+    def __init__(self, path: str, part: str, max_bytes: int | None, allow_empty: bool) -> None:
+        self._path, self._part = path, part
+        with _disk_errors("written"):
+            _make_parent(part)
+            file = os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
+        super().__init__(file, max_bytes, allow_empty)
+
+    def _keep(self) -> None:
+        os.fsync(self._file.fileno())
+        self._file.close()
+        if self._part != self._path:
+            _make_parent(self._path)
+            os.replace(self._part, self._path)
+            _sync_folder(os.path.dirname(self._path))
+
+    def _remove(self) -> None:
+        Path(self._part).unlink(missing_ok=True)  # Erasing the document may have deleted it.
+
+
+class _SpoolWriter(Writer):
+    """Writes to a temporary file, which `commit` keeps as a staged file or uploads."""
+
+    def __init__(
+        self, remote: RemoteFiles, path: str, max_bytes: int | None, allow_empty: bool, *, is_staged: bool
+    ) -> None:
+        super().__init__(remote.temporary_file(), max_bytes, allow_empty)
+        self._remote, self._path, self._is_staged = remote, path, is_staged
+
+    def _keep(self) -> None:
+        if self._is_staged:
+            self._remote.staged[self._path] = StagedFile(self._file, self.content.sha256)
+        else:
+            with self._file:
+                self._remote.put(self._path, self._file)
 
 
 def _make_parent(path: str) -> None:

@@ -14,9 +14,10 @@ from domain.clock import Clock
 from domain.config.servers import display_address
 from domain.settings import Settings
 from gateway.app import Dependencies, create_app
+from gateway.http.threads import ElasticPool
 from gateway.publishing.publisher import AmqpPublisher, Publisher
 from gateway.server.threaded import ServerThread
-from models.db.database import CLOCK_REFRESH_S, DatabaseClock, close_connection
+from models.db.database import CLOCK_REFRESH_S, DatabaseClock
 from models.db.startup import configure_budget, store_url, wait_for
 from models.storage.store import Store
 from parsegate.runtime.supervisor import Component, RunningServer, running_thread
@@ -53,7 +54,7 @@ def serving(
         dependencies = Dependencies(
             settings=settings,
             publisher=publisher,
-            store=Store(store_url(settings)),
+            store=Store(store_url(settings), spool=settings.data_dir),
             clock=clock,
             configured_mode=settings.effective_mode,
             pool=pool,
@@ -88,20 +89,6 @@ def _background_clock() -> Iterator[tuple[Clock, Component]]:
         yield clock.cached, part
 
 
-@contextlib.contextmanager
-def thread_pool() -> Iterator[ThreadPoolExecutor]:
-    """Provide threads for blocking calls. Each closes its database connection at the end."""
-    pool = ThreadPoolExecutor(POOL_THREADS, thread_name_prefix="gateway-pool")
-    try:
-        yield pool
-    finally:
-        barrier = threading.Barrier(POOL_THREADS)
-        for _ in range(POOL_THREADS):
-            pool.submit(_close_thread_connection, barrier)
-        pool.shutdown()
-
-
-def _close_thread_connection(barrier: threading.Barrier) -> None:
-    # The barrier makes every thread take exactly one of these calls.
-    barrier.wait()
-    close_connection()
+def thread_pool() -> ThreadPoolExecutor:
+    """Threads for blocking calls, as a context manager. Each closes its database connection at the end."""
+    return ElasticPool(POOL_THREADS)

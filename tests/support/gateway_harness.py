@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import socket
-import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -29,11 +28,12 @@ from domain.wire.messages import Message
 from domain.wire.signatures import job_secret, lc_signature
 from gateway.app import Dependencies, create_app
 from gateway.dependencies import host_now
+from gateway.http.threads import ElasticPool
 from gateway.publishing.publisher import Publisher
 from gateway.server.threaded import ServerThread, bind
 from gateway.server.timeouts import ConnectionLimits
 from models.admin.tokens import Scope, create_token
-from models.db.database import close_connection, server_now, transaction
+from models.db.database import server_now, transaction
 from models.jobs.records import get_job
 from models.ratelimit.limiter import Granted, RateLimiter
 from models.storage.store import Store
@@ -133,19 +133,8 @@ def settings_of(**environment: str) -> Settings:
 @contextmanager
 def worker_threads() -> Iterator[ThreadPoolExecutor]:
     """A pool whose threads close their database connections at the end."""
-    pool = ThreadPoolExecutor(THREADS)
-    try:
+    with ElasticPool(THREADS) as pool:
         yield pool
-    finally:
-        everyone = threading.Barrier(THREADS)
-
-        def leave() -> None:
-            everyone.wait(30)
-            close_connection()
-
-        for _ in range(THREADS):
-            pool.submit(leave)
-        pool.shutdown()
 
 
 @contextmanager

@@ -47,7 +47,7 @@ class JobOriginal(Page):
         await send_attachment(resp, self._dependencies, chunks, document.filename, BINARY, document.raw_bytes)
 
     def _read(self, document: Document) -> Generator[bytes]:
-        with self._dependencies.store.open(document.raw_path) as content:
+        with self._dependencies.store.open_lazily(document.raw_path) as content:
             while chunk := content.read(CHUNK_BYTES):
                 yield chunk
 

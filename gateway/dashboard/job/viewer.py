@@ -79,7 +79,7 @@ def load_view(dependencies: Dependencies, job: Job, first_page: int) -> Document
     view = DocumentView()
     try:
         if job.document.raw_sha256 is not None:
-            with suppress(NotFound), dependencies.store.open(job.document.raw_path) as content:
+            with suppress(NotFound), dependencies.store.open_lazily(job.document.raw_path) as content:
                 view.has_original, view.has_preview = True, preview_kind(content.read(HEAD_BYTES)) is not None
         if job.state == JobState.COMPLETED:
             with open_parts(dependencies.store, job) as parts:

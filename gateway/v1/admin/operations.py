@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Annotated, Final, Literal
 
@@ -119,17 +120,33 @@ class Readyz:
 
 async def check_readiness(dependencies: Dependencies) -> list[str]:
     """Return the reasons why the gateway cannot accept work, or an empty list if it can."""
-    missing = []
+    problems = await asyncio.gather(_check_database(dependencies), _check_store(dependencies))
+    missing = [problem for problem in problems if problem is not None]
+    if not dependencies.publisher.ready:
+        missing.append("RabbitMQ is disconnected or is blocking publishers")
+    return missing
+
+
+async def _check_database(dependencies: Dependencies) -> str | None:
     try:
         async with asyncio.timeout(DATABASE_TIMEOUT_S):
             await run_in(dependencies.pool, check_schema)
     except (StoreUnavailable, TimeoutError):
-        missing.append("the database is unavailable")
+        return "the database is unavailable"
     except Misconfigured as error:
-        missing.append(str(error))
-    if not dependencies.publisher.ready:
-        missing.append("RabbitMQ is disconnected or is blocking publishers")
-    return missing
+        return str(error)
+    return None
+
+
+async def _check_store(dependencies: Dependencies) -> str | None:
+    try:
+        # The check gives up sooner, so a timeout means that every thread is waiting for the database.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(DATABASE_TIMEOUT_S):
+                await run_in(dependencies.pool, dependencies.store.check)
+    except StoreUnavailable:
+        return "the file store is unavailable"
+    return None
 
 
 class ModeResource:

@@ -229,7 +229,10 @@ class Documents:
         self, req: falcon.asgi.Request, submission: Submission, upload: Upload | None
     ) -> tuple[Accepted, SubmissionResponse]:
         who, key_id, now = bearer_of(req).name, derived_id(req), self._clock()
-        with idempotent_transaction(key_id, f"document {submission.document_uuid}", now) as is_new_key:
+        with (
+            nullcontext() if upload is None else upload.placing(self._store, submission),
+            idempotent_transaction(key_id, f"document {submission.document_uuid}", now) as is_new_key,
+        ):
             if upload is None:
                 accepted = accept_submission(submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, token=who)
             else:
@@ -298,14 +301,14 @@ def accept_upload(
     """Accept a submission and move its staged file into place, or do neither. `who` is the token's name.
 
     The move happens between the insert, which only one submission per `document_id` survives, and the commit. An
-    earlier submission therefore keeps its file, and no job exists without one. The move is a rename on a local disk,
-    and a server-side copy in an object store.
+    earlier submission therefore keeps its file, and no job exists without one. A caller with a transaction of its own
+    enters `upload.placing` before it.
 
     Raises:
         OrderConflict: the `document_id` was used for a different submission.
         StoreUnavailable: the database or the store is unavailable.
     """
-    with transaction():
+    with upload.placing(store, submission), transaction():
         accepted = accept_submission(
             submission,
             who=who,

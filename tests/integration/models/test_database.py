@@ -15,7 +15,6 @@ from urllib.parse import urlsplit
 
 import psycopg
 import pytest
-from fsspec.implementations.memory import MemoryFileSystem
 from peewee import DataError, IntegrityError, ProgrammingError
 
 from domain.errors import StoreRefused, StoreUnavailable
@@ -24,7 +23,6 @@ from models.admin import runtime_settings
 from models.db.database import close_connection, database, open_database, reading, transaction
 from models.db.session_settings import DEFAULTS
 from models.migrations import _LOCK, migrate
-from models.storage.store import Store
 from parsegate.runtime.data_folder import lock_data_dir, write_private
 from tests.support.database import state_of
 
@@ -83,24 +81,6 @@ def test_idle_transaction_is_terminated_and_rolled_back(postgres: str, goes_on: 
         goes_on()
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL
     write()
-
-
-@pytest.mark.usefixtures("postgres")
-def test_a_store_elsewhere_may_take_long_to_put_a_file_in_its_place(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A remote move is a copy, and it runs inside the transaction that records it."""
-    move, store = MemoryFileSystem.mv, Store("memory://elsewhere")
-
-    def copy_slowly(files: MemoryFileSystem, *paths: str) -> None:
-        assert database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone() == ("1h",)
-        move(files, *paths)
-
-    monkeypatch.setattr(MemoryFileSystem, "mv", copy_slowly)
-    store.write_bytes("staging/one", b"a document")
-    with transaction():
-        store.move("staging/one", "files/one")
-        assert database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone() == ("11s",)
-        runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
-    assert (store.read("files/one"), runtime_settings.effective_mode(Mode.REAL).mode) == (b"a document", Mode.MOCK)
 
 
 def test_lock_wait_times_out_before_the_holder_is_terminated(postgres: str) -> None:

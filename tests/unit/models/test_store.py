@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import NoReturn
 from uuid import uuid4
 
 import pytest
+from fsspec.implementations.memory import MemoryFileSystem
 
 from domain.errors import BadSetting, StoreUnavailable
 from models.storage.store import MAX_STAGED_AGE_S, STAGING, Store, staged_path
@@ -58,14 +60,8 @@ def test_cleanup_without_a_staging_folder_removes_nothing(tmp_path: Path) -> Non
     assert Store(str(tmp_path)).delete_stale_staged(datetime.now(UTC)) == 0
 
 
-class Unreachable:
-    """A remote store's client whose library has an error of its own."""
-
-    def __getattr__(self, name: str) -> Callable[..., NoReturn]:
-        def ask(*args: object, **kwargs: object) -> NoReturn:
-            raise LookupError("could not connect to the endpoint")
-
-        return ask
+def fail_to_connect(*args: object, **kwargs: object) -> NoReturn:
+    raise LookupError("could not connect to the endpoint")
 
 
 @pytest.mark.parametrize(
@@ -73,17 +69,18 @@ class Unreachable:
     [
         lambda store: store.read("a"),
         lambda store: store.write_bytes("a", b"b"),
-        lambda store: store.move("a", "b"),
+        lambda store: store.open_lazily("a"),
         lambda store: store.link("a", "b"),
         lambda store: store.delete("a"),
         lambda store: store.exists("a"),
         lambda store: store.delete_staged("a"),
     ],
 )
-def test_unreachable_remote_store_raises_store_unavailable(ask: Callable[[Store], object]) -> None:
+def test_unreachable_remote_store_raises_store_unavailable(ask: Callable[[Store], object], monkeypatch) -> None:
     """Any library error counts as an outage. Otherwise five retries would fail the document."""
+    for method in ("open", "ls", "rm_file"):
+        monkeypatch.setattr(MemoryFileSystem, method, fail_to_connect)
     store = Store("memory://files")
-    store._files = Unreachable()
     with pytest.raises(StoreUnavailable, match="LookupError: could not connect"):
         ask(store)
 
@@ -97,3 +94,26 @@ def test_programming_error_is_not_reported_as_an_outage(tmp_path: Path) -> None:
     """An outage would be retried forever."""
     with pytest.raises(ValueError, match="null byte"):
         Store(str(tmp_path)).read("a\0b")
+
+
+@pytest.mark.parametrize(("scheme", "extra"), [("s3", "s3"), ("gs", "gcs"), ("az", "azure"), ("abfs", "azure")])
+def test_missing_client_names_its_extra(scheme: str, extra: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in ("botocore", "botocore.config", "gcsfs", "adlfs"):
+        monkeypatch.setitem(sys.modules, module, None)
+    monkeypatch.delitem(sys.modules, "models.storage.remote.s3", raising=False)
+    with pytest.raises(BadSetting, match=rf"parsegate\[{extra}\]"):
+        Store(f"{scheme}://bucket/prefix")
+
+
+def test_any_fsspec_file_system_works_as_a_store() -> None:
+    store, staged, content = Store(f"memory://{uuid4()}"), staged_path(uuid4()), os.urandom(3_000_000)
+    store.write(staged, [content])
+    store.move(staged, "files/a")
+    store.write_bytes(f"{STAGING}/event", b"an event")
+    with store.open_lazily("files/a") as opened:
+        opened.seek(5)
+        assert opened.read() == content[5:] == store.read("files/a")[5:]
+    now = datetime.now(UTC)
+    assert [store.delete_stale_staged(now + timedelta(days=days)) for days in (0, 2)] == [0, 1]
+    store.delete("files/a")
+    assert not store.exists("files/a")

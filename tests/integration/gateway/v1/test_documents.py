@@ -594,7 +594,7 @@ class BrokenWriter(Writer):
     """A writer whose disk is full."""
 
     def __init__(self, writer: Writer) -> None:
-        self.__dict__.update(writer.__dict__)
+        self.write, self.discard = writer.write, writer.discard
 
     def commit(self) -> StoredFile:
         """Broken."""

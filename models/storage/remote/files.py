@@ -1,0 +1,138 @@
+"""The files of a store that is not on a local disk. Staged files are anonymous temporary files of this process."""
+
+from __future__ import annotations
+
+import io
+import os
+import shutil
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryFile
+from typing import IO, Final, TypeVar
+
+import structlog
+
+from models.storage.errors import must_exist, store_errors
+from models.storage.remote.backend import Backend
+from models.storage.remote.ranged_file import RangedFile
+from models.storage.remote.watchdog import Watchdog, in_thread
+
+BUFFER_BYTES: Final = 256 * 1024
+
+T = TypeVar("T")
+
+log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
+
+
+@dataclass
+class StagedFile:
+    """`confirm` is set once the file has been uploaded ahead of its move."""
+
+    content: IO[bytes]
+    sha256: str
+    confirm: Callable[[], None] | None = None
+
+
+class RemoteFiles:
+    """Methods raise `StoreUnavailable` once the store has not answered for `patience_s`.
+
+    Args:
+        spool: the folder for temporary files. The system's is used if this one is not writable.
+    """
+
+    def __init__(self, backend: Backend, patience_s: float, spool: Path | None = None) -> None:
+        self._backend, self._spool = backend, spool
+        self._watchdog = Watchdog(backend.probe, patience_s)
+        self.staged: dict[str, StagedFile] = {}
+
+    def check(self) -> None:
+        with store_errors("reached", is_local=False):
+            self._watchdog.check()
+
+    def temporary_file(self) -> IO[bytes]:
+        is_usable = self._spool is not None and os.access(self._spool, os.W_OK)
+        with store_errors("written", is_local=True):
+            return TemporaryFile(dir=self._spool if is_usable else None)
+
+    def put(self, path: str, content: IO[bytes], on_wait: Callable[[], None] = lambda: None) -> None:
+        """Upload a file. The caller closes it afterwards, which also ends an abandoned request."""
+        with store_errors("written", is_local=False):
+            content.seek(0)
+            self._watchdog.run(partial(self._backend.put, path, content), on_wait)
+
+    def move_all(self, targets: Mapping[str, str]) -> None:
+        """Finish the moves of staged files, uploading those that `placement.placing` has not."""
+        for source, target in targets.items():
+            with must_exist(source):
+                if source not in self.staged:
+                    raise FileNotFoundError(source)
+            staged = self.staged.pop(source)
+            with staged.content:
+                (staged.confirm or partial(self.put, target, staged.content))()
+
+    def discard(self, path: str) -> None:
+        if (staged := self.staged.pop(path, None)) is not None:
+            staged.content.close()
+
+    def download(self, path: str) -> IO[bytes]:
+        """A local copy of a file, which the caller closes."""
+        if (staged := self.staged.get(path)) is not None:
+            copy: IO[bytes] = os.fdopen(os.dup(staged.content.fileno()), "rb")
+        else:
+            with ExitStack() as on_error:
+                copy = on_error.enter_context(self.temporary_file())
+                self._read(path, partial(self._copy, path, copy))
+                on_error.pop_all()
+        copy.seek(0)
+        return copy
+
+    def _copy(self, path: str, copy: IO[bytes]) -> None:
+        with closing(self._backend.get(path).body) as body:
+            shutil.copyfileobj(body, copy, BUFFER_BYTES)
+        copy.flush()
+
+    def open_ranged(self, path: str) -> IO[bytes]:
+        return io.BufferedReader(RangedFile(self._backend, path, partial(self._read, path)), BUFFER_BYTES)
+
+    def stream(self, path: str) -> Iterator[bytes]:
+        """A file's bytes in chunks, with one request."""
+        body = self._read(path, lambda: self._backend.get(path).body)
+        try:
+            while chunk := self._read(path, partial(body.read, BUFFER_BYTES)):
+                yield chunk
+        finally:
+            in_thread(body.close)
+
+    def exists(self, path: str) -> bool:
+        def look() -> bool:
+            with suppress(FileNotFoundError):
+                self._backend.get(path, -1).body.close()
+                return True
+            return False
+
+        return self._read(path, look)
+
+    def delete(self, path: str) -> None:
+        with store_errors("written", is_local=False), suppress(FileNotFoundError):
+            self._watchdog.run(partial(self._backend.delete, path))
+
+    def list_files(self, folder: str, prefix: str = "") -> list[tuple[str, datetime | None]]:
+        """See `Backend.list_files`. Empty if listing is denied, so that deleting documents still works."""
+        with store_errors("read", is_local=False):
+            try:
+                return self._watchdog.run(lambda: list(self._backend.list_files(folder, prefix)))
+            except PermissionError as error:
+                log.warning("cannot list leftover files", folder=folder, error=str(error))
+                return []
+
+    def abort_uploads(self, folder: str, before: datetime, now: datetime) -> int:
+        with store_errors("cleaned up", is_local=False):
+            return self._watchdog.run(partial(self._backend.abort_uploads, folder, before, now))
+
+    def _read(self, path: str, request: Callable[[], T]) -> T:
+        with store_errors("read", is_local=False), must_exist(path):
+            return self._watchdog.run(request)

@@ -1,0 +1,39 @@
+"""Chooses the backend for a store's URL."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+import fsspec
+from fsspec.implementations.local import LocalFileSystem
+
+from domain.errors import BadSetting
+from models.storage.remote.backend import Backend, FsspecBackend
+
+EXTRAS: Final = {"s3": "s3", "s3a": "s3", "gs": "gcs", "gcs": "gcs", "az": "azure", "abfs": "azure", "abfss": "azure"}
+"""The extra that installs each scheme's client."""
+
+
+def split_s3_url(url: str) -> tuple[str, str] | None:
+    """The bucket and key of an S3 URL, or None for any other URL. As in the AWS CLI, the key is not percent-encoded."""
+    scheme, separator, rest = url.partition("://")
+    bucket, _, key = rest.partition("/")
+    return (bucket, key) if separator and EXTRAS.get(scheme.lower()) == "s3" else None
+
+
+def resolve(url: str, setting: str) -> Backend | Path:
+    """The backend for a URL, or its folder if it is local. Raises `BadSetting`, which names `setting`."""
+    try:
+        if (location := split_s3_url(url)) is not None:
+            from models.storage.remote.s3 import S3Backend  # noqa: PLC0415 - botocore is optional and slow to import
+
+            return S3Backend(location[0], location[1].strip("/"))
+        files, root = fsspec.core.url_to_fs(url, skip_instance_cache=True)
+    except (ValueError, ImportError) as error:
+        extra = EXTRAS.get(url.partition("://")[0].lower()) if isinstance(error, ImportError) else None
+        cause = f"its client is not installed. Run: pip install 'parsegate[{extra}]'" if extra else error
+        raise BadSetting(f"Cannot use {setting}: {cause}") from None
+    # Other processes change the store. Some file systems reject this as a constructor argument.
+    files.dircache.use_listings_cache = False
+    return Path(root) if isinstance(files, LocalFileSystem) else FsspecBackend(files, root)
