@@ -390,11 +390,11 @@ def test_every_process_prints_its_mode_at_startup(
     start_program(*command, environment=settings).wait_for(r"^mode mock \(default, without LLAMA_CLOUD_API_KEY\): ")
 
 
-def test_up_prints_how_to_log_in_without_the_token(start_program: Start) -> None:
+def test_up_prints_how_to_log_in_without_the_token(start_program: Start, tmp_path: Path) -> None:
     up = start_program("up", "--port", "0")
     url = up.wait_for(r"^ready on (\S+)$")[1]
     token_file = up.wait_for(rf"{re.escape(url)}/dashboard .* (\S+admin-token)")[1]
-    assert Path(token_file).read_text().strip() not in up.output
+    assert (tmp_path / token_file).read_text().strip() not in up.output
 
 
 def test_mode_override_is_printed_at_startup(start_program: Start) -> None:
