@@ -240,6 +240,13 @@ _SUBMITTING: Final[Prepared[Attempt]] = Prepared(
 )
 
 
+def at_provider() -> Sequence[Attempt]:
+    """The attempts that have, or may have, a job at the provider, oldest first."""
+    states = [AttemptState.SENT, AttemptState.IN_DOUBT]
+    with reading():
+        return list(Attempt.select().where(Attempt.state.in_(states)).order_by(Attempt.created_at))
+
+
 # Attempts by the time at which they were sent
 
 

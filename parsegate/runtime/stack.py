@@ -16,6 +16,7 @@ from actors.broker import EmbeddedBroker
 from actors.context import log
 from actors.middleware.chain import build_middleware
 from actors.recovery.in_doubt import recover_after_restart
+from actors.recovery.lost_simulator import resend_simulated
 from actors.registry import declare_actors
 from actors.startup import build_context, close_context, store_configured_mode
 from domain.config.servers import display_address
@@ -65,7 +66,7 @@ def running_up(
         if not had_key:
             _warn_if_key_was_lost()
         if lock is not None:
-            running = stack.enter_context(_embedded(settings, listener))
+            running = stack.enter_context(_embedded(settings, listener, is_simulated=provider is not None))
         else:
             scheduler = stack.enter_context(running_worker(settings))
             gateway = stack.enter_context(running_gateway(settings, listener))
@@ -94,7 +95,7 @@ def _migrate(settings: Settings) -> None:
 
 
 @contextlib.contextmanager
-def _embedded(settings: Settings, listener: socket.socket) -> Iterator[RunningServer]:
+def _embedded(settings: Settings, listener: socket.socket, *, is_simulated: bool) -> Iterator[RunningServer]:
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
@@ -105,6 +106,8 @@ def _embedded(settings: Settings, listener: socket.socket) -> Iterator[RunningSe
             broker.add_middleware(middleware)
         declare_actors(broker, lambda: context)
         recover_after_restart(context)
+        if is_simulated:
+            resend_simulated(context)
         worker = dramatiq.Worker(broker, worker_threads=WORKER_THREADS, worker_timeout=100)
         worker.start()
         stack.callback(worker.stop, STOP_MS)
