@@ -20,6 +20,7 @@ nav:
       - tutorial.md
       - go-live.md
   - Parse documents:
+      - parse.md
       - submit.md
       - ids.md
       - python.md

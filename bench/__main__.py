@@ -13,7 +13,7 @@ from typing import Final
 
 import structlog
 
-from bench import ceilings, database, flight, growth, latency, memory, pace, path, scale, start, webhooks
+from bench import ceilings, database, flight, folder, growth, latency, memory, pace, path, scale, start, webhooks
 from bench.kit import QUICK_S, Table, machine, publish, wait_for_quiet
 
 Comparison = Callable[[Path, int, float, Callable[[str], None]], Table]
@@ -29,8 +29,9 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "start": start.run,
     "memory": memory.run,
     "flight": flight.run,
+    "folder": folder.run,
 }
-USUAL: Final = tuple(name for name in COMPARISONS if name != "flight")
+USUAL: Final = tuple(name for name in COMPARISONS if name not in {"flight", "folder"})
 """What fits in half an hour."""
 ROUNDS: Final = 5
 SECONDS: Final = 4.0
@@ -46,7 +47,7 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(
         prog="scripts/bench", description="Measure Parsegate beside what people would use instead, in one run."
     )
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight, folder")
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
@@ -64,9 +65,9 @@ def main(arguments: Sequence[str]) -> int:
         if not args.quick:
             wait_for_quiet()
         before, begun = machine(), time.monotonic()
-        with tempfile.TemporaryDirectory(prefix="parsegate-bench-") as folder:
-            Path(folder).chmod(0o711)  # PostgreSQL's own user passes through
-            table = COMPARISONS[name](Path(folder), rounds, seconds, say)
+        with tempfile.TemporaryDirectory(prefix="parsegate-bench-") as scratch:
+            Path(scratch).chmod(0o711)  # PostgreSQL's own user passes through
+            table = COMPARISONS[name](Path(scratch), rounds, seconds, say)
         print(f"\n{name}\n\n{table.markdown}", flush=True)
         if not args.quick:
             publish(table, before, time.monotonic() - begun)

@@ -29,6 +29,7 @@ class LazyCommand:
 
 
 COMMANDS: Final = {
+    "parse": LazyCommand("parsegate.cli.parse.command", "parse", "Parse files, folders and URLs into a folder."),
     "demo": LazyCommand("parsegate.cli.commands.demo", "demo", "Parse the bundled samples with the simulator."),
     "up": LazyCommand("parsegate.cli.commands.run", "up", "Run the gateway, workers and scheduler in one process."),
     "gateway": LazyCommand("parsegate.cli.commands.run", "gateway", "Run only the HTTP gateway."),

@@ -7,16 +7,39 @@ import fcntl
 import os
 import re
 import secrets
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TextIO
+from typing import Final, TextIO
 from urllib.parse import unquote, urlsplit
 
 from pydantic import SecretStr
 
-from domain.config.sources import LOCK_FILE, SECRET_KEY_FILE
+from domain.config.sources import LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Settings
+
+USERS_LOCK_FILE: Final = "parse-lock"
+"""Every ``parsegate parse`` that uses the directory's server holds a shared lock on this file."""
+_DATABASE_FILE: Final = "parsegate.db"
+_INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, "store")
+
+
+def is_internal(path: Path, data_dir: Path) -> bool:
+    """Whether an absolute path is, or is below, something that Parsegate keeps in this or another data directory."""
+    return any(
+        (part.name in _INTERNAL_NAMES or part.name.startswith(_DATABASE_FILE))
+        and (part.parent == data_dir or os.path.exists(part.parent / _DATABASE_FILE))
+        for part in (path, *path.parents)
+    )
+
+
+def wait_for_lock(file: TextIO, on_wait: Callable[[], None], kind: int = fcntl.LOCK_EX) -> None:
+    """Lock a file until it is closed. Call `on_wait` first if another process is in the way."""
+    try:
+        fcntl.flock(file, kind | fcntl.LOCK_NB)
+    except BlockingIOError:
+        on_wait()
+        fcntl.flock(file, kind)
 
 
 def with_secret_key(settings: Settings) -> Settings:
@@ -71,6 +94,16 @@ def read_line(path: Path) -> str | None:
         return path.read_text().strip()
     except (OSError, UnicodeDecodeError):
         return None
+
+
+def is_locked(data_dir: Path) -> bool:
+    """Whether an embedded stack runs, or is starting, on the data directory."""
+    try:
+        with (data_dir / LOCK_FILE).open() as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
 
 
 @contextlib.contextmanager

@@ -35,6 +35,7 @@ EXPECTED_OUTPUT = {
         "| a budget's balance |",
     ],
     "flight": ["| 4 in flight |", "- Reached: all are completed, and none is paid twice: 0"],
+    "folder": ["| 12 files, embedded server |", "- Reached: files without exactly one job and one result: 0"],
     "start": ["| parsegate up, ready |", "| clock |"],
 }
 

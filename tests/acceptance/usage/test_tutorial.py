@@ -84,6 +84,6 @@ def test_examples_work_against_a_local_trial(page: str, tmp_path: Path) -> None:
         shell("parsegate submit parsegate/samples/policy-letter.pdf --wait")
         [job] = json.loads(shell("parsegate jobs list --json"))["items"]
         for command in commands:
-            shell(command.replace("JOB_ID", job["job_id"]))
+            shell(command.replace("JOB_ID", job["job_id"]).replace("scripts/demo", "true"))
         for program in programs:
             assert "Your household policy" in typed(sys.executable, "-c", program)

@@ -16,6 +16,8 @@ LATE = {
     ("llamaparse/local/child.py", "_run_task"),
     ("actors/middleware/metrics.py", "exporters"),
     ("domain/telemetry/traces.py", "configure_traces"),
+    ("parsegate/cli/parse/server.py", "_embedded_stack"),
+    ("parsegate/cli/parse/server.py", "_cancel_trials"),
 }
 """Functions that load what most processes of their kind never need."""
 

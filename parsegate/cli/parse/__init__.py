@@ -1,0 +1,1 @@
+"""``parsegate parse``: turns files, folders and URLs into a folder of results."""

@@ -1,0 +1,118 @@
+"""The ``parsegate parse`` command."""
+
+from __future__ import annotations
+
+import signal
+from collections import deque
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import click
+
+from domain.errors import OrderRefused
+from domain.settings import read_settings
+from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.parse.inputs import Finder, Input
+from parsegate.cli.parse.jobs import Jobs
+from parsegate.cli.parse.manifest import Manifest, open_manifest
+from parsegate.cli.parse.names import FORMATS
+from parsegate.cli.parse.outputs import Writer
+from parsegate.cli.parse.plan import Planner, may_be_billed
+from parsegate.cli.parse.quote import check_fields, quote_lines
+from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.runner import Runner
+from parsegate.cli.parse.server import Server, open_server
+from parsegate.cli.submission_options import check_document_id, submission_options
+
+
+@click.command()
+@click.argument("paths", metavar="PATH...", nargs=-1, required=True, type=click.Path(readable=False))
+@click.option(
+    "-o",
+    "--output",
+    required=True,
+    metavar="DIR",
+    type=click.Path(file_okay=False),
+    help="The folder for the results. It is created if necessary.",
+)
+@click.option(
+    "--format",
+    "formats",
+    multiple=True,
+    default=["markdown"],
+    show_default=True,
+    type=Choice(list(FORMATS)),
+    help="The format to write. Can be repeated.",
+)
+@submission_options
+@click.option("--stdin-name", metavar="NAME", help="The file name of standard input, such as report.docx.")
+@click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
+@click.option("--retry-failed", is_flag=True, help="Also retry documents that failed permanently. May be billed.")
+@click.option("--dry-run", is_flag=True, help="Show the quote without submitting.")
+def parse(
+    paths: Sequence[str],
+    output: str,
+    formats: Sequence[str],
+    fields: Mapping[str, Any],
+    stdin_name: str | None,
+    simulator: bool,
+    retry_failed: bool,
+    dry_run: bool,
+) -> None:
+    """Parse files, folders and URLs, and write the results to a folder.
+
+    PATH is a file, a folder, a quoted pattern such as 'scans/**/*.pdf', a URL, or - for standard input. Run the same
+    command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
+    the command ends. The exit status is 1 if a document failed or is waiting for budget.
+
+    Example: parsegate parse contracts -o parsed --tier agentic
+    """
+    if output in {"", "-"}:
+        raise click.BadParameter("Name a folder. Results are not written to standard output.", param_hint="--output")
+    settings, formats = read_settings(), list(dict.fromkeys(formats))
+    report = Report(Path(output), formats)
+    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        with open_manifest(Path(output), report.note) as manifest:
+            inputs = Finder(manifest, settings.data_dir, report.failed, report.note).find(paths, stdin_name)
+            if not inputs:
+                raise OrderRefused("Found no documents to parse. Hidden files and earlier results are skipped.")
+            check_document_id(fields, len(inputs))
+            with open_server(settings, manifest, simulator=simulator, note=report.note) as server:
+                _parse(inputs, server, manifest, formats, fields, report, retry_all=retry_failed, dry_run=dry_run)
+    except KeyboardInterrupt:
+        report.note("Interrupted. Run the same command to resume; nothing is submitted twice.")
+        raise click.exceptions.Exit(130) from None
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+    if not report.is_success:
+        raise click.exceptions.Exit(1)
+
+
+def _parse(
+    inputs: Sequence[Input],
+    server: Server,
+    manifest: Manifest,
+    formats: Sequence[str],
+    fields: Mapping[str, Any],
+    report: Report,
+    *,
+    retry_all: bool,
+    dry_run: bool,
+) -> None:
+    check_fields(server.client, fields)
+    writer = Writer(manifest, server.client, formats)
+    with report.progress("Reading"):
+        tasks = deque(Planner(manifest, writer, fields, server.origin, report).tasks(inputs))
+        if billable := [task for task in tasks if may_be_billed(task.entry, server.origin, retry_all=retry_all)]:
+            for line in quote_lines(server.client, billable, fields):
+                report.say(line)
+            report.say(f"Documents are parsed by {server.parser}.")
+        elif dry_run:
+            report.say("There is nothing new to submit.")
+        del billable
+    if not dry_run:
+        with report.progress("Parsing", len(tasks)):
+            Runner(server.client, Jobs(server, manifest, writer, fields, retry_all=retry_all), report).run(tasks)
+        report.summary(is_server_temporary=server.is_temporary)

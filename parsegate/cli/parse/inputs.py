@@ -1,0 +1,191 @@
+"""Expands the command's arguments into the documents to parse."""
+
+from __future__ import annotations
+
+import glob
+import itertools
+import os
+import posixpath
+import re
+import shutil
+import stat
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+from urllib.parse import unquote, urlsplit
+
+from domain.config.sources import redact_url
+from llamaparse.local.file_kind import file_kind
+from parsegate.cli.parse.manifest import STATE_FOLDER, Manifest
+from parsegate.runtime.data_folder import is_internal
+
+STDIN: Final = "-"
+_URL: Final = re.compile(r"https?://", re.IGNORECASE)
+_WILDCARD: Final = re.compile(r"[*?\[]")
+_MAGIC: Final = {b"\x89PNG": "png", b"\xff\xd8\xff": "jpg", b"GIF8": "gif", b"RIFF": "webp", b"{\\rtf": "rtf"}
+_EXTENSIONS: Final = {"text": "txt"} | {kind: kind for kind in ("pdf", "tiff", "html", "docx", "xlsx", "pptx")}
+
+
+@dataclass(frozen=True, slots=True)
+class Input:
+    """A document to parse.
+
+    Args:
+        shown: its name in messages.
+        source: identifies it across runs: an absolute path, or a hash of a URL, which may hold a secret.
+        label: its path in the input tree, which the output folder mirrors.
+        location: the path or URL to read it from.
+    """
+
+    shown: str
+    source: str
+    label: str
+    location: str
+
+    @property
+    def is_url(self) -> bool:
+        return self.source.startswith("url:")
+
+    @property
+    def filename(self) -> str:
+        """Its name as valid Unicode that fits a submission."""
+        return os.fsencode(posixpath.basename(self.label)).decode(errors="replace")[-255:]
+
+
+class Finder:
+    """Finds inputs. It never returns earlier results or the files of a data folder, which include secrets.
+
+    Args:
+        fail: called with a name and a message for each argument or file that cannot be used.
+        note: called with a message for each folder that is left out.
+    """
+
+    def __init__(
+        self, manifest: Manifest, data_dir: Path, fail: Callable[[str, str], None], note: Callable[[str], None]
+    ) -> None:
+        self._manifest, self._data_dir, self._fail, self._note = manifest, data_dir.resolve(), fail, note
+        self._visited: set[str] = set()
+
+    def find(self, arguments: Sequence[str], stdin_name: str | None = None) -> list[Input]:
+        """Return each document once. Labels are relative to the deepest folder that contains every argument."""
+        others: list[Input] = []
+        files: dict[str, str] = {}
+        roots: set[str] = set()
+        for argument in dict.fromkeys(arguments):
+            if argument == STDIN:
+                others.append(self._read_stdin(stdin_name))
+            elif _URL.match(argument):
+                others.extend(self._url(argument))
+            else:
+                root, paths = self._expand(argument)
+                for path in itertools.chain.from_iterable(map(self._files, paths)):
+                    roots.add(os.path.abspath(root))
+                    files.setdefault(_source(path), path)
+        base = os.path.commonpath(roots) if roots else ""
+        return [Input(path, source, os.path.relpath(path, base), path) for source, path in files.items()] + others
+
+    def _expand(self, argument: str) -> tuple[str, list[str]]:
+        """Return the folder that an argument starts from, and its paths. An existing name is never a pattern."""
+        if os.path.lexists(argument) or not _WILDCARD.search(argument):
+            return argument if os.path.isdir(argument) else os.path.dirname(argument), [argument]
+        root, pattern = os.path.split(os.path.expanduser(argument))
+        while _WILDCARD.search(root) and not os.path.isdir(root):
+            root, parent = os.path.split(root)
+            pattern = os.path.join(parent, pattern)
+        matches = [os.path.join(root, match) for match in sorted(_glob(root or ".", pattern.split("/")))]
+        if not matches:
+            self._fail(argument, "No file matches this pattern.")
+        return root, [path for path in matches if not self._is_within_excluded(path, root)]
+
+    def _is_within_excluded(self, path: str, root: str) -> bool:
+        below = Path(os.path.relpath(path, root or "."))
+        return any(self._is_excluded(os.path.join(root, part)) for part in (below, *below.parents)[:-1])
+
+    def _is_excluded(self, path: str) -> bool:
+        """Whether a path that was found, rather than named, is Parsegate's own or a folder of results."""
+        if not os.path.isdir(os.path.join(path, STATE_FOLDER)):
+            return is_internal(Path(_source(path)), self._data_dir)
+        real = os.path.realpath(path)
+        if real != str(self._manifest.folder) and real not in self._visited:
+            self._note(f"Skipping {path}, which holds the results of another run. Name it to parse its files.")
+        self._visited.add(real)
+        return True
+
+    def _files(self, start: str) -> Iterator[str]:
+        """Yield a file, or the files below a folder, in name order."""
+        pending = [start]
+        while pending:
+            path = pending.pop()
+            source = Path(_source(path))
+            if is_internal(source, self._data_dir) or self._manifest.is_output(source):
+                continue
+            try:
+                mode = os.stat(path).st_mode
+                if stat.S_ISDIR(mode):
+                    pending.extend(reversed(self._children(path, start)))
+                elif stat.S_ISREG(mode):
+                    yield path
+                else:
+                    self._fail(path, "Not a regular file. To read a pipe, pass - and use standard input.")
+            except OSError as error:
+                self._fail(path, f"Cannot read it: {error.strerror}.")
+
+    def _children(self, folder: str, start: str) -> list[str]:
+        real, top = Path(folder).resolve(), Path(start).resolve()
+        # A link into the tree would repeat files, and a link to a parent would pull in the tree's surroundings.
+        leads_back = folder != start and os.path.islink(folder) and (top in real.parents or real in top.parents)
+        if leads_back or str(real) in self._visited:
+            return []
+        self._visited.add(str(real))
+        paths = (os.path.join(folder, name) for name in sorted(os.listdir(folder)) if not name.startswith("."))
+        return [path for path in paths if not self._is_excluded(path)]
+
+    def _url(self, url: str) -> Iterator[Input]:
+        try:
+            parts = urlsplit(url)
+            digest = sha256(url.encode()).hexdigest()
+        except ValueError:
+            self._fail(redact_url(url), "Invalid URL.")
+            return
+        name = posixpath.basename(unquote(parts.path).rstrip("/")) or parts.hostname or "document"
+        yield Input(redact_url(url), f"url:{digest}", name, url)
+
+    def _read_stdin(self, name: str | None) -> Input:
+        path = self._manifest.scratch / "stdin"
+        with path.open("wb") as file:
+            shutil.copyfileobj(sys.stdin.buffer, file)
+        name = os.path.basename(name or "") or f"stdin.{_guess_extension(path)}"
+        return Input("standard input", f"stdin:{name}", name, str(path))
+
+
+def _source(path: str) -> str:
+    """The absolute path, with links resolved except for the file itself, which gets a result under its own name."""
+    folder, name = os.path.split(path)
+    return os.path.normpath(os.path.join(os.path.realpath(folder), name))
+
+
+def _glob(root: str, parts: list[str]) -> Iterator[str]:
+    """Like a recursive `glob.iglob`, but ``**`` follows no links, whose loops would take exponential time."""
+    if "**" not in parts:
+        yield from glob.iglob("/".join(parts), root_dir=root)
+        return
+    at = parts.index("**")
+    for top in glob.iglob("/".join(parts[:at]), root_dir=root) if at else ["."]:
+        if parts[at + 1 :] in ([], [""], ["*"]):
+            yield top  # the whole folder
+            continue
+        for folder, subfolders, _ in os.walk(os.path.join(root, top)):
+            subfolders[:] = [name for name in subfolders if not name.startswith(".")]
+            for match in _glob(folder, parts[at + 1 :]):
+                yield os.path.relpath(os.path.join(folder, match), root)
+
+
+def _guess_extension(path: Path) -> str:
+    """The provider detects a file's type from its extension."""
+    with path.open("rb") as file:
+        head = file.read(16)
+        kind = file_kind(file, "")
+    return next((name for magic, name in _MAGIC.items() if head.startswith(magic)), _EXTENSIONS.get(kind, "bin"))

@@ -1,0 +1,166 @@
+"""Gives each input exactly one job, however often the command is interrupted and repeated.
+
+The idempotency key is derived from the input, and the server remembers such a key for as long as it keeps the document.
+A submission whose response was never recorded therefore returns the same job when it is repeated.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import os
+from collections.abc import Mapping
+from typing import Any, Final
+
+from domain.job.states import FINAL, WAITING, JobState, Provenance
+from parsegate.cli.parse.manifest import Manifest, Origin
+from parsegate.cli.parse.outputs import FileFailed, Writer
+from parsegate.cli.parse.plan import Task, file_signature, is_retryable, needs_better_parser
+from parsegate.cli.parse.server import Server
+from parsegate_client import APIError
+
+Job = Mapping[str, Any]
+MAX_USED_KEYS: Final = 20
+GONE: Final = (404, 410)
+
+
+class Jobs:
+    """The steps of a task. They raise `FileFailed` or the client's errors, and can run in several threads."""
+
+    def __init__(
+        self, server: Server, manifest: Manifest, writer: Writer, fields: Mapping[str, Any], *, retry_all: bool
+    ) -> None:
+        self._server, self._client, self._retry_all = server, server.client, retry_all
+        self._manifest, self._writer, self._fields = manifest, writer, fields
+
+    def start(self, task: Task) -> Job:
+        """Find or create the task's job. A job that failed in an earlier run is retried if that may help."""
+        job = self._recorded_job(task)
+        if job is None:
+            self._writer.check(task.entry)
+            self._cancel_replaced(task)
+            job = self._submit(task)
+        is_earlier = job["correlation_id"] != task.correlation_id
+        if is_earlier and is_retryable(job["state"], job["reason"], retry_all=self._retry_all):
+            is_earlier = False
+            self._writer.check(task.entry)
+            job = self._get(self._client.request("POST", f"/v1/documents/{job['job_id']}/retry").json()["job_id"])
+        task.is_new = not is_earlier or job["state"] not in FINAL
+        return self._advance(task, job)
+
+    def check(self, task: Task) -> Job:
+        """Fetch the task's job, and write its result if it has completed."""
+        return self._advance(task, self._get(task.entry.job_id))
+
+    def _get(self, job_id: str | None) -> Job:
+        job: Job = self._client.request("GET", f"/v1/documents/{job_id}").json()
+        return job
+
+    def _advance(self, task: Task, job: Job) -> Job:
+        entry = task.entry
+        if (entry.job_id, entry.state) != (job["job_id"], job["state"]):
+            self._record(task, job)
+        if job["state"] == JobState.COMPLETED:
+            entry.warnings = list(job["warnings"])
+            try:
+                self._writer.write(entry)
+            finally:
+                self._manifest.save(entry)
+        return job
+
+    def _record(self, task: Task, job: Job) -> None:
+        entry = task.entry
+        if entry.job_id != job["job_id"]:
+            entry.outputs = {}
+        entry.job_id, entry.document_id = job["job_id"], job["document_id"]
+        entry.state, entry.reason = job["state"], job["reason"]
+        if job["provenance"] == Provenance.MOCK and job["state"] in FINAL:
+            entry.origin = Origin.LOCAL_PARSER
+        self._manifest.save(entry)
+
+    def _recorded_job(self, task: Task) -> Job | None:
+        """Return the latest job of the recorded document, which may be a retry, or None if a new one is needed."""
+        entry = task.entry
+        if entry.job_id is None:
+            return None
+        filters = {"document_id": entry.document_id, "limit": 1}
+        latest = self._client.request("GET", "/v1/documents", params=filters).json()["items"]
+        job = self._find(latest[0]["job_id"] if latest else entry.job_id)
+        if job is None:
+            self._check_is_not_running_elsewhere(task)
+        elif job["job_id"] != entry.job_id and job["provenance"] != Provenance.MOCK:
+            entry.origin = max(entry.origin, self._server.origin)  # 'jobs retry' or 'jobs redo' made it
+            return job
+        elif not needs_better_parser(entry, self._server.origin):
+            return job
+        elif job["state"] not in FINAL:
+            task.replaces = job["job_id"]
+        entry.generation += 1
+        entry.forget_job()
+        return None
+
+    def _find(self, job_id: str) -> Job | None:
+        try:
+            return self._get(job_id)
+        except APIError as error:
+            if error.status not in GONE:
+                raise
+            return None
+
+    def _check_is_not_running_elsewhere(self, task: Task) -> None:
+        entry = task.entry
+        is_paid = entry.origin > Origin.SIMULATOR and entry.state not in FINAL - {JobState.COMPLETED}
+        still_exists = "://" in entry.server or os.path.isdir(entry.server)
+        if is_paid and entry.server != self._server.name and still_exists:
+            raise FileFailed(
+                f"Its job {entry.job_id} is on another server ({entry.server}). Set PARSEGATE_URL or "
+                "PARSEGATE_DATA_DIR to that one, or use another output folder to pay for it again."
+            )
+
+    def _cancel_replaced(self, task: Task) -> None:
+        """Cancel an outdated job that has not started, since its result would be paid for and never collected."""
+        job = None if task.replaces is None else self._find(task.replaces)
+        if job is not None and job["state"] in WAITING:
+            with contextlib.suppress(APIError):
+                self._client.cancel(job["job_id"])
+
+    def _submit(self, task: Task) -> Job:
+        entry = task.entry
+        entry.origin, entry.server = self._server.origin, self._server.name
+        for _ in range(MAX_USED_KEYS):
+            try:
+                return self._send(task)
+            except APIError as error:
+                # The key's document was deleted, or was submitted with other tags.
+                if error.code not in {"idempotency_key_reused", "document_deleted"} or "document_id" in self._fields:
+                    raise
+                entry.generation += 1
+        self._manifest.save(entry)
+        raise FileFailed("Its earlier jobs were deleted. Run the command again to create a new one.")
+
+    def _send(self, task: Task) -> Job:
+        item = task.input
+        fields = {**self._fields, "correlation_id": task.correlation_id, "idempotency_key": self._key(task)}
+        if item.is_url:
+            return self._client.submit(item.location, **fields).raw
+        try:
+            with open(item.location, "rb") as file:
+                self._check_is_unchanged(task)
+                job: Job = self._client.submit(file, filename=item.filename, **fields).raw
+            self._check_is_unchanged(task)
+        except OSError as error:
+            raise FileFailed(f"Cannot read it: {error.strerror}.") from None
+        return job
+
+    def _check_is_unchanged(self, task: Task) -> None:
+        if file_signature(task.input.location) != task.signature:
+            raise FileFailed("The file changed during this run. Run the command again.")
+
+    def _key(self, task: Task) -> str:
+        entry = task.entry
+        # A URL's content may change, so a new output folder gets a new result. So does a request for no caching.
+        is_fresh = task.input.is_url or self._fields.get("options", {}).get("disable_cache")
+        scope = self._manifest.folder_id if is_fresh else None
+        parts = [entry.name, entry.fingerprint, entry.origin, entry.generation, scope, self._fields.get("document_id")]
+        return f"parse-{hashlib.sha256(json.dumps(parts).encode()).hexdigest()}"

@@ -1,0 +1,183 @@
+"""The record, kept in the output folder, of each input's job and of the files written for it."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shutil
+import sqlite3
+import threading
+from collections.abc import Callable, Iterator
+from dataclasses import asdict, dataclass, field
+from enum import IntEnum
+from pathlib import Path
+from typing import Any, Final
+from uuid import uuid4
+
+from domain.errors import StoreUnavailable
+from parsegate.runtime.data_folder import wait_for_lock
+
+STATE_FOLDER: Final = ".parsegate"
+VERSION: Final = 1
+_SCHEMA: Final = f"""
+    PRAGMA journal_mode = WAL;
+    PRAGMA synchronous = NORMAL;
+    CREATE TABLE IF NOT EXISTS folder (id TEXT NOT NULL);
+    CREATE TABLE IF NOT EXISTS entries (name TEXT PRIMARY KEY, source BLOB, label BLOB, fingerprint TEXT, entry TEXT);
+    CREATE INDEX IF NOT EXISTS entries_by_source ON entries (source);
+    CREATE INDEX IF NOT EXISTS entries_by_label ON entries (label);
+    CREATE INDEX IF NOT EXISTS entries_by_fingerprint ON entries (fingerprint);
+    CREATE TABLE IF NOT EXISTS files (path TEXT, sha256 TEXT, name TEXT, PRIMARY KEY (path, sha256));
+    CREATE INDEX IF NOT EXISTS files_by_name ON files (name);
+    PRAGMA user_version = {VERSION};
+"""
+
+
+class Origin(IntEnum):
+    """What parses a document. A result is replaced when a higher origin is available, and never by a lower one."""
+
+    LOCAL_PARSER = 0
+    SIMULATOR = 1
+    LOOPBACK_PROVIDER = 2
+    """A provider on the server's own host, which is usually `parsegate simulator`."""
+    PROVIDER = 3
+
+
+@dataclass
+class Entry:
+    """An input and its latest job.
+
+    Args:
+        name: the path of its outputs within the output folder, without a suffix.
+        source: see `Input.source`.
+        label: see `Input.label`.
+        fingerprint: a hash of the content, a space, and a hash of the options that affect the result.
+        generation: part of the idempotency key. It is raised when the same request needs a new job.
+        origin: an `Origin`: of the result, or of the server while there is no result.
+        server: the URL or data folder of the server that has the job.
+        outputs: the paths that were written from this job, by format.
+    """
+
+    name: str
+    source: str
+    label: str
+    fingerprint: str = ""
+    generation: int = 0
+    origin: int = Origin.LOCAL_PARSER
+    server: str = ""
+    document_id: str | None = None
+    job_id: str | None = None
+    state: str | None = None
+    reason: str | None = None
+    warnings: list[str] = field(default_factory=list)
+    outputs: dict[str, list[str]] = field(default_factory=dict)
+
+    def forget_job(self) -> None:
+        self.document_id = self.job_id = self.state = self.reason = None
+        self.warnings, self.outputs = [], {}
+
+
+class Manifest:
+    """An output folder's record. Thread-safe. Methods raise `StoreUnavailable` if it cannot be read or written."""
+
+    def __init__(self, folder: Path, database: sqlite3.Connection) -> None:
+        self.folder, self.scratch = folder, folder / STATE_FOLDER / "tmp"
+        self._database, self._lock = database, threading.Lock()
+        self._run("INSERT INTO folder SELECT ? WHERE NOT EXISTS (SELECT 1 FROM folder)", uuid4().hex)
+        self.folder_id: str = self._run("SELECT id FROM folder")[0][0]
+
+    def save(self, entry: Entry) -> None:
+        row = entry.name, os.fsencode(entry.source), os.fsencode(entry.label), entry.fingerprint
+        self._run("INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?, ?)", *row, json.dumps(asdict(entry)))
+
+    def names(self) -> list[str]:
+        return [name for (name,) in self._run("SELECT name FROM entries")]
+
+    def by_source(self, source: str) -> Entry | None:
+        return next(iter(self._entries("source = ?", os.fsencode(source))), None)
+
+    def by_label(self, label: str) -> list[Entry]:
+        return self._entries("label = ?", os.fsencode(label))
+
+    def completed(self, fingerprint: str, origin: Origin) -> Entry | None:
+        """Find an entry with a result for this fingerprint, from this origin or a higher one."""
+        condition = "json_extract(entry, '$.state') = 'completed' AND json_extract(entry, '$.origin') >= ?"
+        return next(iter(self._entries(f"fingerprint = ? AND {condition} LIMIT 1", fingerprint, origin)), None)
+
+    def unfinished(self, server: str) -> list[Entry]:
+        """List the entries whose jobs were last seen unfinished on a server."""
+        unfinished = "json_extract(entry, '$.state') NOT IN ('completed', 'failed', 'rejected', 'cancelled')"
+        return self._entries(
+            f"{unfinished} AND json_extract(entry, '$.server') = json_extract(?, '$')", json.dumps(server)
+        )
+
+    def add_file(self, name: str, path: str, sha256: str) -> None:
+        """Record a file before it is put in place, so that a crash cannot make it look like the user's."""
+        self._run("INSERT OR IGNORE INTO files VALUES (?, ?, ?)", path, sha256, name)
+
+    def remove_file(self, path: str) -> None:
+        self._run("DELETE FROM files WHERE path = ?", path)
+
+    def files(self, name: str) -> list[str]:
+        return [path for (path,) in self._run("SELECT DISTINCT path FROM files WHERE name = ?", name)]
+
+    def hashes(self, path: str) -> set[str]:
+        """Return the hashes of all contents that were written to a path."""
+        return {sha256 for (sha256,) in self._run("SELECT sha256 FROM files WHERE path = ?", path)}
+
+    def is_output(self, path: Path) -> bool:
+        """Whether an absolute path without symbolic links is one that results were written to."""
+        if not path.is_relative_to(self.folder):
+            return False
+        return bool(self.hashes(os.fsencode(path.relative_to(self.folder)).decode(errors="replace")))
+
+    def close(self) -> None:
+        with self._lock:
+            self._database.close()
+
+    def _entries(self, condition: str, *values: object) -> list[Entry]:
+        rows = self._run(f"SELECT entry FROM entries WHERE {condition}", *values)  # noqa: S608 - values are bound
+        return [Entry(**json.loads(text)) for (text,) in rows]
+
+    def _run(self, statement: str, *values: object) -> list[Any]:
+        with self._lock, _reporting_errors(self.folder):
+            return self._database.execute(statement, values).fetchall()
+
+
+@contextlib.contextmanager
+def open_manifest(folder: Path, note: Callable[[str], None]) -> Iterator[Manifest]:
+    """Create and lock an output folder, waiting for any other run that uses it. Raises `StoreUnavailable`."""
+    state = folder / STATE_FOLDER
+    with contextlib.ExitStack() as stack:
+        with _reporting_errors(folder):
+            state.mkdir(parents=True, exist_ok=True)
+            lock = stack.enter_context((state / "lock").open("a"))
+            wait_for_lock(lock, lambda: note(f"Waiting for another 'parsegate parse' that writes to {folder}."))
+            database = sqlite3.connect(state / "manifest.db", isolation_level=None, check_same_thread=False)
+            with contextlib.ExitStack() as on_error:
+                on_error.callback(database.close)
+                # WAL then needs no shared memory, which network file systems lack.
+                database.execute("PRAGMA locking_mode = EXCLUSIVE")
+                if database.execute("PRAGMA user_version").fetchone()[0] > VERSION:
+                    raise StoreUnavailable(f"A newer Parsegate wrote {folder}. Upgrade, or use another output folder.")
+                database.executescript(_SCHEMA)
+                manifest = Manifest(folder.resolve(), database)
+                on_error.pop_all()
+            stack.callback(manifest.close)
+            manifest.scratch.mkdir(exist_ok=True)
+        stack.callback(shutil.rmtree, manifest.scratch, ignore_errors=True)
+        yield manifest
+
+
+@contextlib.contextmanager
+def _reporting_errors(folder: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise StoreUnavailable(f"Cannot use the output folder {folder}: {error.strerror}.") from error
+    except sqlite3.Error as error:
+        raise StoreUnavailable(
+            f"Cannot use the record of results in {folder / STATE_FOLDER}: {error}. "
+            "Free some disk space, restore the record, or use another output folder."
+        ) from error

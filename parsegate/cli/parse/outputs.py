@@ -1,0 +1,169 @@
+"""Writes a job's result to the output folder: atomically, and never over a file that the user wrote or edited."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import html
+import os
+import posixpath
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import quote, unquote
+from uuid import uuid4
+
+from domain.job.artifacts import safe_name
+from parsegate.cli.parse.manifest import Entry, Manifest
+from parsegate.cli.parse.names import FILES_SUFFIX, FORMATS
+from parsegate_client import Client, NotFound
+
+ARTIFACTS: Final = "artifacts"
+"""The key of a result's images and other files in `Entry.outputs`."""
+COPIES: Final = frozenset({"markdown", "markdown_full", "text", "text_full", "items", "metadata", "forms"})
+"""Kinds of artifact that only repeat a result format."""
+_TARGET: Final = re.compile(
+    r"""(?:\]\(\s{0,9}<|\]:[ \t]{0,9}<)(?P<angled>[^<>\n]{1,999})(?=>)
+      | \]\(\s{0,9}(?P<inline>(?:[^()\n"]|\([^()\n]{0,99}\)){1,999}?)(?=\s{0,9}\)|\s{1,9}["'])
+      | ^[ ]{0,3}\[[^\]\n]{1,999}\]:[ \t]{0,9}(?P<reference>[^\s<]\S{0,999})
+      | \b(?:src|href)\s{0,9}=\s{0,9}(?:"(?P<double>[^"\n]{1,999})|'(?P<single>[^'\n]{1,999})|(?P<bare>[^\s"'>]{1,999}))
+    """,
+    re.VERBOSE | re.MULTILINE | re.IGNORECASE,
+)
+
+
+class FileFailed(Exception):
+    """One input cannot be parsed or saved. The others continue."""
+
+
+def relink(markdown: str, links: Mapping[str, str]) -> str:
+    """Replace the targets of Markdown and HTML links that are keys of `links`."""
+
+    def replace(match: re.Match[str]) -> str:
+        target = match[match.lastgroup or 0]
+        spellings = (target, unquote(target), html.unescape(target))
+        link = next(filter(None, (links.get(text) or links.get(text.removeprefix("./")) for text in spellings)), target)
+        return match[0].removesuffix(target) + link
+
+    return _TARGET.sub(replace, markdown) if links else markdown
+
+
+class Writer:
+    """Saves results in the requested formats."""
+
+    def __init__(self, manifest: Manifest, client: Client, formats: Sequence[str]) -> None:
+        self._manifest, self._client, self._formats = manifest, client, formats
+
+    def is_complete(self, entry: Entry) -> bool:
+        """Whether every output of the entry's job was written and is still there."""
+        return all(self._has(entry, kind) for kind in (*self._formats, ARTIFACTS))
+
+    def check(self, entry: Entry) -> None:
+        """Raise `FileFailed` if a new result could not be saved, so that it is not paid for."""
+        path = self._manifest.folder / entry.name
+        with _reporting_errors(path.parent):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            for kind in self._formats:
+                self._check_is_ours(entry.name + FORMATS[kind])
+        if not os.access(path.parent, os.W_OK | os.X_OK):
+            raise FileFailed(f"Cannot write to {path.parent}.")
+
+    def write(self, entry: Entry) -> None:
+        """Write the outputs that are missing, and record them in the entry.
+
+        Raises:
+            FileFailed: a file cannot be written.
+            parsegate_client.ParsegateError: the result cannot be fetched.
+        """
+        route, earlier = f"/v1/documents/{entry.job_id}", self._manifest.files(entry.name)
+        listed = self._client.request("GET", f"{route}/artifacts").json()["artifacts"]
+        artifacts = {
+            f"{entry.name}{FILES_SUFFIX}/{safe_name(artifact['name'])}": artifact
+            for artifact in listed
+            if artifact["kind"] not in COPIES
+        }
+        self._write_artifacts(entry, route, artifacts)
+        for kind, suffix in FORMATS.items():
+            path = entry.name + suffix
+            if kind not in self._formats or self._has(entry, kind):
+                continue
+            with self._client.stream("GET", f"{route}/result", params={"format": kind}) as response:
+                chunks: Iterable[bytes] = response.iter_bytes()
+                if kind == "markdown" and artifacts:
+                    chunks = [relink(response.read().decode(), _links(artifacts)).encode()]
+                self._put(entry, path, chunks)
+            entry.outputs[kind] = [path]
+        self._remove(set(earlier).difference(artifacts, *entry.outputs.values()))
+
+    def _write_artifacts(self, entry: Entry, route: str, artifacts: Mapping[str, Mapping[str, Any]]) -> None:
+        is_whole, written = True, entry.outputs.pop(ARTIFACTS, [])
+        for path, artifact in artifacts.items():
+            if path in written and os.path.exists(self._manifest.folder / path):
+                continue
+            try:
+                with self._client.stream("GET", f"{route}/artifacts/{quote(artifact['name'], safe='')}") as response:
+                    self._put(entry, path, response.iter_bytes())
+            except NotFound:
+                # The request makes the server download it again, so the next run may get it.
+                is_whole = False
+                entry.warnings.append(f"{path} is not available yet. Run the command again to fetch it.")
+        if is_whole:
+            entry.outputs[ARTIFACTS] = list(artifacts)
+
+    def _has(self, entry: Entry, kind: str) -> bool:
+        folder = self._manifest.folder
+        return kind in entry.outputs and all(os.path.exists(folder / path) for path in entry.outputs[kind])
+
+    def _put(self, entry: Entry, path: str, chunks: Iterable[bytes]) -> None:
+        target, temporary, digest = self._manifest.folder / path, self._manifest.scratch / uuid4().hex, hashlib.sha256()
+        with _reporting_errors(target):
+            try:
+                with temporary.open("xb") as file:
+                    for chunk in chunks:
+                        file.write(chunk)
+                        digest.update(chunk)
+                    file.flush()
+                    os.fsync(file.fileno())
+                self._check_is_ours(path)
+                self._manifest.add_file(entry.name, path, digest.hexdigest())
+                target.parent.mkdir(parents=True, exist_ok=True)
+                temporary.replace(target)
+            finally:
+                temporary.unlink(missing_ok=True)
+
+    def _remove(self, paths: Iterable[str]) -> None:
+        """Remove an earlier job's outputs, which would pass for the current ones. Edited files stay."""
+        for path in paths:
+            with contextlib.suppress(FileFailed, OSError):
+                self._check_is_ours(path)
+                (self._manifest.folder / path).unlink(missing_ok=True)
+                self._manifest.remove_file(path)
+
+    def _check_is_ours(self, path: str) -> None:
+        target = self._manifest.folder / path
+        if not os.path.lexists(target):
+            return
+        if target.is_file() and not target.is_symlink():
+            with target.open("rb") as file:
+                if hashlib.file_digest(file, "sha256").hexdigest() in self._manifest.hashes(path):
+                    return
+        raise FileFailed(f"{target} was edited or is not a result. Move or delete it, then run the command again.")
+
+
+def _links(artifacts: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
+    """Map the provider's name of each file to its URL relative to the Markdown."""
+    links: dict[str, str] = {}
+    for path, artifact in artifacts.items():
+        folder, name = posixpath.split(path)
+        original = str(artifact["attributes"].get("filename") or artifact["name"])
+        links.setdefault(original, quote(f"{posixpath.basename(folder)}/{name}"))
+    return links
+
+
+@contextlib.contextmanager
+def _reporting_errors(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise FileFailed(f"Cannot write {path}: {error.strerror}.") from None

@@ -1,0 +1,128 @@
+"""Compares the inputs with the output folder's record, to find what is left to do."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+from uuid import uuid4
+
+from domain.job.states import FINAL, JobState
+from domain.job.submission import extension
+from domain.money.pricing import DEFAULT_TIER
+from parsegate.cli.parse.inputs import Input
+from parsegate.cli.parse.manifest import Entry, Manifest, Origin
+from parsegate.cli.parse.names import Namer
+from parsegate.cli.parse.outputs import FileFailed, Writer
+from parsegate.cli.parse.report import Report
+
+LABEL_FIELDS: Final = frozenset({"tags", "metadata", "priority", "document_id", "user_id"})
+"""Request fields that do not affect the result, so that changing them parses nothing again."""
+PERMANENT_REASONS: Final = frozenset(
+    {
+        *("UNSUPPORTED_FILE_TYPE", "PDF_IS_PROTECTED", "PDF_IS_BROKEN", "NO_DATA_FOUND_IN_FILE"),
+        *("DOCUMENT_TOO_LARGE", "TOO_MANY_PAGES", "document_refused", "call_refused", "order_refused"),
+        *("not_priced", "no_such_pages", "file_empty", "UNKNOWN"),
+    }
+)
+"""Failures that the same content and options would probably meet again, and may be billed for."""
+
+
+@dataclass(eq=False, slots=True)
+class Task:
+    """An input that needs a job, or whose job must be checked.
+
+    Args:
+        signature: the file's size and modification time when it was hashed.
+        replaces: an unfinished job for an earlier version of the input.
+        correlation_id: tells a job that this run created from one that its idempotency key brought back.
+        is_new: its job was seen unfinished in this run, or was created by it, so its cost counts.
+    """
+
+    input: Input
+    entry: Entry
+    signature: tuple[int, int] | None
+    replaces: str | None = None
+    correlation_id: str = field(default_factory=lambda: str(uuid4()))
+    is_new: bool = False
+
+
+def file_signature(path: str) -> tuple[int, int]:
+    status = os.stat(path)
+    return status.st_size, status.st_mtime_ns
+
+
+def is_retryable(state: str | None, reason: str | None, *, retry_all: bool) -> bool:
+    """Whether a job ended without a result and, unless `retry_all`, for a reason that may have passed."""
+    return state in FINAL and state != JobState.COMPLETED and (retry_all or reason not in PERMANENT_REASONS)
+
+
+def needs_better_parser(entry: Entry, origin: Origin) -> bool:
+    """Whether the entry's job went to a stand-in, such as the simulator, and the server now has something better."""
+    return entry.job_id is not None and entry.origin < origin
+
+
+def may_be_billed(entry: Entry, origin: Origin, *, retry_all: bool) -> bool:
+    is_retry = is_retryable(entry.state, entry.reason, retry_all=retry_all)
+    return entry.job_id is None or is_retry or needs_better_parser(entry, origin)
+
+
+class Planner:
+    """Turns inputs into tasks, and reports those that are up to date or unusable."""
+
+    def __init__(
+        self, manifest: Manifest, writer: Writer, fields: Mapping[str, Any], origin: Origin, report: Report
+    ) -> None:
+        self._manifest, self._writer, self._origin, self._report = manifest, writer, origin, report
+        self._options = {"tier": DEFAULT_TIER} | {name: fields[name] for name in fields.keys() - LABEL_FIELDS}
+
+    def tasks(self, inputs: Sequence[Input]) -> Iterator[Task]:
+        new = (item.label for item in inputs if self._manifest.by_source(item.source) is None)
+        namer, sources = Namer(self._manifest.folder, self._manifest.names(), new), {item.source for item in inputs}
+        for item in inputs:
+            try:
+                task = self._task(item, namer, sources)
+            except FileFailed as error:
+                self._report.failed(item.shown, str(error))
+                continue
+            if self._writer.is_complete(task.entry) and not needs_better_parser(task.entry, self._origin):
+                self._report.unchanged(item.shown, task.entry)
+            else:
+                yield task
+
+    def _task(self, item: Input, namer: Namer, sources: set[str]) -> Task:
+        signature, fingerprint = self._fingerprint(item)
+        recorded = self._manifest.by_source(item.source) or self._moved(item, fingerprint, sources)
+        entry = replace(recorded or Entry(namer.name(item.label), "", item.label), source=item.source)
+        task = Task(item, entry, signature)
+        if entry.fingerprint != fingerprint:
+            task.replaces = None if entry.state in FINAL else entry.job_id
+            # A renamed or copied file takes its result from the original's job.
+            like = self._manifest.completed(fingerprint, self._origin) or Entry("", "", "", fingerprint)
+            task.entry = replace(like, name=entry.name, source=item.source, label=item.label, outputs={})
+        if recorded is None or recorded.source != item.source:
+            self._manifest.save(entry)
+        return task
+
+    def _moved(self, item: Input, fingerprint: str, sources: set[str]) -> Entry | None:
+        """Find the entry that this file had before its tree was moved or copied."""
+        others = (entry for entry in self._manifest.by_label(item.label) if entry.source not in sources)
+        content = fingerprint.partition(" ")[0]
+        return next((entry for entry in others if entry.fingerprint.partition(" ")[0] == content), None)
+
+    def _fingerprint(self, item: Input) -> tuple[tuple[int, int] | None, str]:
+        signature, content = None, item.source
+        if not item.is_url:
+            try:
+                signature = file_signature(item.location)
+                with open(item.location, "rb") as file:
+                    content = hashlib.file_digest(file, "sha256").hexdigest()
+            except OSError as error:
+                raise FileFailed(f"Cannot read it: {error.strerror}.") from None
+            if not signature[0]:
+                raise FileFailed("The file is empty.")
+        options = json.dumps([extension(item.filename), self._options], sort_keys=True)
+        return signature, f"{content} {hashlib.sha256(options.encode()).hexdigest()}"

@@ -1,0 +1,94 @@
+"""Prices the documents that a run is about to submit."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
+from decimal import Decimal
+from typing import Any, Final
+
+from domain.money.amounts import format_usd
+from parsegate.cli.parse.plan import Task
+from parsegate.cli.parse.report import count, format_time
+from parsegate.cli.submission_options import form_fields
+from parsegate_client import APIError, Client, ConnectionFailed
+
+BATCH_FILES: Final = 25
+BATCH_BYTES: Final = 20_000_000
+MAX_DOCUMENTS: Final = 10_000
+"""The most that one request can price together."""
+UPLOAD_TIMEOUT_S: Final = 120.0
+_COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sheets")
+
+
+def check_fields(client: Client, fields: Mapping[str, Any]) -> None:
+    """Raise the client's error for invalid options, once instead of for every file."""
+    # With two documents, a selection of pages that they lack is not an error of the request.
+    _price(client, [{"pages": 1}] * 2, fields)
+
+
+def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the maximum cost, and what happens if it exceeds the budget."""
+    priced, pages, usd, tier = 0, 0, Decimal(0), ""
+    counts: list[dict[str, Any]] = []
+    for batch in _batches([task for task in tasks if not task.input.is_url]):
+        for file in _quote_files(client, batch, fields):
+            priced, pages, usd, tier = priced + 1, pages + file["pages"], usd + Decimal(str(file["usd"])), file["tier"]
+            if len(counts) < MAX_DOCUMENTS:
+                # `pages` is the page limit, which the budget may have reduced.
+                counts.append({name: file[name] for name in _COUNT_FIELDS if name in file})
+    if priced:
+        yield f"Quote: {count(priced, 'document')}, up to {count(pages, 'page')} on {tier}, at most {format_usd(usd)}."
+        yield from _budget_lines(_price(client, counts, fields))
+    if unpriced := len(tasks) - priced:
+        yield (
+            f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
+            "are priced when they are submitted. The budget applies to them too."
+        )
+
+
+def _price(client: Client, counts: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> Any:
+    return client.request("POST", "/v1/quote", json={"documents": counts, **fields}).json()
+
+
+def _budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
+    over = [file for file in quote["files"] if not file["fits"]]
+    if quote["mode"] == "mock" or not over:
+        return
+    starts = [file["starts_at"] for file in over if file["starts_at"] != "never"]
+    outcome = {"mock": "parsed locally", "reject": "rejected"}.get(quote["on_budget_exhausted"])
+    if outcome is None and starts:
+        yield f"The remaining budget may not cover {len(starts):,} of them until {format_time(min(starts))}."
+    if lost := len(over) - (0 if outcome else len(starts)):
+        yield f"The budget does not cover {lost:,} of them, which will be {outcome or 'rejected'}."
+
+
+def _batches(tasks: Sequence[Task]) -> Iterator[list[Task]]:
+    batch: list[Task] = []
+    size = 0
+    for task in tasks:
+        file_size = task.signature[0] if task.signature else 0
+        if batch and (len(batch) == BATCH_FILES or size + file_size > BATCH_BYTES):
+            yield batch
+            batch, size = [], 0
+        batch.append(task)
+        size += file_size
+    if batch:
+        yield batch
+
+
+def _quote_files(client: Client, batch: Sequence[Task], fields: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the quotes of the files that can be priced. Submitting the others reports what is wrong with them."""
+    try:
+        with contextlib.ExitStack() as stack:
+            files = [
+                ("file", (task.input.filename, stack.enter_context(open(task.input.location, "rb")))) for task in batch
+            ]
+            data = form_fields(fields)
+            response = client.request("POST", "/v1/quote", files=files, data=data, timeout=UPLOAD_TIMEOUT_S)
+    except (OSError, APIError, ConnectionFailed) as error:
+        if isinstance(error, ConnectionFailed):
+            client.request("GET", "/healthz")
+        halves = (batch[: len(batch) // 2], batch[len(batch) // 2 :]) if len(batch) > 1 else ()
+        return [file for half in halves for file in _quote_files(client, half, fields)]
+    return [file for file in response.json()["files"] if "error" not in file]

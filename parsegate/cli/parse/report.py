@@ -1,0 +1,137 @@
+"""Shows a run's progress: a line for each document, and a bar on a terminal."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import sys
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, Final
+
+import click
+from rich.console import Console
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
+
+from domain.job.states import JobState
+from domain.money.amounts import format_usd
+from parsegate.cli.formatting import sentence
+from parsegate.cli.parse.manifest import Entry, Origin
+from parsegate.cli.tables import printable
+
+_IDS_AND_NUMBERS: Final = re.compile(r"[\w-]*\d[\w-]*")
+_STAND_INS: Final[Mapping[int, str]] = {
+    Origin.LOCAL_PARSER: "the local text extractor",
+    Origin.SIMULATOR: "the simulator",
+}
+
+
+def count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def format_time(text: str) -> str:
+    return f"{text[:16].replace('T', ' ')} UTC"
+
+
+class Report:
+    """Prints the quote, results and summary on standard output, and everything else on standard error."""
+
+    def __init__(self, folder: Path, formats: Sequence[str]) -> None:
+        self._folder, self._formats = folder, formats
+        self._counts: Counter[str] = Counter()
+        self._stand_ins: Counter[str] = Counter()
+        self._wait_messages: set[str] = set()
+        self._usd = Decimal(0)
+        self._bar: Progress | None = None
+
+    @property
+    def is_success(self) -> bool:
+        """Whether every input has its result."""
+        return not self._counts["failed"] and not self._counts["deferred"]
+
+    def say(self, text: str, *, err: bool = False) -> None:
+        if self._bar is not None and (err or sys.stdout.isatty()):
+            self._bar.console.out(printable(text), highlight=False)
+        else:
+            click.echo(printable(text), err=err)
+
+    def note(self, text: str) -> None:
+        self.say(text, err=True)
+
+    @contextlib.contextmanager
+    def progress(self, activity: str, total: int | None = None) -> Iterator[None]:
+        """On a terminal, show a bar that each finished document advances."""
+        console = Console(stderr=True)
+        if not console.is_terminal:
+            yield
+            return
+        columns = TextColumn(activity), BarColumn(), *([MofNCompleteColumn()] if total else []), TimeElapsedColumn()
+        with Progress(*columns, console=console, transient=True, redirect_stdout=False) as self._bar:
+            self._bar.add_task(activity, total=total)
+            try:
+                yield
+            finally:
+                self._bar = None
+
+    def finished(self, name: str, entry: Entry, job: Mapping[str, Any], *, is_new: bool) -> None:
+        """Report a job in a final state. Its cost counts if `is_new`."""
+        if is_new:
+            self._usd += Decimal(str(job["usd"]))
+        if job["state"] != JobState.COMPLETED:
+            message = sentence(job["message"] or f"The job was {job['state']}")
+            self.failed(name, f"{message} ({job['reason']}, job {job['job_id']})")
+            return
+        paths = ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
+        fallback = " (local text extractor)" if entry.origin == Origin.LOCAL_PARSER else ""
+        outcome = "parsed" if is_new else "fetched"
+        self.say(f"{outcome:<9} {name} -> {paths}{fallback}")
+        self._has_result(outcome, name, entry)
+
+    def unchanged(self, name: str, entry: Entry) -> None:
+        self._has_result("unchanged", name, entry)
+
+    def failed(self, name: str, message: str) -> None:
+        self.note(f"failed    {name}: {message}")
+        self._count("failed")
+
+    def deferred(self, name: str, starts_at: str | None, message: str | None) -> None:
+        start = f"Expected to start at {format_time(starts_at)}." if starts_at else "Starts when there is budget."
+        self.note(f"deferred  {name}: {start} {message or ''}".rstrip())
+        self._count("deferred")
+
+    def waiting(self, name: str, message: str | None) -> None:
+        """Show why a job is held up, once for all jobs with the same reason."""
+        kind = _IDS_AND_NUMBERS.sub("", message or "")
+        if kind and kind not in self._wait_messages:
+            self._wait_messages.add(kind)
+            self.note(f"waiting   {name}: {message}")
+
+    def summary(self, *, is_server_temporary: bool) -> None:
+        order = ("parsed", "fetched", "unchanged", "deferred", "failed")
+        counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
+        self.say(f"{counts}. Cost: {format_usd(self._usd)}. Results are in {self._folder}.")
+        if self._counts["incomplete"]:
+            self.note(f"{count(self._counts['incomplete'], 'result')} may be incomplete. See the warnings above.")
+        for parser, number in self._stand_ins.items():
+            self.note(f"{count(number, 'result')} came from {parser}. A run with LlamaParse replaces such results.")
+        if self._counts["deferred"]:
+            raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
+            self.note(
+                f"To get the deferred results, run this again after their start, or with more budget ({raise_it})."
+            )
+
+    def _has_result(self, outcome: str, name: str, entry: Entry) -> None:
+        for warning in entry.warnings:
+            self.note(f"warning   {name}: {warning}")
+        self._counts["incomplete"] += bool(entry.warnings)
+        if parser := _STAND_INS.get(entry.origin):
+            self._stand_ins[parser] += 1
+        self._count(outcome)
+
+    def _count(self, outcome: str) -> None:
+        self._counts[outcome] += 1
+        if self._bar is not None:
+            self._bar.advance(self._bar.task_ids[0])

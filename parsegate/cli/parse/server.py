@@ -1,0 +1,156 @@
+"""Finds the server to parse with, or runs one for the duration of the command."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import logging
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import urlsplit
+from uuid import UUID
+
+from domain.config.sources import LOCK_FILE, redact_url
+from domain.errors import BadSetting, Misconfigured, NotFound, OrderConflict, StoreUnavailable
+from domain.settings import Mode, Settings
+from domain.telemetry.logs import configure_logs
+from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
+from parsegate.cli.parse.manifest import Entry, Manifest, Origin
+from parsegate.runtime.data_folder import USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
+from parsegate_client import Client
+
+START_POLL_S: Final = 0.1
+MAX_RETRIES: Final = 6
+"""Enough for a long run to outlast a restart of the server."""
+_LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
+Note = Callable[[str], None]
+
+
+@dataclass(frozen=True)
+class Server:
+    """A server that is ready for documents.
+
+    Args:
+        name: its configured URL, or its data folder.
+        is_temporary: it stops when this command ends.
+        parser: what parses its documents, in words.
+    """
+
+    client: Client
+    name: str
+    is_temporary: bool
+    origin: Origin
+    parser: str
+
+
+@contextlib.contextmanager
+def open_server(settings: Settings, manifest: Manifest, *, simulator: bool, note: Note) -> Iterator[Server]:
+    """Use the configured server, or the one that runs on the data folder, or else start one there.
+
+    A configured server is never replaced, because a second ledger could pay for the same documents again.
+
+    Raises:
+        BadSetting: a setting is missing, or `simulator` was asked for and the server does not use it.
+        parsegate_client.ParsegateError: the server is unreachable or rejects the token.
+    """
+    with contextlib.ExitStack() as stack:
+        name, is_temporary = str(settings.data_dir.resolve()), False
+        if settings.client_url is not None:
+            name = redact_url(settings.client_url)
+        elif settings.client_token is None and settings.amqp_url is None:
+            is_temporary = stack.enter_context(_local_server(settings, manifest, simulator, note))
+        client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
+        origin, parser = _describe_parser(client)
+        if simulator and origin > Origin.SIMULATOR:
+            raise BadSetting(
+                f"--simulator was given, but the server for {name} sends documents to {parser}. "
+                "Leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
+            )
+        yield Server(client, name, is_temporary, origin, parser)
+
+
+def _describe_parser(client: Client) -> tuple[Origin, str]:
+    status = client.request("GET", "/v1/mode").json()
+    if status["mode"] == Mode.MOCK:
+        advice = "" if status["provider"] else " Set LLAMA_CLOUD_API_KEY to use LlamaParse."
+        return Origin.LOCAL_PARSER, f"the local text extractor, at no cost (mock mode).{advice}".removesuffix(".")
+    if status.get("simulator"):
+        return Origin.SIMULATOR, "the simulator, so nothing is charged"
+    # A gateway may have no API key, and then does not know its workers' provider.
+    provider = status["provider"] or "LlamaParse"
+    return Origin.LOOPBACK_PROVIDER if urlsplit(provider).hostname in _LOOPBACK else Origin.PROVIDER, provider
+
+
+@contextlib.contextmanager
+def _local_server(settings: Settings, manifest: Manifest, simulator: bool, note: Note) -> Iterator[bool]:
+    """Make sure that a server runs on the data folder. Yield whether this process runs it."""
+    folder = settings.data_dir
+    with contextlib.ExitStack() as stack:
+        try:
+            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            users = stack.enter_context((folder / USERS_LOCK_FILE).open("a"))
+        except OSError as error:
+            raise StoreUnavailable(f"Cannot use the data directory {folder}: {error.strerror}.") from error
+        fcntl.flock(users, fcntl.LOCK_SH)
+        is_own = _start_unless_running(stack, settings, manifest, simulator)
+        yield is_own
+        if is_own:
+            wait_for_lock(users, lambda: note("Waiting for another 'parsegate parse' that uses this one's server."))
+
+
+def _start_unless_running(stack: contextlib.ExitStack, settings: Settings, manifest: Manifest, simulator: bool) -> bool:
+    folder, deadline = settings.data_dir, time.monotonic() + settings.start_wait_seconds
+    while True:
+        if not is_locked(folder):
+            try:
+                stack.enter_context(_embedded_stack(settings, manifest, simulator))
+                return True
+            except StoreUnavailable:
+                if not is_locked(folder):  # otherwise another process started first
+                    raise
+        # The lock file gets the URL once the server is ready. The URL file may be left from an earlier one.
+        if read_line(folder / LOCK_FILE):
+            return False
+        if time.monotonic() > deadline:
+            raise StoreUnavailable(f"Another Parsegate process is using {folder}, but it is not ready. See its log.")
+        time.sleep(START_POLL_S)
+
+
+def _embedded_stack(
+    settings: Settings, manifest: Manifest, simulator: bool
+) -> contextlib.AbstractContextManager[object]:
+    from parsegate.runtime.stack import running_up
+
+    configure_logs(logging.ERROR)
+    # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
+    settings = settings.model_copy(update={"public_url": None})
+    unfinished = manifest.unfinished(str(settings.data_dir.resolve()))
+    if not simulator:
+        _cancel_trials(settings, [entry for entry in unfinished if entry.origin == Origin.SIMULATOR])
+        return running_up(settings, "127.0.0.1", 0)
+    if any(entry.origin > Origin.SIMULATOR for entry in unfinished):
+        raise BadSetting(
+            f"{manifest.folder} has unfinished jobs for the real provider, which the simulator would take over. "
+            "Leave out --simulator to finish them, or set another PARSEGATE_DATA_DIR and output folder."
+        )
+    from parsegate.runtime.simulator import running_simulator
+
+    return running_up(settings, "127.0.0.1", 0, running_simulator)
+
+
+def _cancel_trials(settings: Settings, entries: Sequence[Entry]) -> None:
+    """Cancel jobs that were meant for the simulator, before the workers can send them to the real provider."""
+    from models.admin.runtime_settings import instance_id
+    from models.db.database import server_now
+    from models.jobs.cancel import cancel_job
+    from parsegate.cli.commands.state import existing_database
+
+    if not entries:
+        return
+    with contextlib.suppress(Misconfigured), existing_database(settings):  # it may be deleted, or not yet migrated
+        now = server_now()
+        for entry in entries:
+            with contextlib.suppress(NotFound, OrderConflict):
+                cancel_job(UUID(entry.job_id), who="parse", now=now, instance=instance_id(now), exchange=False)

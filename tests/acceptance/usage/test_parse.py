@@ -1,0 +1,331 @@
+"""``parsegate parse`` as a separate process, against the simulator."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import sqlite3
+import subprocess
+import sys
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from urllib.parse import unquote
+from uuid import uuid4
+
+import httpx
+import pytest
+
+from llamaparse.simulator import SimulatorSettings, serve
+from tests.support.provider.simulator_control import API_KEY, QUICK, make_pdf
+from tests.support.system.processes import Program, environment_without_settings
+from tests.support.system.servers import free_port
+from tests.support.waiting import until
+
+PARSEGATE = str(Path(sys.executable).with_name("parsegate"))
+IMAGES = json.dumps({"output_options": {"images_to_save": ["layout"], "tables_as_spreadsheet": {"enable": True}}})
+
+
+@pytest.fixture(autouse=True)
+def in_tmp_path(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def pdf(name, pages=1):
+    """Write a PDF that no other test has, and return a word in it."""
+    word, path = uuid4().hex, Path(name)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    make_pdf(path, [f"{word} on page {number}" for number in range(pages)])
+    return word
+
+
+def parse(*arguments, environment=None, status=0, stdin=b""):
+    done = subprocess.run(
+        [PARSEGATE, "parse", *arguments],
+        env=environment_without_settings() | (environment or {}),
+        input=stdin,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        timeout=120,
+        check=False,
+    )
+    assert done.returncode == status, done.stdout.decode()
+    return done.stdout.decode()
+
+
+def results(folder="out"):
+    """The modification time of each visible file."""
+    paths = (path for path in Path(folder).rglob("*") if path.is_file() and ".parsegate" not in path.parts)
+    return {str(path.relative_to(folder)): path.stat().st_mtime_ns for path in paths}
+
+
+def job_states(data_dir="parsegate-data"):
+    with closing(sqlite3.connect(Path(data_dir) / "parsegate.db")) as database:
+        return sorted(state for (state,) in database.execute("SELECT state FROM job"))
+
+
+def real(simulator, budget="10"):
+    """Settings that treat a separate simulator as the provider. Neither cache can hide a duplicate job."""
+    return {
+        "LLAMA_CLOUD_BASE_URL": simulator.base_url,
+        "LLAMA_CLOUD_API_KEY": API_KEY,
+        "PARSEGATE_DAILY_BUDGET_USD": budget,
+        "PARSEGATE_REUSE_SECONDS": "0",
+        "PARSEGATE_PRIVATE_HOSTS": "127.0.0.1",
+    }
+
+
+@dataclass
+class Site:
+    """A running server, and its provider."""
+
+    http: httpx.Client
+    provider: httpx.Client
+    environment: dict[str, str]
+
+    def parse(self, *arguments, **more):
+        return parse(*arguments, environment=self.environment, **more)
+
+    def jobs(self):
+        """Newest first."""
+        return self.http.get("/v1/documents", params={"limit": 1000}).json()["items"]
+
+
+@pytest.fixture(scope="module")
+def shared_site(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("server")
+    with serve(SimulatorSettings(**QUICK)) as simulator, httpx.Client(base_url=simulator.base_url) as provider:
+        port = str(free_port())
+        environment = real(simulator) | {"PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}"}
+        with Program("up", "--port", port, folder=folder, environment=environment) as up:
+            url, token = up.ready_url(), (folder / "parsegate-data" / "admin-token").read_text().strip()
+            with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}, timeout=30) as http:
+                yield Site(http, provider, {"PARSEGATE_URL": url, "PARSEGATE_TOKEN": token})
+
+
+@pytest.fixture
+def site(shared_site):
+    yield shared_site
+    shared_site.provider.delete("/_sim/pause")
+    shared_site.http.put("/v1/mode", json={"mode": "real"}).raise_for_status()
+
+
+@pytest.fixture
+def simulator():
+    with serve(SimulatorSettings(**QUICK)) as server:
+        yield server
+
+
+def test_a_folder_is_parsed_bad_files_are_reported_and_a_second_run_does_nothing():
+    words = {
+        "a.pdf.md": pdf("in/a.pdf"),
+        "sub/b.md": pdf("in/sub/b.pdf"),
+        "caf_.md": pdf(os.fsdecode(b"in/caf\xe9.pdf")),
+    }
+    bad = {"broken.pdf": b"%PDF-1.4 no more", "empty.pdf": b"", "tool.exe": b"MZ\0\1", "song.mp3": b"ID3\0\1"}
+    for name, content in (bad | {"a.txt": b"Plain words", ".hidden.txt": b"Hidden"}).items():
+        Path("in", name).write_bytes(content)
+    first = parse("in", "-o", "in/out", "--simulator", status=1)
+    written, jobs = results("in/out"), job_states()
+    assert set(written) == {*words, "a.txt.md"}
+    assert all(word in Path("in/out", name).read_text() for name, word in words.items())
+    assert first.index("$") < first.index("->")
+    assert "\x1b" not in first
+    assert "{" not in first, "the server's logs"
+
+    second = parse("in", "-o", "in/out", "--simulator", status=1)
+    assert (results("in/out"), job_states()) == (written, jobs)
+    for output in (first, second):
+        assert set(re.findall(r"^failed +in/(\S+):", output, re.MULTILINE)) == set(bad)
+
+
+def test_only_changed_content_or_options_cost_a_job(site):
+    pdf("in/a.pdf"), pdf("in/b.pdf")
+    site.parse("in", "-o", "out")
+    before = len(site.jobs())
+
+    Path("out/a.md").unlink()
+    Path("in/b.pdf").touch()
+    shutil.copy("in/b.pdf", "in/copy.pdf")
+    Path("in").rename("moved")
+    site.parse("moved", "-o", "out", "--format", "markdown", "--format", "json", "--tag", "new")
+    assert set(results()) == {f"{name}.{suffix}" for name in ("a", "b", "copy") for suffix in ("md", "json")}
+    assert len(site.jobs()) == before
+
+    word = pdf("moved/a.pdf")
+    site.parse("moved", "-o", "out")
+    assert word in Path("out/a.md").read_text()
+    assert "a.json" not in results(), "it had the old content"
+    assert len(site.jobs()) == before + 1
+
+    site.parse("moved/a.pdf", "-o", "out", "--tier", "fast")
+    assert [job["tier"] for job in site.jobs()[: -before or None]] == ["fast", "cost_effective"]
+
+
+def test_a_submission_that_was_never_recorded_is_not_repeated(site):
+    """Losing the whole record covers a crash between any submission and its record."""
+    pdf("a.pdf")
+    site.parse("a.pdf", "-o", "out")
+    jobs = site.jobs()
+    shutil.rmtree("out")
+    site.parse("a.pdf", "-o", "out")
+    assert (list(results()), len(site.jobs())) == (["a.md"], len(jobs))
+
+    site.http.delete(f"/v1/documents/{jobs[0]['job_id']}").raise_for_status()
+    shutil.rmtree("out")
+    site.parse("a.pdf", "-o", "out")
+    assert list(results()) == ["a.md"]
+
+
+def test_inputs_and_edited_results_are_never_overwritten(site):
+    Path("notes.md").write_text(notes := f"# Notes {uuid4()}")
+    Path("a.md").write_text("Mine")
+    pdf("a.pdf")
+    for _ in range(2):
+        site.parse("notes*", "a.pdf", "-o", ".")
+    assert set(results(".")) == {"notes.md", "notes.md.md", "a.md", "a.pdf", "a.pdf.md"}
+    before = len(site.jobs())
+
+    Path("a.pdf.md").write_text("Corrected")
+    pdf("a.pdf")
+    site.parse("a.pdf", "-o", ".", status=1)
+    assert [Path(name).read_text() for name in ("notes.md", "a.md", "a.pdf.md")] == [notes, "Mine", "Corrected"]
+    assert len(site.jobs()) == before
+
+
+def test_images_are_saved_with_working_links_and_restored(site):
+    pdf("in/sub/my (1) report #2.pdf", pages=2)
+    for _ in range(2):
+        site.parse("in", "-o", "out", "--options", IMAGES)
+        links = re.findall(r"!\[.*?\]\(([^\s()#]+)\)", Path("out/sub/my (1) report #2.md").read_text())
+        images = [Path("out/sub", unquote(link)) for link in links]
+        assert [image.read_bytes()[:4] for image in images] == [b"\x89PNG"] * 2
+        assert images[0].with_name("tables.xlsx").exists()
+        images[0].unlink()
+
+
+def test_urls_and_standard_input(site):
+    url, word = f"{site.provider.base_url}/_sim/stats", uuid4().hex
+    arguments = ("-", f"{url}/missing.pdf?key=secret", "-o", "out")
+    output = site.parse(*arguments, stdin=word.encode(), status=1)
+    assert word in Path("out/stdin.md").read_text()
+    assert "source_http_404" in output
+    assert "secret" not in output
+
+
+def test_warnings_are_shown_on_every_run(site):
+    """The simulator cannot read the second page, which is a scan."""
+    make_pdf(Path("a.pdf"), [str(uuid4()), None, *["Text"] * 38])
+    for _ in range(2):
+        assert re.search(r"^warning +a.pdf: .*2", site.parse("a.pdf", "-o", "out"), re.MULTILINE)
+
+
+def test_a_permanent_failure_is_retried_only_on_request(site):
+    make_pdf(Path("a.pdf"), [str(uuid4()), None])
+    before = len(site.jobs())
+    for flags, jobs in (([], 1), ([], 1), (["--retry-failed"], 2)):
+        site.parse("a.pdf", "-o", "out", *flags, status=1)
+        assert len(site.jobs()) == before + jobs
+
+
+def test_a_dry_run_and_invalid_options_submit_nothing(site):
+    pdf("a.pdf", pages=4)
+    before = len(site.jobs())
+    assert "$0.05" in site.parse("a.pdf", "-o", "out", "--tier", "agentic", "--dry-run")
+    site.parse("a.pdf", "-o", "out", "--pages", "x", status=1)
+    site.parse("a.pdf", "-o", "out", "--simulator", status=1)
+    assert len(site.jobs()) == before
+
+
+def test_a_fallback_result_is_replaced_once_the_provider_is_available(site):
+    pdf("a.pdf")
+    before = len(site.jobs())
+    for mode in ("mock", "real", "real", "mock"):
+        site.http.put("/v1/mode", json={"mode": mode}).raise_for_status()
+        site.parse("a.pdf", "-o", "out", "--format", "json")
+    assert json.loads(Path("out/a.json").read_text())["provenance"] == "real"
+    assert len(site.jobs()) == before + 2
+
+
+def test_a_cancelled_job_is_retried_by_the_next_run(site, start_program):
+    pdf("a.pdf")
+    site.provider.put("/_sim/pause")
+    run = start_program("parse", "a.pdf", "-o", "out", environment=site.environment)
+    until(lambda: [job for job in site.jobs() if job["state"] == "parsing"], 60)
+    site.http.post(f"/v1/documents/{site.jobs()[0]['job_id']}/cancel").raise_for_status()
+    assert run.wait() == 1
+    site.provider.delete("/_sim/pause")
+    until(lambda: site.http.get("/v1/budget").json()["budgets"][0]["reserved_credits"] == 0, 60)
+    site.parse("a.pdf", "-o", "out")
+    assert list(results()) == ["a.md"]
+
+
+@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGKILL])
+def test_an_interrupted_run_resumes_without_duplicates(stop, simulator, start_program):
+    for number in range(8):
+        pdf(f"in/{number}.pdf")
+    stats, environment = f"{simulator.base_url}/_sim/stats", real(simulator) | {"PARSEGATE_DOUBT_SECONDS": "3"}
+    run = start_program("parse", "in", "-o", "out", environment=environment)
+    until(lambda: httpx.get(stats).json()["jobs_created"], 60)
+    os.killpg(run.process.pid, stop)
+    assert run.wait() == (130 if stop == signal.SIGINT else -stop)
+    assert "Traceback" not in run.output
+    parse("in", "-o", "out", environment=environment)
+    assert (len(results()), job_states(), httpx.get(stats).json()["jobs_created"]) == (8, ["completed"] * 8, 8)
+
+
+@pytest.mark.parametrize("then", ["simulator", "provider"])
+def test_a_killed_trial_is_finished_although_its_simulator_is_gone(then, simulator, start_program):
+    for number in range(12):
+        pdf(f"in/{number}.pdf")
+    run = start_program("parse", "in", "-o", "out", "--simulator")
+    run.wait_for("^Quote")
+    until(lambda: "parsing" in job_states(), 60)
+    run.process.send_signal(signal.SIGKILL if then == "simulator" else signal.SIGTERM)
+    run.wait()
+    if then == "simulator":
+        parse("in", "-o", "out", "--simulator")
+        assert job_states() == ["completed"] * 12
+    else:
+        parse("in", "-o", "out", environment=real(simulator) | {"PARSEGATE_REUSE_SECONDS": "600"})
+        assert httpx.get(f"{simulator.base_url}/_sim/stats").json()["jobs_created"] == 12
+    assert len(results()) == 12
+
+
+def test_documents_over_budget_are_reported_and_collected_later(simulator):
+    """A page costs $0.00375. The budget's day ends in about twelve hours."""
+    zone = {"PARSEGATE_BUDGET_TIMEZONE": f"Etc/GMT{datetime.now(UTC).hour - 12:+}"}
+    pdf("in/a.pdf", 2), pdf("in/b.pdf", 2), pdf("in/large.pdf", 5)
+    output = parse("in", "-o", "out", environment=real(simulator, "0.01") | zone, status=1)
+    assert re.search(r"^deferred +in/[ab].pdf: .*\d{4}-\d\d-\d\d \d\d:00 UTC", output, re.MULTILINE), output
+    assert job_states() == ["completed", "deferred", "rejected"]
+    parse("in", "-o", "out", "--simulator", environment=zone, status=1)
+    assert job_states() == ["completed", "deferred", "rejected"], "the simulator must not take over a real job"
+    parse("in", "-o", "out", environment=real(simulator, "1") | zone)
+    assert (len(results()), job_states()) == (3, ["completed"] * 3 + ["rejected"])
+
+
+def test_simulator_results_are_replaced_and_nothing_is_spent_without_a_budget(simulator):
+    pdf("a.pdf")
+    parse("a.pdf", "-o", "out", "--simulator")
+    assert "PARSEGATE_DAILY_BUDGET_USD" in parse("a.pdf", "-o", "out", environment=real(simulator, ""), status=1)
+    assert job_states() == ["completed"]
+    parse("a.pdf", "-o", "out", environment=real(simulator))
+    assert httpx.get(f"{simulator.base_url}/_sim/stats").json()["jobs_created"] == 1
+
+
+def test_an_unreachable_configured_server_is_an_error():
+    pdf("a.pdf")
+    environment = {"PARSEGATE_URL": f"http://127.0.0.1:{free_port()}", "PARSEGATE_TOKEN": "token"}
+    assert "PARSEGATE_URL" in parse("a.pdf", "-o", "out", "--simulator", environment=environment, status=1)
+    assert not Path("parsegate-data").exists()
+
+
+def test_simultaneous_runs_share_the_data_folder_and_the_output_folder(start_program):
+    pdf("one/a.pdf"), pdf("two/b.pdf")
+    runs = [start_program("parse", name, "-o", f"{name}-out", "--simulator") for name in ("one", "one", "two")]
+    assert [run.wait(120) for run in runs] == [0, 0, 0], [run.output for run in runs]
+    assert (list(results("one-out")), list(results("two-out"))) == (["a.md"], ["b.md"])
+    assert job_states() == ["completed"] * 2
