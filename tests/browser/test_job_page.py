@@ -56,7 +56,7 @@ def wait_for_image(image):
 
 
 @pytest.mark.parametrize("visit", LOOKS, indirect=True)
-def test_document_is_shown_with_its_result(visit, request):
+def test_document_is_shown_with_its_result(visit, request, node_modules):
     pages = [ParsedPage(1, REPORT, "", True), ParsedPage(2, "", "", False, "The page timed out.")]
     ids = {"document_id": "report-2026-q3", "user_id": "auth0|maria", "metadata": json.dumps({"case": "A-1042"})}
     page = open_job(visit, report_pdf(2), pages, **ids)
@@ -75,6 +75,8 @@ def test_document_is_shown_with_its_result(visit, request):
     original, result = (page.locator(f"#page-1 {part}").bounding_box() for part in (".original", ".parsed"))
     assert (result["x"] > original["x"]) == (page.viewport_size["width"] > 800)
     assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    page.evaluate((node_modules / "axe-core" / "axe.min.js").read_text())
+    assert page.evaluate("axe.run()")["violations"] == []
     if folder := request.config.getoption("--screenshots"):
         page.evaluate("scrollTo(0, 0)")
         folder.mkdir(parents=True, exist_ok=True)
