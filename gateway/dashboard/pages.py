@@ -18,7 +18,7 @@ from gateway.dashboard.admin.tokens import TOKENS_PATH, NewTokenPage, TokenPage,
 from gateway.dashboard.frame import NO_OPERATIONS, NOTICES, Page, PageLoader, layout_context, redirect, single_param
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.job.routes import job_routes
-from gateway.dashboard.job_pages import JOBS_PATH
+from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.bulk import BulkAction
 from gateway.dashboard.joblist.page import JobsPage, search_limit
 from gateway.dashboard.money import Formatter, MoneyOverview, Viewer, drift_view, load_overview

@@ -1,6 +1,7 @@
 """Dashboard sessions: an encrypted cookie, CSRF protection and a limit on failed logins.
 
 The cookie holds the token's id, not the token, so a stolen cookie opens only the dashboard, for at most twelve hours.
+An admin session can create tokens, which the audit log records.
 The token is looked up on every request, so revoking it ends its sessions.
 """
 

@@ -163,6 +163,6 @@ def seed_day(now: datetime = NOON, past: Sequence[int] = (5200, 4700, 5900, 5100
         for tenant, share in SHARES:
             if amount:
                 spend(amount * share, midnight + timedelta(hours=hour, minutes=20), tenant=tenant)
-    spend(190, now, settle=False, tenant="northlight")
+    spend(190, now, settle=False, tenant="northlight", filename="annual-report.pdf")
     drifted(now - timedelta(hours=2), DriftKind.UNEXPLAINED_ZERO, 30, 0, "harbour-claims")
     drifted(now - timedelta(minutes=25), DriftKind.OVER_RESERVATION, 40, 45, "northlight")

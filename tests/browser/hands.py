@@ -63,8 +63,10 @@ class InputDriver:
             self.page.keyboard.press("ArrowDown")
 
     def _reach(self, what: Locator) -> None:
+        self.page.wait_for_load_state()
+        element = what.element_handle()
         for _ in range(MAX_TABS):
             self.page.keyboard.press("Tab")
-            if what.evaluate("one => one === document.activeElement"):
+            if element.evaluate("one => one === document.activeElement"):
                 return
         raise AssertionError(f"{what} is not reached with Tab")

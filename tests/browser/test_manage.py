@@ -139,9 +139,10 @@ def test_live_updates_wait_while_jobs_are_selected(visit: Visit) -> None:
     page = visit.log_in(Scope.SUBMIT, "acme")
     page.clock.install()
     page.get_by_role("link", name="Jobs", exact=True).click()
+    page.wait_for_load_state()
     page.get_by_label("Select a.pdf").check()
     polls = []
-    page.on("request", polls.append)
+    page.on("request", lambda request: polls.append(request.url))
     failed_job(tenant="acme", filename="b.pdf")
     page.clock.run_for(7000)
     expect(page.get_by_label("Select a.pdf")).to_be_checked()

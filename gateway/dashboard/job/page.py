@@ -22,7 +22,7 @@ from gateway.dashboard.html import HEADERS
 from gateway.dashboard.job.renderer import Renderer
 from gateway.dashboard.job.timeline import load_timeline
 from gateway.dashboard.job.viewer import load_view
-from gateway.dashboard.job_pages import JOBS_PATH, JobView
+from gateway.dashboard.job_view import JOBS_PATH, JobView
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies

@@ -5,7 +5,7 @@ from __future__ import annotations
 from gateway.dashboard.job.files import JobArtifact, JobOriginal, JobPreview, JobResult
 from gateway.dashboard.job.page import CancelJobAction, JobPage, RetryJobAction
 from gateway.dashboard.job.renderer import Renderer
-from gateway.dashboard.job_pages import JOBS_PATH
+from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
 from gateway.http.auth import Resource
 

@@ -12,7 +12,7 @@ from domain.job.artifacts import IMAGE, Artifact
 from domain.job.documents import ParsedPage
 from domain.job.results import pages_of
 from domain.job.states import JobState
-from gateway.dashboard.job_pages import JOBS_PATH
+from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
 from gateway.http.urls import url
 from gateway.v1.results.parts import ResultParts, is_missing_on_fast_tier, open_parts

@@ -14,7 +14,7 @@ from domain.errors import OrderRefused
 from domain.job.states import JobState
 from domain.money.pricing import DEFAULT_TIER, TIERS
 from gateway.dashboard.frame import Page, redirect, single_param, text_params
-from gateway.dashboard.job_pages import JOBS_PATH, JobView
+from gateway.dashboard.job_view import JOBS_PATH, JobView
 from gateway.dashboard.joblist.outcomes import Outcome
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from datetime import timedelta
 from pathlib import Path
 from threading import Event
 from typing import Any, Final
+from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import psycopg
 import pytest
+from peewee import fn
 
 from actors.scheduler.loop import run_scheduler, sweep
 from bench.copies import EXHAUSTED, copy_rows, grow
@@ -19,8 +22,10 @@ from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
 from llamaparse.simulator import RunningSimulator
 from models.db.database import database, transaction
+from models.jobs.counts import count_by_state
 from models.jobs.listing import JobFilter, list_jobs
 from models.money.budgets import find_balances, set_budget
+from models.money.usage import Calendar, UsageFilter, recent_days, spending_breakdown
 from models.tables import Attempt, Job
 from tests.support.database import state_of
 from tests.support.time_zone import noon_zone
@@ -99,6 +104,27 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
                         found[sql] = tables
     assert len(queries) > 50
     assert found == {}, json.dumps({sql: sorted(tables) for sql, tables in found.items()}, indent=1)
+
+
+@pytest.mark.tier("full")
+def test_overview_reads_only_its_period(simulator: RunningSimulator, tmp_path: Path) -> None:
+    queries: dict[str, Any] = {}
+    with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
+        parse_one(world)
+        grow(url, FINISHED, 0)
+        calendar, until = Calendar.from_settings(world.services.settings), world.now() + timedelta(minutes=1)
+        days, since = recent_days(until, 2, calendar.zone), Attempt.select(fn.max(Attempt.settled_at)).scalar()
+        database.obj.query_hooks.append(lambda event: queries.setdefault(event.sql, event.params))
+        for tenant, user_id in ((None, None), ("default", None), ("default", UUID(int=0))):
+            spending_breakdown(days, UsageFilter(since, until, tenant, user_id), calendar)
+            count_by_state(since, until, tenant, user_id)
+        database.obj.query_hooks.clear()
+        selects = {sql: params for sql, params in queries.items() if sql.startswith("SELECT")}
+        with psycopg.connect(url) as connection, psycopg.ClientCursor(connection) as cursor:
+            for sql, params in selects.items():
+                [(plans,)] = cursor.execute(f"EXPLAIN (ANALYZE, FORMAT JSON) {sql}", params).fetchall()
+                assert GROWING_TABLES.isdisjoint(scanned(plans[0]["Plan"])), sql
+    assert len(selects) == 6
 
 
 def test_repeated_search_does_not_switch_to_a_full_scan(simulator: RunningSimulator, tmp_path: Path) -> None:
