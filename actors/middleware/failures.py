@@ -154,6 +154,8 @@ def _is_submission(message: MessageProxy) -> bool:
 
 
 def _delivery_count(message: MessageProxy) -> int:
-    # Quorum queues set this header from the second delivery on.
-    count = (message.headers or {}).get("x-delivery-count") if isinstance(message, DeliveredMessage) else None
-    return count if isinstance(count, int) else 0
+    # Quorum queues set these headers from the second delivery on. From RabbitMQ 4.3, x-delivery-count leaves out some
+    # returns, such as consumer timeouts, and the new x-acquired-count has them all.
+    headers = (message.headers if isinstance(message, DeliveredMessage) else None) or {}
+    counts = (headers.get(name) for name in ("x-delivery-count", "x-acquired-count"))
+    return max((count for count in counts if isinstance(count, int)), default=0)

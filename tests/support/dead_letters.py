@@ -32,7 +32,7 @@ class DeadLetterQueues:
         before = self.count(f"{queue}.XQ")
         self.channel.basic_publish("", queue, body, pika.BasicProperties(delivery_mode=2), mandatory=True)
         for _ in range(DELIVERY_LIMIT + 1):
-            self.channel.basic_nack(self._get(queue), requeue=True)
+            self.channel.basic_reject(self._get(queue), requeue=True)
         self._until(f"{queue}.XQ", before + 1)
 
     def reject(self, queue: str, body: bytes) -> None:

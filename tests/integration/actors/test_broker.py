@@ -216,7 +216,7 @@ def test_a_message_that_no_worker_finishes_counts_on_its_job(fresh_amqp_url: str
     broker.send(message)
     for _ in range(MAX_DELIVERIES):
         method = until(lambda: channel.basic_get("budget-check")[0], what="it is handed out again")
-        channel.basic_nack(method.delivery_tag, requeue=True)
+        channel.basic_reject(method.delivery_tag, requeue=True)
     with working(broker):
         body, reason = dead_letter(channel, "budget-check")
     assert json.loads(body)["message_id"] == message.message_id
@@ -224,6 +224,22 @@ def test_a_message_that_no_worker_finishes_counts_on_its_job(fresh_amqp_url: str
     assert str(MAX_DELIVERIES) in reason
     assert counted == [(message.kwargs, "NeverFinished")]
     assert not reached.is_set()
+    broker.close()
+
+
+def test_requeue_counts_as_a_delivery_on_every_rabbitmq(
+    fresh_amqp_url: str, channel: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """From RabbitMQ 4.3, basic.nack does not count towards the delivery limit."""
+    monkeypatch.delattr("pika.channel.Channel.basic_nack")
+    broker = rabbit(fresh_amqp_url, never)
+    broker.send(job_message())
+    consumer = broker.consume("budget-check", prefetch=1, timeout=100)
+    message = until(lambda: next(consumer), what="the message")
+    message.requeue = True
+    consumer.nack(message)
+    assert until(lambda: next(consumer), what="the message again").headers["x-delivery-count"] == 1
+    consumer.close()
     broker.close()
 
 

@@ -29,7 +29,7 @@ def test_worker_dead_letters_a_submission_before_rabbitmq_would(fresh_amqp_url: 
     with dead_letter_queues(fresh_amqp_url) as graves:
         broker.send(Message("submit_document", {"document_id": str(uuid4()), "source": "file:///a.txt"}, "m", 1))
         for _ in range(MAX_SUBMISSION_DELIVERIES):
-            graves.channel.basic_nack(until(lambda: graves.channel.basic_get("submit")[0]).delivery_tag, requeue=True)
+            graves.channel.basic_reject(until(lambda: graves.channel.basic_get("submit")[0]).delivery_tag, requeue=True)
         with working(broker):
             assert dead_letter(graves.channel, "submit")[1].startswith("NeverFinished: ")
     broker.close()

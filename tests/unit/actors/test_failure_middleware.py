@@ -8,6 +8,7 @@ from typing import Any
 import dramatiq
 import pytest
 from dramatiq.brokers.stub import StubBroker
+from dramatiq.middleware import SkipMessage
 
 from actors.broker import DeliveredMessage
 from actors.middleware.failures import MAX_DELIVERIES, MAX_WAIT_S, FailureHandler
@@ -119,3 +120,17 @@ def test_embedded_broker_drops_a_message_it_cannot_requeue() -> None:
     held = dramatiq.MessageProxy(message(time)._message)
     outcome.after_process_message(StubBroker(), held, exception=UNAVAILABLE)
     assert (held.failed, counted) == (True, [])
+
+
+@pytest.mark.parametrize(
+    "headers", [{"x-acquired-count": MAX_DELIVERIES}, {"x-acquired-count": MAX_DELIVERIES, "x-delivery-count": 1}]
+)
+def test_delivery_limit_counts_returns_that_rabbitmq_4_3_does_not(headers: dict[str, int]) -> None:
+    """After a consumer timeout, 4.3 raises only x-acquired-count."""
+    failures = []
+    handler = FailureHandler(lambda: None, lambda kwargs, error: failures.append(type(error).__name__))
+    delivered = message(FakeClock())
+    delivered.headers = headers
+    with pytest.raises(SkipMessage):
+        handler.before_process_message(StubBroker(middleware=[]), delivered)
+    assert (failures, delivered.failed, delivered.requeue) == (["NeverFinished"], True, False)
