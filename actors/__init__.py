@@ -1,6 +1,11 @@
-"""Entry point for the ``dramatiq actors`` worker. Importing this module does no I/O."""
+"""Entry point for the ``dramatiq actors`` worker. Importing this module opens no connection."""
 
 import dramatiq
+
+from parsegate.name_clashes import exit_on_name_clash
+
+__distribution__ = "parsegate"  # See parsegate/name_clashes.py.
+exit_on_name_clash()  # Dramatiq puts the working directory first on the path.
 
 from actors.broker import RabbitBroker
 from actors.middleware.chain import build_middleware

@@ -9,6 +9,10 @@ import sys
 from dataclasses import dataclass
 from typing import Final
 
+from parsegate.name_clashes import exit_on_name_clash
+
+exit_on_name_clash()
+
 import click
 from click.shell_completion import CompletionItem
 
