@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from itertools import chain, islice
 from random import Random
 from typing import Any, Final
 
@@ -22,6 +23,7 @@ from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPChannelError, AMQPConnectionError, NackError, UnroutableError
 
 from actors.channel_pool import CONNECTION_ERRORS, ChannelPool
+from actors.consumer_status import ConsumerStatus
 from domain.backoff import backoff_s
 from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
 from domain.errors import ListenerFull, StoreUnavailable
@@ -68,6 +70,7 @@ class RabbitBroker(RabbitmqBroker):
         self._labels_of = labels_of
         self._pool = ChannelPool(lambda: self.parameters)
         self.stopping = threading.Event()
+        self.consumer_status = ConsumerStatus()
         self._connect_attempts = _ConnectAttempts()
         self._random = Random()  # noqa: S311 - scatters waits, guards nothing
 
@@ -105,13 +108,14 @@ class RabbitBroker(RabbitmqBroker):
         if attempts:
             self.stopping.wait(backoff_s(attempts - 1, first_s=FIRST_WAIT_S, max_s=MAX_WAIT_S, random=self._random))
         self._connect_attempts.attempts += 1
-        try:
-            if queue_name.removesuffix(".DQ") in self.queues_pending:
-                # The queue was deleted along with its binding, which Dramatiq would not restore.
-                self.declare_topology()
-            consumer = ValidatingConsumer(self, queue_name, prefetch, timeout)
-        except (StoreUnavailable, *CONNECTION_ERRORS) as error:
-            raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
+        with self.consumer_status.recording_errors(queue_name):
+            try:
+                if queue_name.removesuffix(".DQ") in self.queues_pending:
+                    # The queue was deleted along with its binding, which Dramatiq would not restore.
+                    self.declare_topology()
+                consumer = ValidatingConsumer(self, queue_name, prefetch, timeout)
+            except (StoreUnavailable, *CONNECTION_ERRORS) as error:
+                raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
         self._connect_attempts.attempts = 1
         return consumer
 
@@ -232,6 +236,13 @@ class ValidatingConsumer(_RabbitmqConsumer):
         except ConnectionClosed:
             self._close_connection()
             raise
+        # The first poll subscribes. It does not wait for a message, so that an idle worker is ready at once.
+        first_poll = islice(self.channel.consume(self.queue_name, inactivity_timeout=0), 1)
+        self.iterator: Iterator[Any] = chain(first_poll, self.iterator)
+
+    def __iter__(self) -> Iterator[dramatiq.MessageProxy | None]:
+        status: ConsumerStatus = self.broker.consumer_status
+        return status.watch(self.queue_name, self.__next__)
 
     def close(self) -> None:
         try:
@@ -283,7 +294,8 @@ class ValidatingConsumer(_RabbitmqConsumer):
             return
         tag = self._pop_tag(message)
         if tag is not None:
-            self._call_on_connection_thread(lambda: self.channel.basic_nack(tag, requeue=True))
+            # Not basic.nack: from RabbitMQ 4.3 it does not count towards the queue's delivery limit.
+            self._call_on_connection_thread(lambda: self.channel.basic_reject(tag, requeue=True))
 
     def _is_unacked(self, message: DeliveredMessage) -> bool:
         return message.consumer is self and message.tag in self.known_tags
@@ -314,9 +326,14 @@ class ValidatingConsumer(_RabbitmqConsumer):
 class EmbeddedBroker(StubBroker):
     """The in-process broker. Job state is in the database, so the scheduler replaces any lost message."""
 
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self.consumer_status = ConsumerStatus()
+
     def consume(self, queue_name: str, prefetch: int = 1, timeout: int = 100) -> dramatiq.Consumer:
         """Create a consumer that discards failed messages."""
-        return _DiscardingConsumer(self.queues[queue_name], [], prefetch, timeout)  # type: ignore[no-untyped-call]
+        with self.consumer_status.recording_errors(queue_name):
+            return _DiscardingConsumer(self, queue_name, prefetch, timeout)
 
     def send(self, message: Message) -> None:
         """Put a message on its queue."""
@@ -328,5 +345,12 @@ class EmbeddedBroker(StubBroker):
 
 
 class _DiscardingConsumer(_StubConsumer):
+    def __init__(self, broker: EmbeddedBroker, queue_name: str, prefetch: int, timeout: int) -> None:
+        super().__init__(broker.queues[queue_name], [], prefetch, timeout)  # type: ignore[no-untyped-call]
+        self._status, self._queue_name = broker.consumer_status, queue_name
+
+    def __iter__(self) -> Iterator[dramatiq.MessageProxy | None]:
+        return self._status.watch(self._queue_name, self.__next__)
+
     def nack(self, message: Any) -> None:
         self.ack(message)  # type: ignore[no-untyped-call]

@@ -6,7 +6,8 @@ import os
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import partial
 from random import Random
@@ -95,11 +96,29 @@ def check_storage(context: Context) -> None:
     context.store.delete("probe")
 
 
+@contextmanager
+def _exit_on_error(cleanup: Callable[[], None] = lambda: None) -> Iterator[None]:
+    """Dramatiq would log an exception from a middleware hook and keep running."""
+    try:
+        yield
+    except Exception as error:  # noqa: BLE001 - see above
+        message = str(error)
+        if not isinstance(error, ParsegateError):
+            if os.environ.get("PARSEGATE_DEBUG"):
+                traceback.print_exc()
+            message = f"Unexpected {type(error).__name__}: {error} (set PARSEGATE_DEBUG=1 for a traceback)"
+        cleanup()
+        print(f"parsegate worker: {message}", file=sys.stderr, flush=True)
+        sys.exit(1)
+
+
 class Startup(Middleware):
     """Builds the context when a worker process boots, so that ``dramatiq actors`` needs no wrapper."""
 
     def __init__(self) -> None:
         self._context: Context | None = None
+        self._mode: str | None = None
+        """The mode at boot. Set only in a process of Dramatiq's CLI."""
         self._shutdown_traces: Callable[[], None] = lambda: None
 
     def context(self) -> Context:
@@ -122,26 +141,23 @@ class Startup(Middleware):
         return self._context
 
     def after_process_boot(self, broker: Broker) -> None:
-        """Start a process of Dramatiq's CLI, or exit with a one-line error.
-
-        Dramatiq would log an exception raised here and then run without a context.
-        """
+        """Start a process of Dramatiq's CLI, or exit with a one-line error."""
         assert isinstance(broker, RabbitBroker)
         configure_logs()
-        try:
+        with _exit_on_error():
             self._shutdown_traces = configure_traces("worker")
             context = self.start(broker, read_settings())
             store_configured_mode(context)
-            mode = context.mode().value
-        except Exception as error:  # noqa: BLE001 - see above
-            message = str(error)
-            if not isinstance(error, ParsegateError):
-                if os.environ.get("PARSEGATE_DEBUG"):
-                    traceback.print_exc()
-                message = f"Unexpected {type(error).__name__}: {error} (set PARSEGATE_DEBUG=1 for a traceback)"
-            print(f"parsegate worker: {message}", file=sys.stderr, flush=True)
-            sys.exit(1)
-        log.info("worker ready", mode=mode)
+            self._mode = context.mode().value
+
+    def after_worker_boot(self, broker: Broker, worker: Any) -> None:
+        """In a process of Dramatiq's CLI, report ready once every queue is consumed, or exit with a one-line error."""
+        if self._mode is None:
+            return
+        assert isinstance(broker, RabbitBroker)
+        with _exit_on_error(cleanup=worker.stop):
+            broker.consumer_status.wait_until_consuming(worker, self.context().settings.start_wait_seconds)
+        log.info("worker ready", mode=self._mode)
 
     def before_worker_boot(self, broker: Broker, worker: Any) -> None:
         """Size the bulkheads for external calls from the worker's thread count."""

@@ -58,6 +58,7 @@ class Dependencies:
         times: the request duration histogram.
         reading: limits concurrent parsing of large requests.
         renderers: processes that render the dashboard's previews and results. The caller closes them.
+        idle_queues: the queues that a worker in this process should consume but does not. It must not block.
     """
 
     settings: Settings
@@ -73,6 +74,7 @@ class Dependencies:
     times: RequestTimes = field(default_factory=RequestTimes)
     reading: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, busy=_READING_BUSY))
     renderers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_RENDERERS))
+    idle_queues: Callable[[], list[str]] = list
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

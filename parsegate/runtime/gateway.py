@@ -6,7 +6,7 @@ import contextlib
 import gc
 import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
@@ -28,7 +28,9 @@ GC_THRESHOLD: Final = 10_000
 
 
 @contextlib.contextmanager
-def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[RunningServer]:
+def running_gateway(
+    settings: Settings, listening: socket.socket, idle_queues: Callable[[], list[str]] = list
+) -> Iterator[RunningServer]:
     """Run the gateway over RabbitMQ, waiting for the broker. The database must be open.
 
     Raises:
@@ -40,14 +42,18 @@ def running_gateway(settings: Settings, listening: socket.socket) -> Iterator[Ru
     url = settings.amqp_url_with_vhost()
     publisher = AmqpPublisher(url)
     connector = Component("the gateway's connection to RabbitMQ", lambda: publisher.is_running)
-    with thread_pool() as pool, serving(settings, publisher, pool, listening) as gateway:
+    with thread_pool() as pool, serving(settings, publisher, pool, listening, idle_queues) as gateway:
         wait_for(f"RabbitMQ at {display_address(url)}", publisher.check, settings.start_wait_seconds)
         yield RunningServer(gateway.url, (*gateway.components, connector))
 
 
 @contextlib.contextmanager
 def serving(
-    settings: Settings, publisher: Publisher, pool: ThreadPoolExecutor, listening: socket.socket
+    settings: Settings,
+    publisher: Publisher,
+    pool: ThreadPoolExecutor,
+    listening: socket.socket,
+    idle_queues: Callable[[], list[str]] = list,
 ) -> Iterator[RunningServer]:
     """Run only the HTTP server, over any publisher. The database must be open."""
     with _background_clock() as (clock, ticking):
@@ -58,6 +64,7 @@ def serving(
             clock=clock,
             configured_mode=settings.effective_mode,
             pool=pool,
+            idle_queues=idle_queues,
         )
         gateway = ServerThread(
             create_app(dependencies),

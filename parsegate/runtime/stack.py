@@ -6,6 +6,7 @@ import contextlib
 import socket
 from collections.abc import Callable, Iterator
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -68,8 +69,9 @@ def running_up(
         if lock is not None:
             running = stack.enter_context(_embedded(settings, listener, is_simulated=provider is not None))
         else:
-            scheduler = stack.enter_context(running_worker(settings))
-            gateway = stack.enter_context(running_gateway(settings, listener))
+            worker, scheduler = stack.enter_context(running_worker(settings))
+            idle_queues = partial(actors.broker.consumer_status.idle_queues, worker)
+            gateway = stack.enter_context(running_gateway(settings, listener, idle_queues))
             running = RunningServer(gateway.url, (*scheduler, *gateway.components))
         _ensure_admin_token(settings.data_dir, DatabaseClock()())
         write_private(settings.data_dir / URL_FILE, running.url)
@@ -114,20 +116,23 @@ def _embedded(settings: Settings, listener: socket.socket, *, is_simulated: bool
         scheduler = stack.enter_context(running_scheduler(context))
         pool = stack.enter_context(thread_pool())
         publisher = EmbeddedPublisher(broker.send, pool, context.clock)
-        gateway = stack.enter_context(serving(settings, publisher, pool, listener))
+        idle_queues = partial(broker.consumer_status.idle_queues, worker)
+        gateway = stack.enter_context(serving(settings, publisher, pool, listener, idle_queues))
+        broker.consumer_status.wait_until_consuming(worker, settings.start_wait_seconds)
         yield RunningServer(gateway.url, (*scheduler, *gateway.components))
 
 
 @contextlib.contextmanager
-def running_worker(settings: Settings) -> Iterator[tuple[Component, ...]]:
+def running_worker(settings: Settings) -> Iterator[tuple[dramatiq.Worker, tuple[Component, ...]]]:
     """Run worker threads and a scheduler in this process, over RabbitMQ."""
     context = actors.boot.start(actors.broker, settings)
     store_configured_mode(context)
     worker = dramatiq.Worker(actors.broker, worker_threads=WORKER_THREADS)
     worker.start()
     try:
+        actors.broker.consumer_status.wait_until_consuming(worker, settings.start_wait_seconds)
         with running_scheduler(context) as parts:
-            yield parts
+            yield worker, parts
     finally:
         worker.stop(STOP_MS)
         actors.broker.close()

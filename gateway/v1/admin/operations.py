@@ -125,6 +125,8 @@ async def check_readiness(dependencies: Dependencies) -> list[str]:
     missing = [problem for problem in problems if problem is not None]
     if not dependencies.publisher.ready:
         missing.append("RabbitMQ is disconnected or is blocking publishers")
+    if queues := dependencies.idle_queues():
+        missing.append(f"the worker cannot consume these queues: {', '.join(queues)}")
     return missing
 
 
