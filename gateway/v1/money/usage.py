@@ -36,14 +36,12 @@ CSV: Final = "text/csv; charset=utf-8"
 
 
 class UsageSums(TypedDict):
-    """Totals of settled usage. `saved_credits` and `saved_usd` are what cached results would have cost."""
+    """Totals of settled usage."""
 
     documents: int
     pages: int
     credits: float
     usd: float
-    saved_credits: float
-    saved_usd: float
 
 
 class UsageLine(UsageSums):
@@ -53,13 +51,18 @@ class UsageLine(UsageSums):
 
 
 class UsageResponse(UsageSums):
-    """Settled usage, in total and per group. Rows beyond the row limit are omitted."""
+    """Settled usage, in total and per group. Rows beyond the row limit are omitted.
+
+    `saved_credits` and `saved_usd` are what the results served from a cache would have cost.
+    """
 
     by: GroupBy
     since: Time | None
     until: Time | None
     rows: list[UsageLine]
     rows_left_off: int
+    saved_credits: float
+    saved_usd: float
 
 
 class UsageResource:
@@ -137,6 +140,8 @@ def _serialize_report(report: Usage, by: GroupBy, span: UsageFilter) -> UsageRes
         **_serialize_totals(report.total),
         "rows": [_serialize_row(row) for row in report.rows],
         "rows_left_off": report.omitted,
+        "saved_credits": credits_number(report.total.saved),
+        "saved_usd": json_number(report.total.saved_usd),
     }
 
 
@@ -150,8 +155,6 @@ def _serialize_totals(row: UsageRow) -> UsageSums:
         "pages": row.pages,
         "credits": credits_number(row.billed),
         "usd": json_number(row.usd),
-        "saved_credits": credits_number(row.saved),
-        "saved_usd": json_number(row.saved_usd),
     }
 
 

@@ -38,6 +38,10 @@ def run(site, *arguments, status=0, **environment):
     return result
 
 
+def run_cli(*arguments):
+    return CliRunner().invoke(cli, arguments, catch_exceptions=False)
+
+
 def submit(site, *flags, name="letter.pdf", job_id=None, **environment):
     path = make_pdf(site.folder / name, [f"One of {name}.", "Two.", "Three."])
     with pytest.MonkeyPatch.context() as patch:
@@ -160,3 +164,16 @@ def test_bash_completes_commands_and_values(tmp_path):
         check=True,
     )
     assert done.stdout.splitlines() == [b"jobs", b"failed"]
+
+
+@pytest.mark.parametrize("shell", ["zsh", "fish"])
+def test_completion_script_asks_for_its_own_shell(shell):
+    assert f"_PARSEGATE_COMPLETE={shell}_complete" in run_cli("completion", shell).stdout
+
+
+def test_usage_reports_what_a_cached_result_saved(site):
+    site.wait(submit(site, "--tier", "agentic"))
+    [again] = json.loads(run(site, "submit", str(site.folder / "letter.pdf"), "--tier", " AGENTIC", "--json").stdout)
+    assert site.wait(again["job_id"]).provenance == "cached"
+    report = json.loads(run(site, "usage", "--json").stdout)
+    assert (report["credits"], report["saved_credits"]) == (30, 30)

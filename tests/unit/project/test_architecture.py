@@ -16,6 +16,8 @@ LATE = {
     ("llamaparse/local/child.py", "_run_task"),
     ("actors/middleware/metrics.py", "exporters"),
     ("domain/telemetry/traces.py", "configure_traces"),
+    ("parsegate/cli/__init__.py", "_describe_other_error"),
+    ("parsegate/cli/job_ids.py", "resolve_job_id"),
     ("parsegate/cli/parse/server.py", "_embedded_stack"),
     ("parsegate/cli/parse/server.py", "_cancel_trials"),
 }

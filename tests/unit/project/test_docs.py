@@ -51,7 +51,7 @@ def test_every_command_is_documented(path: tuple[str, ...]) -> None:
 @pytest.mark.parametrize("path", [path for path, command in ALL if not isinstance(command, click.Group)], ids=" ".join)
 def test_every_command_is_started_in_a_test(path: tuple[str, ...]) -> None:
     started = r"['\"],\s*['\"]".join(map(re.escape, path))
-    calls = r"\b(?:start_program|Program|run|run_cli)\(|[\[(]\(|parsegate\"\), "
+    calls = r"\b(?:start_program|Program|run|run_cli)\((?:site,)?|[\[(]\(|parsegate\"\), "
     assert re.search(rf"(?:{calls})\s*['\"]{started}['\"]", TESTS)
 
 

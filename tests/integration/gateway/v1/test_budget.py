@@ -159,7 +159,18 @@ def test_token_sees_own_tenant_and_global_budgets(gateway: Gateway) -> None:
     [
         *[
             (f'{{"daily_limit_usd": {number}}}', 422)
-            for number in ("null", "-1", "-0.01", "NaN", "Infinity", "-Infinity", "1e999", "1000000.01", "true", '"5"')
+            for number in (
+                "null",
+                "-1",
+                "-0.01",
+                "NaN",
+                "Infinity",
+                "-Infinity",
+                "1e999",
+                "1000000.01",
+                "true",
+                '"1,000"',
+            )
         ],
         ('{"daily_limit_usd": 1' + "0" * 5000 + "}", 422),
         ('{"daily_limit_usd": [5]}', 422),
