@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
@@ -98,7 +99,8 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         with psycopg.connect(url) as connection, psycopg.ClientCursor(connection) as cursor:
             for sql, params in queries.items():
                 if sql.lstrip().startswith(("SELECT", "UPDATE", "DELETE", "WITH")):
-                    cursor.execute(f"EXPLAIN (ANALYZE {sql.startswith('SELECT')}, FORMAT JSON) {sql}", params)
+                    statement = re.sub(r"\$\d+", "%s", sql)  # batched writes number their placeholders
+                    cursor.execute(f"EXPLAIN (ANALYZE {sql.startswith('SELECT')}, FORMAT JSON) {statement}", params)
                     [(plans,)] = cursor.fetchall()
                     if tables := GROWING_TABLES & set(scanned(plans[0]["Plan"])):
                         found[sql] = tables
