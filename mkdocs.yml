@@ -38,6 +38,7 @@ nav:
       - tenants.md
   - Deploy:
       - deployment.md
+      - storage.md
       - rabbitmq.md
       - scale.md
       - security.md

@@ -13,7 +13,7 @@ from typing import Final
 
 import structlog
 
-from bench import ceilings, database, flight, folder, growth, latency, memory, pace, path, scale, start, webhooks
+from bench import ceilings, database, flight, folder, growth, latency, memory, pace, path, scale, start, store, webhooks
 from bench.kit import QUICK_S, Table, machine, publish, wait_for_quiet
 
 Comparison = Callable[[Path, int, float, Callable[[str], None]], Table]
@@ -28,6 +28,7 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "ceilings": ceilings.run,
     "start": start.run,
     "memory": memory.run,
+    "store": store.run,
     "flight": flight.run,
     "folder": folder.run,
 }

@@ -85,23 +85,23 @@ def measure(folder: Path, case: Case) -> Mapping[str, float]:
         serve(SimulatorSettings(latency_s=0.01)) as simulator,
         RawServer(partial(_send_files, megabytes=case.file_mb)) as files,
         provider_proxy(simulator.base_url, tell=replace_result) as provider_url,
-        Program("up", "--port", "0", folder=folder, environment=_settings(data, provider_url)) as up,
+        Program("up", "--port", "0", folder=folder, environment=up_settings(data, provider_url)) as up,
         httpx.Client(base_url=up.ready_url(), timeout=60) as http,
     ):
         http.headers["Authorization"] = f"Bearer {Path(data, 'admin-token').read_text().strip()}"
         _parse(http, b"An ordinary document.")
         replacement.update(_result(case, files.url))
         Path(f"/proc/{up.process.pid}/clear_refs").write_text("5")  # resets the high-water mark
-        before_mb = _status_mb(up.process.pid, "VmRSS")
+        before_mb = status_mb(up.process.pid, "VmRSS")
         job_id = _parse(http, b"A document with a large result.")
-        growth_mb = _status_mb(up.process.pid, "VmHWM") - before_mb
+        growth_mb = status_mb(up.process.pid, "VmHWM") - before_mb
         stored = sum(path.stat().st_size for path in Path(data).rglob("*.zip"))
         assert stored >= case.files * case.file_mb * MB, f"job {job_id} was completed without its files"
     size = case.files * case.file_mb * MB or len(json.dumps(replacement))
     return {"size_mb": size / MB, "growth_mb": growth_mb}
 
 
-def _settings(data: str, provider_url: str) -> dict[str, str]:
+def up_settings(data: str, provider_url: str) -> dict[str, str]:
     return {
         "PARSEGATE_DATA_DIR": data,
         "PARSEGATE_DAILY_BUDGET_USD": "unlimited",
@@ -147,7 +147,7 @@ def _send_files(conversation: Conversation, *, megabytes: int) -> None:
             conversation.send(block)
 
 
-def _status_mb(pid: int, name: str) -> float:
+def status_mb(pid: int, name: str) -> float:
     found = re.search(rf"^{name}:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text(), re.MULTILINE)
     assert found is not None
     return int(found[1]) * 1024 / MB

@@ -150,7 +150,7 @@ class UploadReceiver:
             finally:
                 for file in files:
                     if isinstance(file, Upload) and not file.is_moved:
-                        await run_in(self._pool, self._store.delete, file.path)
+                        await run_in(self._pool, self._store.discard, file.path)
 
     async def _stage(self, content: AsyncIterable[bytes], filename: str | None, fields: Fields) -> Upload | RefusedFile:
         staged, stored = _StagedFile(self._store, self._pool, self._max_bytes), None

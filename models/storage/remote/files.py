@@ -61,8 +61,9 @@ class RemoteFiles:
     def put(self, path: str, content: IO[bytes], on_wait: Callable[[], None] = lambda: None) -> None:
         """Upload a file. The caller closes it afterwards, which also ends an abandoned request."""
         with store_errors("written", is_local=False):
+            size = content.seek(0, os.SEEK_END)
             content.seek(0)
-            self._watchdog.run(partial(self._backend.put, path, content), on_wait)
+            self._watchdog.run(partial(self._backend.put, path, content), size, on_wait)
 
     def move_all(self, targets: Mapping[str, str]) -> None:
         """Finish the moves of staged files, uploading those that `placement.placing` has not."""
@@ -85,15 +86,11 @@ class RemoteFiles:
         else:
             with ExitStack() as on_error:
                 copy = on_error.enter_context(self.temporary_file())
-                self._read(path, partial(self._copy, path, copy))
+                download = self._read(path, partial(self._backend.get, path))
+                self._read(path, partial(_copy, download.body, copy), download.size)
                 on_error.pop_all()
         copy.seek(0)
         return copy
-
-    def _copy(self, path: str, copy: IO[bytes]) -> None:
-        with closing(self._backend.get(path).body) as body:
-            shutil.copyfileobj(body, copy, BUFFER_BYTES)
-        copy.flush()
 
     def open_ranged(self, path: str) -> IO[bytes]:
         return io.BufferedReader(RangedFile(self._backend, path, partial(self._read, path)), BUFFER_BYTES)
@@ -102,7 +99,7 @@ class RemoteFiles:
         """A file's bytes in chunks, with one request."""
         body = self._read(path, lambda: self._backend.get(path).body)
         try:
-            while chunk := self._read(path, partial(body.read, BUFFER_BYTES)):
+            while chunk := self._read(path, partial(body.read, BUFFER_BYTES), BUFFER_BYTES):
                 yield chunk
         finally:
             in_thread(body.close)
@@ -124,15 +121,21 @@ class RemoteFiles:
         """See `Backend.list_files`. Empty if listing is denied, so that deleting documents still works."""
         with store_errors("read", is_local=False):
             try:
-                return self._watchdog.run(lambda: list(self._backend.list_files(folder, prefix)))
+                return self._watchdog.run(lambda: list(self._backend.list_files(folder, prefix)), None)
             except PermissionError as error:
                 log.warning("cannot list leftover files", folder=folder, error=str(error))
                 return []
 
     def abort_uploads(self, folder: str, before: datetime, now: datetime) -> int:
         with store_errors("cleaned up", is_local=False):
-            return self._watchdog.run(partial(self._backend.abort_uploads, folder, before, now))
+            return self._watchdog.run(partial(self._backend.abort_uploads, folder, before, now), None)
 
-    def _read(self, path: str, request: Callable[[], T]) -> T:
+    def _read(self, path: str, request: Callable[[], T], size: int = 0) -> T:
         with store_errors("read", is_local=False), must_exist(path):
-            return self._watchdog.run(request)
+            return self._watchdog.run(request, size)
+
+
+def _copy(body: IO[bytes], copy: IO[bytes]) -> None:
+    with closing(body):
+        shutil.copyfileobj(body, copy, BUFFER_BYTES)
+    copy.flush()

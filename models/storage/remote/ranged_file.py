@@ -13,27 +13,23 @@ from models.storage.remote.watchdog import in_thread
 TAIL_BYTES: Final = 1024 * 1024
 """A ZIP file's directory is at its end, so one request for this much opens most archives and reads small ones."""
 
-Request = Callable[[Callable[[], Any]], Any]
+Request = Callable[[Callable[[], Any], int], Any]
 
 
 class RangedFile(io.RawIOBase):
     """A seekable file. Opening takes one request, and so does each run of consecutive reads before the tail.
 
     Args:
-        request: runs a function that uses `backend`, and translates its errors.
+        request: runs a function that reads up to so many bytes from `backend`, and translates its errors.
     """
 
     def __init__(self, backend: Backend, path: str, request: Request) -> None:
         self._backend, self._path, self._request = backend, path, request
         self._download: Download | None = None
         self._position = self._download_position = 0
-        request(self._read_tail)
-
-    def _read_tail(self) -> None:
-        download = self._backend.get(self._path, -TAIL_BYTES)
-        with closing(download.body):
-            self._tail = download.body.read()
-        self._size, self._version = download.size, download.version
+        tail: Download = request(lambda: backend.get(path, -TAIL_BYTES), 0)
+        self._size, self._version = tail.size, tail.version
+        self._tail: bytes = request(lambda: _read_all(tail), min(tail.size, TAIL_BYTES))
 
     def readable(self) -> bool:
         return True
@@ -53,7 +49,7 @@ class RangedFile(io.RawIOBase):
         if in_tail >= 0:
             chunk = self._tail[in_tail : in_tail + len(buffer)]
         else:
-            chunk = self._request(lambda: self._read(len(buffer)))
+            chunk = self._request(lambda: self._read(len(buffer)), len(buffer))
         buffer[: len(chunk)] = chunk
         self._position += len(chunk)
         return len(chunk)
@@ -82,3 +78,8 @@ class RangedFile(io.RawIOBase):
     def close(self) -> None:
         self._end_download()
         super().close()
+
+
+def _read_all(download: Download) -> bytes:
+    with closing(download.body):
+        return download.body.read()

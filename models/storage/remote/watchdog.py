@@ -1,11 +1,12 @@
 """Bounds the wait for an object store without limiting the length of a transfer.
 
 A request runs in a thread of its own. Whenever the store has been silent for a second, a probe asks whether it still
-answers. The caller waits for as long as the probes succeed.
+answers. The caller waits for as long as the probes succeed, and the request is not far too slow for its size.
 """
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 from collections.abc import Callable
@@ -15,6 +16,9 @@ from typing import Final, TypeVar
 from models.storage.remote.network_wait import network_wait
 
 SILENCE_S: Final = 1.0
+MIN_BYTES_PER_S: Final = 10 * 1024
+GRACE_S: Final = 20.0
+"""Added to a request's transfer time at that rate. A healthy SeaweedFS holds writes for up to 15 s after its start."""
 
 T = TypeVar("T")
 
@@ -29,14 +33,22 @@ class Watchdog:
         self._answered_at: float | None = None
         """None at first and after a failed probe."""
 
-    def run(self, request: Callable[[], T], on_wait: Callable[[], None] = lambda: None) -> T:
-        """Return the result of `request`, which may continue after an error. `on_wait` is called every second."""
+    def run(self, request: Callable[[], T], size: int | None = 0, on_wait: Callable[[], None] = lambda: None) -> T:
+        """Return the result of `request`, which may continue after an error.
+
+        Args:
+            size: how many bytes it transfers; None if that is unknown.
+            on_wait: called every second.
+        """
+        limit_s = math.inf if size is None else GRACE_S + size / MIN_BYTES_PER_S
         with network_wait():
             # Some stores create a missing bucket on the first write, and a hung one may apply a write much later.
             if self._answered_at is None:
                 self._check()
-            response = in_thread(request)
+            response, deadline = in_thread(request), time.monotonic() + limit_s
             while not wait([response], SILENCE_S).done:
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"no response within {limit_s:.0f} s")
                 if time.monotonic() - (self._answered_at or 0.0) >= SILENCE_S:
                     self._check()
                 on_wait()

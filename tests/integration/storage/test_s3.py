@@ -82,6 +82,13 @@ def test_slow_transfer_is_not_cut_off(s3):
     assert s3.read("files/a") == content
 
 
+def test_write_is_given_up_when_the_store_answers_only_reads(s3, monkeypatch):
+    monkeypatch.setattr("models.storage.remote.watchdog.GRACE_S", 2)
+    s3.proxy.ignored_method = "PUT"
+    with pytest.raises(StoreUnavailable, match="no response within 2 s"):
+        Store(s3.url).write_bytes("files/a", b"text")
+
+
 def test_stale_staged_files_and_multipart_uploads_are_removed(s3):
     store, now = Store(s3.url), datetime.now(UTC)
     s3.write("staging/old", b"text")

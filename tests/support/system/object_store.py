@@ -76,13 +76,17 @@ class SeaweedFS(Server):
         weed = str(conda.install(self.package) / "weed")
         command = [weed, "server", "-dir=.", "-s3", "-s3.config=s3.json", *private, *small, *self._ports]
         self._probe = self.client()
-        return self._spawn(command, {"HOME": str(self.folder), "AWS_EC2_METADATA_DISABLED": "true"})
+        return self._spawn(
+            command,
+            {"HOME": str(self.folder), "AWS_EC2_METADATA_DISABLED": "true"},
+        )
 
     def _ready(self) -> bool:
         with suppress(Exception):
             self._probe.create_bucket(Bucket=BUCKET)
         with suppress(Exception):
-            self._probe.put_object(Bucket=BUCKET, Key="ready", Body=b"ready")
+            for _ in range(2):  # The second write waits about 15 s for the bucket's volumes.
+                self._probe.put_object(Bucket=BUCKET, Key="ready", Body=b"ready")
             self._probe.close()
             return True
         return False
@@ -95,6 +99,7 @@ class S3Proxy(TcpProxy):
         requests: the method and target of each request so far.
         bytes_per_s: if set, limits each connection in both directions.
         break_after: if set, a connection is reset once it has carried this many response bytes.
+        ignored_method: if set, requests with this method are never answered.
     """
 
     def __init__(self, port: int) -> None:
@@ -102,6 +107,7 @@ class S3Proxy(TcpProxy):
         self.requests: list[str] = []
         self.bytes_per_s: float | None = None
         self.break_after: int | None = None
+        self.ignored_method: str | None = None
         self._is_hanging = False
 
     def hang(self) -> None:
@@ -114,11 +120,14 @@ class S3Proxy(TcpProxy):
         super().resume()
 
     async def pump_requests(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        is_ignored = False
         with suppress(OSError):
             while data := await reader.read(65536):
                 if line := _REQUEST_LINE.match(data):
                     self.requests.append(b" ".join(line.groups()).decode())
-                await self._send(data, writer)
+                    is_ignored = line[1].decode() == self.ignored_method
+                if not is_ignored:
+                    await self._send(data, writer)
         writer.transport.abort()
 
     async def pump_responses(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
