@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from domain.job.states import FINAL, WAITING, JobState, Provenance
+from domain.settings import Mode
 from parsegate.cli.parse.manifest import Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.plan import Task, file_signature, is_retryable, needs_better_parser
@@ -89,8 +90,8 @@ class Jobs:
         job = self._find(latest[0]["job_id"] if latest else entry.job_id)
         if job is None:
             self._check_is_not_running_elsewhere(task)
-        elif job["job_id"] != entry.job_id and job["provenance"] != Provenance.MOCK:
-            entry.origin = max(entry.origin, self._server.origin)  # 'jobs retry' or 'jobs redo' made it
+        elif entry.origin == Origin.LOCAL_PARSER and job["job_id"] != entry.job_id and job["mode"] == Mode.REAL:
+            entry.origin = self._server.origin  # 'jobs redo' has replaced the fallback result
             return job
         elif not needs_better_parser(entry, self._server.origin):
             return job

@@ -86,15 +86,21 @@ class Writer:
         self._write_artifacts(entry, route, artifacts)
         for kind, suffix in FORMATS.items():
             path = entry.name + suffix
-            if kind not in self._formats or self._has(entry, kind):
-                continue
-            with self._client.stream("GET", f"{route}/result", params={"format": kind}) as response:
-                chunks: Iterable[bytes] = response.iter_bytes()
-                if kind == "markdown" and artifacts:
-                    chunks = [relink(response.read().decode(), _links(artifacts)).encode()]
-                self._put(entry, path, chunks)
-            entry.outputs[kind] = [path]
+            if kind in self._formats and not self._has(entry, kind):
+                self._write_format(entry, kind, _links(artifacts))
+            elif kind not in entry.outputs and path in earlier and os.path.exists(self._manifest.folder / path):
+                with contextlib.suppress(FileFailed, NotFound):  # an earlier job's, in a format not asked for now
+                    self._write_format(entry, kind, _links(artifacts))
         self._remove(set(earlier).difference(artifacts, *entry.outputs.values()))
+
+    def _write_format(self, entry: Entry, kind: str, links: Mapping[str, str]) -> None:
+        path = entry.name + FORMATS[kind]
+        with self._client.stream("GET", f"/v1/documents/{entry.job_id}/result", params={"format": kind}) as response:
+            chunks: Iterable[bytes] = response.iter_bytes()
+            if kind == "markdown" and links:
+                chunks = [relink(response.read().decode(), links).encode()]
+            self._put(entry, path, chunks)
+        entry.outputs[kind] = [path]
 
     def _write_artifacts(self, entry: Entry, route: str, artifacts: Mapping[str, Mapping[str, Any]]) -> None:
         is_whole, written = True, entry.outputs.pop(ARTIFACTS, [])

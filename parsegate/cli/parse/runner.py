@@ -11,8 +11,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from domain.errors import ProviderUnavailable
 from domain.job.states import FINAL, JobState
+from domain.settings import Mode
 from parsegate.cli.connection import describe_error
+from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.jobs import Job, Jobs
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Task
@@ -28,6 +31,8 @@ POLL_S_PER_JOB: Final = 0.005
 MAX_CHECK_S: Final = 30.0
 DEFERRED_GRACE_S: Final = 2.0
 """How long the server gets to admit deferred jobs with the budget that the last running ones released."""
+PROVIDER_CHECK_S: Final = 3.0
+MAX_OUTAGE_S: Final = 600.0
 _RUNNING: Final = ",".join(state for state in JobState if state not in FINAL and state != JobState.DEFERRED)
 
 Step = Callable[[Task], Job]
@@ -52,6 +57,7 @@ class Runner:
         self._running: dict[Task, _Backoff] = {}
         self._deferred: dict[Task, tuple[str | None, str | None]] = {}
         self._next_poll, self._deferred_check = 0.0, math.inf
+        self._provider_checked = self._provider_seen = time.monotonic()
         self._is_stopped = False
 
     def run(self, waiting: deque[Task]) -> None:
@@ -89,10 +95,24 @@ class Runner:
         now = time.monotonic()
         if self._running and now >= self._next_poll:
             self._begin(self._jobs.check, self._no_longer_running(now))
+            self._check_provider(now)
             self._next_poll = time.monotonic() + MIN_POLL_S + POLL_S_PER_JOB * len(self._running)
         elif not self._running and not self._busy and now >= self._deferred_check:
             self._deferred_check = math.inf
             self._begin(self._jobs.check, self._deferred)
+
+    def _check_provider(self, now: float) -> None:
+        """End the run if the provider rejects the key or stays down, since jobs would wait for it indefinitely."""
+        if now < self._provider_checked + PROVIDER_CHECK_S:
+            return
+        self._provider_checked, status = now, self._client.request("GET", "/v1/mode").json()
+        causes = [str(endpoint["why"]) for endpoint in status["endpoints"] if endpoint["state"] != "closed"]
+        if not causes or status["mode"] == Mode.MOCK:
+            self._provider_seen = now
+        elif "HTTP 401" in causes[0] or now > self._provider_seen + MAX_OUTAGE_S:
+            raise ProviderUnavailable(
+                f"Parsing is paused: {sentence(causes[0])} Once that is fixed, run the same command to resume."
+            )
 
     def _no_longer_running(self, now: float) -> list[Task]:
         page = self._client.request("GET", "/v1/documents", params={"state": _RUNNING, "limit": 1000}).json()
@@ -118,6 +138,7 @@ class Runner:
         elif outcome["state"] == JobState.DEFERRED:
             self._deferred[task] = outcome.get("expected_start_at") or outcome["due_at"], outcome["message"]
         elif outcome["state"] in FINAL:
+            self._provider_seen = time.monotonic()  # in hybrid mode, results arrive during an outage too
             self._report.finished(task.input.shown, task.entry, outcome, is_new=task.is_new)
         else:
             self._running[task] = backoff

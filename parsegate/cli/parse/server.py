@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import logging
+import os
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -123,7 +124,7 @@ def _embedded_stack(
 ) -> contextlib.AbstractContextManager[object]:
     from parsegate.runtime.stack import running_up
 
-    configure_logs(logging.ERROR)
+    configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
     # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
     settings = settings.model_copy(update={"public_url": None})
     unfinished = manifest.unfinished(str(settings.data_dir.resolve()))

@@ -8,9 +8,12 @@ import signal
 import sqlite3
 import subprocess
 import sys
+import threading
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import unquote
 from uuid import uuid4
@@ -156,8 +159,7 @@ def test_only_changed_content_or_options_cost_a_job(site):
 
     word = pdf("moved/a.pdf")
     site.parse("moved", "-o", "out")
-    assert word in Path("out/a.md").read_text()
-    assert "a.json" not in results(), "it had the old content"
+    assert all(word in Path(name).read_text() for name in ("out/a.md", "out/a.json"))
     assert len(site.jobs()) == before + 1
 
     site.parse("moved/a.pdf", "-o", "out", "--tier", "fast")
@@ -213,6 +215,20 @@ def test_urls_and_standard_input(site):
     assert word in Path("out/stdin.md").read_text()
     assert "source_http_404" in output
     assert "secret" not in output
+
+
+def test_urls_with_the_same_name_get_their_own_results(site):
+    for folder in ("one", "two"):
+        word = pdf(f"site/{folder}/a.pdf")
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory="site")) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        urls = [f"http://127.0.0.1:{server.server_port}/{folder}/a.pdf" for folder in ("one", "two")]
+        site.parse(*urls, "-o", "out")
+        server.shutdown()
+    written = results()
+    site.parse(*reversed(urls), "-o", "out")
+    assert (results(), set(written)) == (written, {"a.pdf.md", "a.pdf-2.md"})
+    assert word in Path("out/a.pdf-2.md").read_text()
 
 
 def test_warnings_are_shown_on_every_run(site):
@@ -314,6 +330,15 @@ def test_simulator_results_are_replaced_and_nothing_is_spent_without_a_budget(si
     assert job_states() == ["completed"]
     parse("a.pdf", "-o", "out", environment=real(simulator))
     assert httpx.get(f"{simulator.base_url}/_sim/stats").json()["jobs_created"] == 1
+
+
+def test_a_rejected_api_key_ends_the_run_and_the_next_one_resumes(simulator):
+    pdf("a.pdf")
+    output = parse("a.pdf", "-o", "out", environment=real(simulator) | {"LLAMA_CLOUD_API_KEY": "llx-wrong"}, status=1)
+    assert "LLAMA_CLOUD_API_KEY" in output
+    assert "{" not in output, "the server's logs"
+    parse("a.pdf", "-o", "out", environment=real(simulator))
+    assert job_states() == ["completed"]
 
 
 def test_an_unreachable_configured_server_is_an_error():
