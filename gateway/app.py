@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 import falcon.asgi
+import falcon.routing
 
 from domain.wire.signatures import EVENT_ROUTE
 from gateway.dashboard.pages import dashboard_routes
@@ -15,6 +16,7 @@ from gateway.http.auth import Authentication, Resource
 from gateway.http.bodies import ByteQuota
 from gateway.http.middleware import RequestLog
 from gateway.http.problems import add_error_handlers
+from gateway.http.urls import PublicAddress
 from gateway.llamacloud.create import JobCreator
 from gateway.llamacloud.files import FileContent, FileItem, Files, FilesQuery
 from gateway.llamacloud.links import ArtifactDownloads, Downloads, LinkSigner
@@ -97,12 +99,15 @@ def create_app(dependencies: Dependencies) -> Asgi:
         RequestLog(dependencies.monotonic, dependencies.times),
         Authentication(dependencies.pool, dependencies.clock, dependencies.monotonic, settings.token_rate, sessions),
     ]
-    app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware)
+    router = falcon.routing.CompiledRouter()
+    app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware, router=router)
     app.req_options.strip_url_path_trailing_slash = True
     add_error_handlers(app, lambda job_id: dependencies.enqueue("refetch_result", job_id=job_id))
     for template, resource in routes(dependencies).items():
         app.add_route(template, resource)
-    return EarlyRouting(app)
+    if settings.public_url is None:
+        return EarlyRouting(app)
+    return PublicAddress(EarlyRouting(app), settings.public_url, lambda path: router.find(path) is not None)
 
 
 def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dict[str, Resource]:

@@ -30,7 +30,7 @@ from domain.wire.strict_json import check_text
 from gateway.http.bodies import media_type, read_body
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
-from gateway.http.urls import route_path, url
+from gateway.http.urls import public_origin, route_path, url
 from models.admin.tokens import Bearer
 
 COOKIE: Final = "parsegate_session"
@@ -81,7 +81,8 @@ class Sessions:
             sealed,
             max_age=int(SESSION_LIFETIME.total_seconds()),
             path=url(HOME),
-            secure=req.scheme == "https",
+            # The browser's Origin shows TLS even if the proxy that terminates it is not trusted.
+            secure=req.scheme == "https" or (header_text(req, "Origin") or "").startswith("https://"),
             http_only=True,
             same_site="Strict",
         )
@@ -162,8 +163,8 @@ def check_origin(req: falcon.asgi.Request) -> None:
     if req.method in {"GET", "HEAD", "OPTIONS"}:
         return
     origin, fetch_site = header_text(req, "Origin"), header_text(req, "Sec-Fetch-Site")
-    # Ignore the scheme: a proxy that terminates TLS may not have forwarded it.
-    is_same_host = origin is None or origin.partition("://")[2] == header_text(req, "Host")
+    # Ignore the scheme: a proxy that terminates TLS may not have forwarded it. It may also replace the Host.
+    is_same_host = origin in {None, public_origin()} or str(origin).partition("://")[2] == header_text(req, "Host")
     if not is_same_host or fetch_site not in {None, "same-origin"} or (origin is None and fetch_site is None):
         raise Problem(403, "foreign_origin", "Cross-origin request rejected. Submit the form from the dashboard.")
 

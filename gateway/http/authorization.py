@@ -6,6 +6,7 @@ from uuid import UUID
 
 from domain.errors import NotFound
 from gateway.http.problems import Problem
+from gateway.http.urls import url
 from models.admin.tokens import Bearer
 from models.jobs.records import find_job
 from models.tables import Job
@@ -20,7 +21,7 @@ def visible_job(job_id: UUID, bearer: Bearer) -> Job:
     """
     job = visible_or_deleted_job(job_id, bearer)
     if job.document.deleted_at is not None:
-        members = {"erasure": f"/v1/documents/{job_id}/erasure"}
+        members = {"erasure": url("/v1/documents", job_id, "erasure")}
         raise Problem(410, "document_deleted", "The job's document was deleted.", members=members)
     return job
 

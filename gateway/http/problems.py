@@ -33,6 +33,7 @@ from domain.wire.signatures import BadSignature
 from gateway.dashboard.html import send_error_page
 from gateway.http.middleware import correlation_id, is_dashboard, route_of
 from gateway.http.serializers import Id
+from gateway.http.urls import url
 
 MEDIA_TYPE: Final = "application/problem+json"
 
@@ -202,7 +203,7 @@ def _render(
         "title": reason.replace("_", " ").capitalize(),
         "status": status,
         "detail": capitalize_detail(detail),
-        "instance": quote(req.path),
+        "instance": url(quote(req.path)),
         "correlation_id": correlation_id(req),
         **members,
     }

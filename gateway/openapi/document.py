@@ -16,6 +16,7 @@ from pydantic import Field
 from gateway.http.auth import Resource
 from gateway.http.middleware import is_dashboard
 from gateway.http.problems import MEDIA_TYPE, LlamaCloudProblem, ProblemDetails, is_llamacloud
+from gateway.http.urls import path_prefix
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from gateway.openapi.schemas import REQUEST_MODE, RESPONSE_MODE, Schemas
 from models.admin.tokens import Scope
@@ -111,7 +112,7 @@ def document(table: Mapping[str, Resource]) -> Json:
             "summary": package["Summary"],
             "license": {"name": package["License-Expression"], "identifier": package["License-Expression"]},
         },
-        "servers": [{"url": "/"}],
+        "servers": [{"url": path_prefix() or "/"}],
         "paths": paths,
         "components": {
             "headers": {"Correlation-Id": _CORRELATION_ID},

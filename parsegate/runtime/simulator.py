@@ -7,6 +7,7 @@ import socket
 from collections.abc import Iterator
 from decimal import Decimal
 from typing import Final
+from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
@@ -37,8 +38,8 @@ def _settings_for(settings: Settings, simulator: RunningSimulator, listener: soc
     changes: dict[str, object] = {
         "base_url": simulator.base_url,
         "api_key": SecretStr(SIMULATOR_KEY),
-        # The simulator is local, whatever public URL is configured.
-        "public_url": f"http://{address}:{port}",
+        # The simulator is local, whatever public URL is configured. Only its path prefix stays.
+        "public_url": f"http://{address}:{port}{urlsplit(settings.public_url or '').path}",
     }
     if not settings.budget_is_set:
         changes["daily_budget_usd"] = SIMULATOR_BUDGET_USD

@@ -13,6 +13,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
 from gateway.http.serializers import Id
 from gateway.http.threads import run_in
+from gateway.http.urls import url
 from gateway.openapi.description import Operation, json_response
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY, LOCATION, JobResponse, SubmissionResponse, job_view
 from models.admin.runtime_settings import instance_id
@@ -83,7 +84,7 @@ class JobRetry:
         """
         job = await self.retry(job_id, bearer_of(req))
         resp.status = falcon.HTTP_202
-        resp.location = f"/v1/documents/{job.job_id}"
+        resp.location = url("/v1/documents", job.job_id)
         response: RetryResponse = {
             "job_id": str(job.job_id),
             "document_id": str(job.document.given_id),

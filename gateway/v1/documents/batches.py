@@ -25,6 +25,7 @@ from gateway.http.middleware import correlation_id
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
+from gateway.http.urls import url
 from gateway.openapi.description import JSON, Operation, json_response
 from gateway.v1.documents.resource import SubmissionResponse
 from gateway.v1.documents.submission import FIELDS, HttpUrl, JsonOrder, SubmissionValidator, json_fields
@@ -144,7 +145,7 @@ class Batches:
         async with self._in_flight.lock(req):
             resp.media = await run_in(self._pool, self._submit, req, body)
         resp.status = falcon.HTTP_202
-        resp.location = f"/v1/batches/{resp.media['batch_id']}"
+        resp.location = url("/v1/batches", resp.media["batch_id"])
 
     def _submit(self, req: falcon.asgi.Request, body: Mapping[str, Any]) -> BatchSubmissionResponse:
         submission = _parse_batch(req, body, self._validator)
@@ -255,8 +256,8 @@ def _parse_batch(req: falcon.asgi.Request, body: Mapping[str, Any], validator: S
         _parse_document(req, validator, batch_id, number, document, shared) for number, document in enumerate(documents)
     ]
     # Validate the batch's own fields, such as its callback, like any other submission's.
-    url = {} if given.get("callback_url") is None else {"callback_url": given["callback_url"]}
-    whole = validator.validate(req, shared | url | {"document_id": str(batch_id)})
+    callback = {} if given.get("callback_url") is None else {"callback_url": given["callback_url"]}
+    whole = validator.validate(req, shared | callback | {"document_id": str(batch_id)})
     text = json.dumps([str(bearer_of(req).token_id), given], sort_keys=True)
     assert whole.correlation_id is not None
     return BatchSubmission(
@@ -312,7 +313,7 @@ class _BatchSerializer:
             "correlation_id": str(batch.correlation_id),
             "created_at": time_text(batch.created_at),
             "finished_at": time_text(batch.finished_at),
-            "jobs": f"/v1/documents?batch_id={batch.batch_id}",
+            "jobs": url("/v1/documents", batch_id=batch.batch_id),
         }
 
     def _quote(self, batch: Batch, totals: BatchTotals, now: datetime) -> BatchQuote:

@@ -26,6 +26,7 @@ from gateway.http.problems import Problem
 from gateway.http.serializers import GivenId, Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
+from gateway.http.urls import url
 from gateway.openapi.description import FORM, JSON, Operation, json_response
 from gateway.v1.documents.erasure import Eraser, ErasureResponse
 from gateway.v1.documents.filters import (
@@ -199,7 +200,7 @@ class Documents:
         async with self._in_flight.lock(req):
             resp.media = await self._accept(req)
         resp.status = falcon.HTTP_202
-        resp.location = f"/v1/documents/{resp.media['job_id']}"
+        resp.location = url("/v1/documents", resp.media["job_id"])
 
     async def _accept(self, req: falcon.asgi.Request) -> SubmissionResponse:
         match media_type(req):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from typing import Any
-from urllib.parse import quote
 from uuid import UUID
 
 import falcon.asgi
@@ -17,6 +16,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.serializers import Id
 from gateway.http.threads import run_in
+from gateway.http.urls import url
 from gateway.openapi.description import Operation, Parameter, ResponseSpec, json_response
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, safe_media_type, send_artifact
 from gateway.v1.results.resource import get_completed_job
@@ -127,7 +127,7 @@ def _serialize_artifact(job_id: UUID, artifact: Artifact) -> ArtifactEntry:
         "content_type": safe_media_type(artifact),
         "size_bytes": artifact.size,
         "sha256": artifact.sha256,
-        "url": f"/v1/documents/{job_id}/artifacts/{quote(artifact.name, safe='')}",
+        "url": url("/v1/documents", job_id, "artifacts", artifact.name),
         "attributes": dict(artifact.attributes),
         "error": artifact.error,
     }

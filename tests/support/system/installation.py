@@ -100,18 +100,19 @@ def start_processes(
     *,
     workers: Sequence[tuple[str, ...]] = (("worker",),),
     simulator: tuple[str, ...] | None = ("simulator", "--port", "0", "--parse-limit", "500/1"),
+    port: int | None = None,
     **environment: str,
 ) -> Started:
     """Start the simulator, gateway, workers and scheduler as separate processes.
 
     `workers` has each worker's command. `simulator` is None if `environment`, which overrides the test settings, names
-    a provider.
+    a provider. `port` is the gateway's.
     """
     if simulator is None:
         simulator_url = environment["LLAMA_CLOUD_BASE_URL"]
     else:
         simulator_url = start(*simulator).wait_for(r"ready on (http://\S+)")[1]
-    port = free_port()
+    port = port or free_port()
     settings = {
         "PARSEGATE_AMQP_URL": amqp_url,
         "PARSEGATE_DATABASE_URL": database_url,

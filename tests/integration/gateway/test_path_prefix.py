@@ -1,0 +1,89 @@
+"""The gateway under the path of PARSEGATE_PUBLIC_URL, whether or not a proxy strips that path."""
+
+from __future__ import annotations
+
+import re
+from contextlib import contextmanager
+
+import pytest
+
+from models.admin.tokens import Scope
+from tests.support.database import state_of
+from tests.support.gateway_harness import running_gateway, settings_of
+
+ORIGIN = "https://example.org"
+PREFIX = "/tools/parse"
+EITHER = pytest.mark.parametrize("sent", [PREFIX, ""], ids=["kept", "stripped"])
+
+
+@contextmanager
+def gateway_at(folder, public_url):
+    settings = settings_of(PARSEGATE_PUBLIC_URL=public_url)
+    with state_of("sqlite", folder), running_gateway(folder / "store", settings=settings) as running:
+        yield running
+
+
+@pytest.fixture
+def gateway(tmp_path):
+    with gateway_at(tmp_path, f"https://Example.org:443{PREFIX}/") as running:
+        yield running
+
+
+def log_in(gateway, origin, sent=""):
+    form = {"token": gateway.token(Scope.ADMIN)}
+    return gateway.http.post(f"{sent}/dashboard/login", data=form, headers={"Origin": origin})
+
+
+@EITHER
+def test_locations_and_links_have_the_prefix(gateway, sent):
+    headers = {"Authorization": f"Bearer {gateway.token(Scope.ADMIN)}"}
+    created = gateway.http.post(f"{sent}/v1/documents", files={"file": ("a.txt", b"text")}, headers=headers)
+    assert created.headers["Location"] == f"{PREFIX}/v1/documents/{created.json()['job_id']}"
+    assert gateway.http.get(created.headers["Location"], headers=headers).status_code == 200
+    assert gateway.http.get(f"{sent}/v1/nothing").json()["instance"] == f"{PREFIX}/v1/nothing"
+    assert gateway.http.get(sent or "/").headers["Location"] == f"{PREFIX}/dashboard"
+    redirect = gateway.http.get(f"{sent}/dashboard/jobs")
+    assert redirect.headers["Location"] == f"{PREFIX}/dashboard/login?next=/dashboard/jobs"
+
+
+def test_reference_has_the_prefix(gateway):
+    assert gateway.http.get("/openapi.json").json()["servers"] == [{"url": PREFIX}]
+    links = re.findall(r'(?:href|src)="(/[^"]*)"', gateway.http.get("/docs").text)
+    assert links
+    assert all(link.startswith(f"{PREFIX}/") for link in links)
+
+
+@EITHER
+def test_login_works_behind_a_proxy_that_forwards_no_headers(gateway, sent):
+    response = log_in(gateway, ORIGIN, sent)
+    assert response.headers["Location"] == f"{PREFIX}/dashboard"
+    assert {f"Path={PREFIX}/dashboard", "Secure"} <= set(response.headers["Set-Cookie"].split("; "))
+
+
+def test_direct_login_over_plain_http_still_works(gateway):
+    response = log_in(gateway, gateway.url)
+    assert "Secure" not in response.headers["Set-Cookie"]
+    assert gateway.http.get(response.headers["Location"]).status_code == 200
+
+
+@pytest.mark.parametrize("origin", ["http://example.org", "https://example.org:8443", "https://other.example.org"])
+def test_other_origins_are_rejected(gateway, origin):
+    assert log_in(gateway, origin).status_code == 403
+
+
+def test_metrics_are_not_served_under_the_prefix(gateway):
+    assert gateway.http.get("/metrics").status_code == 200
+    assert {gateway.http.get(f"{PREFIX}/metrics{end}").status_code for end in ("", "/")} == {404}
+
+
+def test_forwarded_prefix_header_is_ignored(gateway):
+    response = gateway.http.get("/", headers={"X-Forwarded-Prefix": "/other"})
+    assert response.headers["Location"] == f"{PREFIX}/dashboard"
+
+
+@pytest.mark.parametrize("prefix", ["/api", "/v1", "/dash", "/my%20tools"])
+def test_prefix_may_resemble_a_route(tmp_path, prefix):
+    with gateway_at(tmp_path, ORIGIN + prefix) as gateway:
+        for path in ("/api/v2/parse", "/v1/documents", "/api/v1/beta/files"):
+            assert [gateway.http.get(sent + path).status_code for sent in (prefix, "")] == [401, 401]
+        assert gateway.http.get("/dashboard").headers["Location"] == f"{prefix}/dashboard/login"
