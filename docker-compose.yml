@@ -117,7 +117,7 @@ services:
       retries: 3
 
   rabbitmq:
-    image: rabbitmq:3.13-management
+    image: rabbitmq:4.2-management # before you change this, see "Upgrade RabbitMQ" in docs/upgrade.md
     hostname: rabbitmq # RabbitMQ stores its data under the host name
     ulimits: { nofile: 65536 } # Erlang sizes a table by this limit, and some hosts default to a billion
     restart: unless-stopped

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from tests.support.system.processes import environment_without_settings
 from tests.support.system.servers import ROOT
+from tests.support.system.third_party import installer_environment
 
 
 def link_runtime_dependencies(packages: Path) -> None:
@@ -57,3 +58,17 @@ def test_an_installed_wheel_passes_the_demo(tmp_path: Path) -> None:
     )
     assert demo.returncode == 0, demo.stdout + demo.stderr
     assert "policy-letter.pdf" in demo.stdout
+
+
+def test_demo_passes_from_git_with_the_lowest_allowed_dependencies(tmp_path: Path) -> None:
+    """The script's other three checks take minutes, or depend on the day's releases."""
+    done = subprocess.run(
+        [ROOT / "scripts" / "check-install", "git-lowest"],
+        cwd=tmp_path,
+        env=installer_environment() | {"PYTHON": sys.executable},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.startswith("git-lowest: the demo passed")

@@ -1,4 +1,4 @@
-"""A RabbitMQ node with definitions.json: user permissions, message size limits and full queues."""
+"""A RabbitMQ 4 node with definitions.json: user permissions, message size limits and full queues."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ from models.admin.dead_letters import open_dead_letters
 from parsegate.doctor.broker_checks import check_broker, check_policies
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway
+from tests.support.system.rabbitmq4 import RabbitMQ4
 from tests.support.system.servers import ROOT, RabbitMQ
 from tests.support.waiting import until
 
@@ -58,13 +59,19 @@ def passwords_of_the_containers(passwords: dict[str, str]) -> str:
 def rabbit(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeWithUsers]:
     """A node of the module's own."""
     passwords = {user: secrets.token_hex(16) for user in USERS}
-    node = RabbitMQ(tmp_path_factory.mktemp("node"))
+    node = RabbitMQ4(tmp_path_factory.mktemp("node"))
     node.definitions.mkdir()
     (node.definitions / "20-passwords.json").write_text(passwords_of_the_containers(passwords))
     try:
         yield NodeWithUsers(node.start(), passwords)
     finally:
         node.stop()
+
+
+def test_compose_runs_the_series_that_is_tested_here(rabbit: NodeWithUsers) -> None:
+    with channel(rabbit.node.url) as opened:
+        version = opened.connection._impl.server_properties["version"]
+    assert f"image: rabbitmq:{version.rpartition('.')[0]}-management" in (ROOT / "docker-compose.yml").read_text()
 
 
 @contextmanager
@@ -185,7 +192,8 @@ def test_the_doctor_sees_rights_and_policies(rabbit: NodeWithUsers) -> None:
     httpx.delete(f"{policies}/{name}").raise_for_status()
     try:
         until(lambda: httpx.get(f"{policies}/{name}").status_code == 404, what="it is gone")
-        with pytest.raises(BadSetting, match=r"submit\.XQ"):
+        # The management API updates each queue separately.
+        with pytest.raises(BadSetting, match=r"\.XQ"):
             until(lambda: check_policies(pages, rabbit.node.url) == "", what="the doctor sees it")
     finally:
         httpx.put(f"{policies}/{name}", json=policy).raise_for_status()

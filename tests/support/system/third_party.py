@@ -64,13 +64,18 @@ def install_once(folder: Path, lock: Path, install: Callable[[Path], None]) -> P
     return folder
 
 
-def _run(folder: Path, *command: str) -> None:
-    if shutil.which(command[0]) is None:
-        pytest.fail(f"This test needs {command[0]}. Install it with: apt-get install {command[0]}", pytrace=False)
-    # Undo what conftest.py did to keep the tests offline: an installer has to reach its registry.
+def installer_environment() -> dict[str, str]:
+    """Undo what conftest.py did to keep the tests offline: an installer has to reach its registry."""
     environment = {name: value for name, value in os.environ.items() if name not in {"PYTHONPATH", "SSL_CERT_FILE"}}
     if os.environ.get(ORIGINAL_CERTIFICATES):
         environment["SSL_CERT_FILE"] = os.environ[ORIGINAL_CERTIFICATES]
+    return environment
+
+
+def _run(folder: Path, *command: str) -> None:
+    if shutil.which(command[0]) is None:
+        pytest.fail(f"This test needs {command[0]}. Install it with: apt-get install {command[0]}", pytrace=False)
+    environment = installer_environment()
     done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         pytest.fail(f"Could not install the test packages in {folder}:\n{done.stderr[-2000:]}", pytrace=False)
