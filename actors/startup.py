@@ -54,7 +54,7 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         configured_limits(settings), server_now, slow_s=settings.slow_call_seconds, on_change=events.breaker_changed
     )
     if settings.api_key is not None:
-        client = LlamaParseClient(settings.base_url, settings.api_key.get_secret_value())
+        client = LlamaParseClient(settings.base_url, settings.api_key.get_secret_value(), proxies=settings.proxies)
         gate = partial(limited_call, key_id=client.key_id)
         provider = LlamaParseProvider(client, private_hosts=settings.private_hosts, gate=gate)
         limiter.close_breakers(unless_key=provider.key_id)
@@ -68,7 +68,9 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         provider=provider,
         send=broker.send,
         emit=emit,
-        http=guarded_client(settings.private_hosts, timeout=httpx.Timeout(30.0, connect=10.0)),
+        http=guarded_client(
+            settings.private_hosts, timeout=httpx.Timeout(30.0, connect=10.0), proxies=settings.proxies
+        ),
         instance=instance,
         limiter=limiter,
         random=Random(),  # noqa: S311 - only for jitter

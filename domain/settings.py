@@ -25,6 +25,7 @@ from pydantic import (
     ValidationError,
 )
 
+from domain.config.proxies import Proxies, parse_proxy_hosts, proxy_variables
 from domain.config.sources import describe_invalid_setting, describe_unknown_names, read_dotenv, read_secret
 from domain.config.values import (
     parse_amqp_url,
@@ -107,6 +108,7 @@ class Settings(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="ignore", arbitrary_types_allowed=True, hide_input_in_errors=True)
     _files: tuple[Path, ...] = PrivateAttr(default=())
+    _proxy_variables: dict[str, str] = PrivateAttr(default={})
 
     database_url: Annotated[SecretStr | None, BeforeValidator(parse_database_url)] = _setting(
         "PARSEGATE_DATABASE_URL", secret=True
@@ -133,6 +135,12 @@ class Settings(BaseModel):
     )
     """Private hosts, addresses and networks that source, callback and webhook URLs may point to, comma-separated.
     Unset: none.
+    """
+    proxy_hosts: Annotated[tuple[str, ...], BeforeValidator(parse_proxy_hosts)] = _setting(
+        "PARSEGATE_PROXY_HOSTS", default=()
+    )
+    """Domains of sources, callbacks and result links that the egress proxy (`HTTPS_PROXY`) may resolve and reach,
+    comma-separated. Use `*` only if the proxy blocks private addresses (see `docs/proxies.md`). Unset: none.
     """
     mode: Annotated[Mode | None, spelled_as(Mode)] = _setting("PARSEGATE_MODE", "SERVICE_MODE")
     """`real`, `mock` or `hybrid`. Unset: `real` with an API key or `--simulator`, else `mock`."""
@@ -295,6 +303,11 @@ class Settings(BaseModel):
         return self.max_file_mb * 1_000_000
 
     @property
+    def proxies(self) -> Proxies:
+        """The egress proxies, from `HTTPS_PROXY` and the related variables."""
+        return Proxies(self._proxy_variables, self.proxy_hosts)
+
+    @property
     def secret_files(self) -> tuple[Path, ...]:
         """The files named by `NAME_FILE` settings."""
         return self._files
@@ -366,7 +379,7 @@ def validate_settings(
                     )
                 )
         settings = Settings.model_validate(values)
-    settings._files = tuple(files)
+    settings._files, settings._proxy_variables = tuple(files), proxy_variables(variables)
     return settings, errors
 
 

@@ -7,6 +7,7 @@ are scheduled in the database instead. `llamaparse.responses` maps responses to 
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
@@ -16,6 +17,7 @@ from urllib.parse import quote
 import httpx
 
 from domain.clock import format_utc
+from domain.config.proxies import Proxies
 from domain.errors import NotFound, OddAnswer, OrderRefused
 from llamaparse.downloads import Downloader
 from llamaparse.egress.address_guard import AddressGuard
@@ -49,11 +51,12 @@ class LlamaParseClient:
         base_url: such as ``https://api.cloud.llamaindex.ai``; it may include a path.
         api_key: the bearer token; redacted everywhere, even if the provider echoes it.
         transport: for tests; deadlines apply only if it honours `extensions["deadline_s"]`.
+        proxies: by default, those of the process environment.
         max_result_bytes: the size limit of a decoded `get_job` response.
         max_answer_bytes: the size limit of other decoded responses.
 
     Raises:
-        BadSetting: the URL or the key is invalid.
+        BadSetting: the URL, the key or the proxy is invalid.
     """
 
     def __init__(
@@ -63,10 +66,12 @@ class LlamaParseClient:
         *,
         timeouts: Timeouts = Timeouts(),  # noqa: B008 - frozen
         transport: httpx.BaseTransport | None = None,
+        proxies: Proxies | None = None,
         max_result_bytes: int = 256 * MIB,
         max_answer_bytes: int = 8 * MIB,
     ) -> None:
-        self._session = Session(base_url, api_key, timeouts=timeouts, transport=transport)
+        self._proxies = proxies or Proxies(os.environ)
+        self._session = Session(base_url, api_key, timeouts=timeouts, transport=transport, proxies=self._proxies)
         self._timeouts = timeouts
         self._transport = transport
         self._max_result_bytes = max_result_bytes
@@ -191,7 +196,7 @@ class LlamaParseClient:
 
     def downloader(self, guard: AddressGuard) -> Downloader:
         """A downloader for a result's presigned links. `guard` checks every address except the provider's own."""
-        return Downloader(self.base_url, guard, self._timeouts, self._transport)
+        return Downloader(self.base_url, guard, self._timeouts, self._transport, self._proxies)
 
     def list_jobs(
         self,

@@ -14,10 +14,12 @@ from typing import Final
 
 import httpx
 
+from domain.config.proxies import Proxies
 from domain.errors import OrderRefused
 from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.egress.redirects import follow_redirects
-from llamaparse.egress.transport import DeadlineTransport, no_cookies
+from llamaparse.egress.transport import DeadlineTransport, UncheckedHost, no_cookies
+from llamaparse.egress.tunnel import ProxyFailed
 from llamaparse.provider import Download, DownloadFailed
 from llamaparse.session import Timeouts
 
@@ -35,11 +37,16 @@ class Downloader:
     """
 
     def __init__(
-        self, base_url: str, guard: AddressGuard, timeouts: Timeouts, transport: httpx.BaseTransport | None = None
+        self,
+        base_url: str,
+        guard: AddressGuard,
+        timeouts: Timeouts,
+        transport: httpx.BaseTransport | None = None,
+        proxies: Proxies | None = None,
     ) -> None:
         self._origin = _origin(httpx.URL(base_url))
         self._extensions = {"deadline_s": timeouts.upload_deadline_s, "least_bytes_per_s": MIN_BYTES_PER_S}
-        self._transports = [DeadlineTransport(), DeadlineTransport(guard=guard)]
+        self._transports = [DeadlineTransport(proxies=proxies), DeadlineTransport(guard=guard, proxies=proxies)]
         self._exempt = _client(transport or self._transports[0], timeouts)
         self._guarded = _client(self._transports[1], timeouts)
 
@@ -106,6 +113,8 @@ def _translate_errors() -> Iterator[None]:
         raise DownloadFailed(f"the link was rejected: {error}", permanent=True) from None
     except (httpx.InvalidURL, httpx.TooManyRedirects) as error:
         raise DownloadFailed(type(error).__name__, permanent=True) from None
+    except (ProxyFailed, UncheckedHost) as error:  # These name at most the host.
+        raise DownloadFailed(str(error), unreachable=True) from None
     except httpx.RequestError as error:
         unreachable = isinstance(error, httpx.TimeoutException | httpx.ConnectError)
         raise DownloadFailed(type(error).__name__, unreachable=unreachable) from None

@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 import httpx
 from opentelemetry.trace import SpanKind, Status, StatusCode
 
+from domain.config.proxies import Proxies
 from domain.errors import BadSetting, ParsegateError, StoreUnavailable
 from domain.telemetry.traces import tracer
 from llamaparse.egress.transport import DeadlineTransport
@@ -138,15 +139,22 @@ class Call:
 
 
 class Session:
-    """Sends calls to one base URL with one key. Thread-safe. Raises `BadSetting` if either is invalid."""
+    """Sends calls to one base URL with one key. Thread-safe. Raises `BadSetting` for an invalid setting."""
 
     def __init__(
-        self, base_url: str, api_key: str, *, timeouts: Timeouts, transport: httpx.BaseTransport | None
+        self,
+        base_url: str,
+        api_key: str,
+        *,
+        timeouts: Timeouts,
+        transport: httpx.BaseTransport | None,
+        proxies: Proxies,
     ) -> None:
         if not _KEY.fullmatch(api_key):
             # The message must not quote the key.
             raise BadSetting("LLAMA_CLOUD_API_KEY is empty or contains a space, a line break or a non-ASCII character")
         self.base_url = _checked_base_url(base_url)
+        proxies.for_url(self.base_url)  # An invalid proxy stops the start, not every call.
         self._key, self._host = api_key, httpx.URL(self.base_url).host
         self.key_id = sha256(api_key.encode()).hexdigest()[:12]
         self._timeout = httpx.Timeout(
@@ -158,11 +166,11 @@ class Session:
             "Accept-Encoding": "gzip",
             "User-Agent": "parsegate",
         }
-        # Transports without an `httpx.Client`: cookies, redirects and proxies are unwanted, and a client costs CPU.
-        self._transport = transport or DeadlineTransport()
+        # Transports without an `httpx.Client`: cookies and redirects are unwanted, and a client costs CPU.
+        self._transport = transport or DeadlineTransport(proxies=proxies)
         # A paid call gets a new connection. If the server is just closing an idle one, the attempt ends up in doubt.
         # And after a response with a wrong length, a reused one could deliver another request's response.
-        self._paid_transport = transport or DeadlineTransport(max_keepalive_connections=0)
+        self._paid_transport = transport or DeadlineTransport(max_keepalive_connections=0, proxies=proxies)
 
     def close(self) -> None:
         """Close all connections."""

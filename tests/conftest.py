@@ -49,6 +49,7 @@ def pytest_configure(config: pytest.Config) -> None:
     hypothesis.settings.load_profile("parsegate")
     if not hasattr(config, "workerinput"):
         _keep_subprocesses_offline()
+        third_party.hide_proxies()
         _trust_one_authority(config)
         _clean_up_temp_files(config)
     interrupted_at = [-ONE_SIGNAL_S]

@@ -1,4 +1,4 @@
-"""An httpx transport with a deadline for the whole call and an optional address guard.
+"""An httpx transport with a deadline for the whole call, an optional address guard, and proxies.
 
 httpx's timeouts restart with every byte, so a server that sends one byte a second can hold a call for ever. Here each
 DNS lookup, connect, TLS handshake, read and write is also limited to the time remaining.
@@ -16,7 +16,9 @@ import socket
 import ssl
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from enum import Enum, auto
+from http import HTTPStatus
 from http.cookiejar import CookieJar
 from typing import Final
 
@@ -24,7 +26,10 @@ import httpcore
 import httpx
 
 from domain.clock import boot_seconds
+from domain.config.proxies import DEFAULT_PORTS, Proxies, Proxy, authority
+from domain.errors import BadSetting
 from llamaparse.egress.address_guard import AddressGuard
+from llamaparse.egress.tunnel import NestedTls, ProxyFailed, open_tunnel, proxy_errors, proxy_headers
 
 MonotonicClock = Callable[[], float]
 
@@ -35,6 +40,8 @@ OPERATIONS: Final = ("connect", "read", "write", "pool")
 DEADLINE_EXCEEDED: Final = "the request exceeded its deadline"
 GRACE_S: Final = 30.0
 RATE_WINDOW_S: Final = 60.0
+OPTIONAL_LOOKUP_S: Final = 1.0
+LIST_HOST: Final = "to let the proxy resolve {host}, an operator can add it to PARSEGATE_PROXY_HOSTS"
 
 _HTTPX_ERRORS: Final[Mapping[type[Exception], type[httpx.TransportError]]] = {
     httpcore.ConnectTimeout: httpx.ConnectTimeout,
@@ -48,6 +55,10 @@ _HTTPX_ERRORS: Final[Mapping[type[Exception], type[httpx.TransportError]]] = {
     httpcore.LocalProtocolError: httpx.LocalProtocolError,
     httpcore.RemoteProtocolError: httpx.RemoteProtocolError,
 }
+
+
+class UncheckedHost(httpx.ConnectError):
+    """The guard cannot check a host, because only the proxy can resolve it."""
 
 
 def system_resolver(host: str, port: int) -> list[str]:
@@ -167,6 +178,8 @@ class _DeadlineStream(httpcore.NetworkStream):
         except httpcore.ConnectTimeout:
             self.close()
             raise
+        if self.get_extra_info("ssl_object") is not None:
+            return NestedTls(self, ssl_context, server_hostname, timeout)
         return _DeadlineStream(self._stream.start_tls(ssl_context, server_hostname, left), self._clock)
 
     def get_extra_info(self, info: str) -> object:
@@ -192,9 +205,7 @@ class _Backend(httpcore.NetworkBackend):
     ) -> httpcore.NetworkStream:
         left = _seconds_left(timeout, self._clock, httpcore.ConnectTimeout)
         until = None if left is None else self._clock() + left
-        addresses = self._look_up(host, port, left)
-        if self._guard is not None:
-            addresses = self._guard.permitted(host, addresses)
+        addresses = self.addresses(host, port, left)
         problem: Exception = httpcore.ConnectError(f"no address found for {host}")
         for tried, address in enumerate(addresses):
             # Split the time, so that an address that drops packets leaves some for the others.
@@ -202,11 +213,18 @@ class _Backend(httpcore.NetworkBackend):
             if share is not None and share <= 0:
                 raise httpcore.ConnectTimeout(f"connecting to {host} timed out")
             try:
-                stream = self._sockets.connect_tcp(address, port, share, local_address, socket_options)
-                return _DeadlineStream(stream, self._clock)
-            except (httpcore.ConnectError, httpcore.ConnectTimeout) as error:
+                return self._connect(host, address, port, share)
+            except (httpcore.ConnectError, httpcore.ConnectTimeout, ProxyFailed) as error:
                 problem = error
         raise problem
+
+    def addresses(self, host: str, port: int, seconds: float | None) -> Sequence[str]:
+        """Return the host's permitted addresses. Raises OrderRefused if the guard rejects all of them."""
+        found = self._look_up(host, port, seconds)
+        return found if self._guard is None else self._guard.permitted(host, found)
+
+    def _connect(self, host: str, address: str, port: int, seconds: float | None) -> httpcore.NetworkStream:
+        return _DeadlineStream(self._sockets.connect_tcp(address, port, seconds), self._clock)
 
     def _look_up(self, host: str, port: int, seconds: float | None) -> Sequence[str]:
         """Resolve the host in a thread, because the system's resolver has no timeout."""
@@ -230,6 +248,46 @@ class _Backend(httpcore.NetworkBackend):
         if isinstance(result, OSError):
             raise httpcore.ConnectError(f"cannot resolve {host}: {result}")
         return result
+
+
+class _Route(Enum):
+    """How a request passes through a proxy."""
+
+    FORWARD = auto()
+    """Plain HTTP with the whole URL in the request line, because proxies often allow tunnels only to port 443."""
+    TUNNEL = auto()
+    """A tunnel to the host's name, which the proxy resolves."""
+    PINNED = auto()
+    """A tunnel to an address that was resolved here and passed the guard."""
+
+
+class _ProxyBackend(_Backend):
+    """Connects through a proxy, whose own address is exempt from the guard."""
+
+    def __init__(self, direct: _Backend, proxy: Proxy, route: _Route, tls: ssl.SSLContext) -> None:
+        super().__init__(None, direct._resolve, direct._clock)
+        self._direct, self._proxy, self._route, self._tls = direct, proxy, route, tls
+        self._to_proxy = _Backend(None, self._resolve, self._clock)
+
+    def addresses(self, host: str, port: int, seconds: float | None) -> Sequence[str]:
+        if self._route is not _Route.PINNED:
+            return [host]
+        try:
+            return self._direct.addresses(host, port, seconds)
+        except (httpcore.ConnectError, httpcore.ConnectTimeout):
+            raise UncheckedHost(f"cannot look up and check the address; {LIST_HOST.format(host=host)}") from None
+
+    def _connect(self, host: str, address: str, port: int, seconds: float | None) -> httpcore.NetworkStream:
+        proxy = self._proxy
+        limit = None if seconds is None else TimeLimit(seconds, self._clock() + seconds)
+        with proxy_errors(proxy):
+            stream = self._to_proxy.connect_tcp(proxy.host, proxy.port, limit)
+            if proxy.scheme == "https":
+                stream = stream.start_tls(self._tls, proxy.host, limit)
+        if self._route is not _Route.FORWARD:
+            advice = LIST_HOST.format(host=host) if self._route is _Route.PINNED else ""
+            open_tunnel(stream, proxy, address, port, limit, advice)
+        return stream
 
 
 @contextmanager
@@ -257,16 +315,23 @@ class _Body(httpx.SyncByteStream):
 @functools.cache
 def _default_tls() -> ssl.SSLContext:
     """Shared by the process, because loading the CA certificates takes 20 ms."""
-    return httpx.create_ssl_context()
+    try:
+        return httpx.create_ssl_context()
+    except OSError as error:
+        raise BadSetting(f"SSL_CERT_FILE must be a readable file of PEM certificates: {error}") from None
 
 
 class DeadlineTransport(httpx.BaseTransport):
-    """An HTTP/1.1 transport with per-request deadlines, and without retries, redirects or environment proxies.
+    """An HTTP/1.1 transport with per-request deadlines, and without retries or redirects.
 
     `extensions["deadline_s"]` is the limit in seconds, and `extensions["until"]` caps it at a time on `clock`. Without
     `guard`, any address is allowed. `max_keepalive_connections=0` gives each request its own connection.
 
-    Requests raise OrderRefused if the guard rejects the host, and `httpx.TimeoutException` at the deadline.
+    With a `guard`, a proxy resolves only the hosts in `PARSEGATE_PROXY_HOSTS`. Other hosts are resolved and checked
+    here, and then reached by address: through the proxy if `proxy_unlisted`, else directly.
+
+    Requests raise OrderRefused if the guard rejects the host, `ProxyFailed` if the proxy passed nothing on, and
+    `httpx.TimeoutException` at the deadline.
     """
 
     def __init__(
@@ -279,31 +344,37 @@ class DeadlineTransport(httpx.BaseTransport):
         max_keepalive_connections: int = 20,
         keepalive_s: float = 5.0,
         ssl_context: ssl.SSLContext | None = None,
+        proxies: Proxies | None = None,
+        proxy_unlisted: bool = True,
     ) -> None:
-        self._guard = guard
-        self._clock = clock
-        self._pool = httpcore.ConnectionPool(
-            ssl_context=ssl_context or _default_tls(),
+        self._guard, self._clock, self._tls = guard, clock, ssl_context or _default_tls()
+        self._proxies, self._proxy_unlisted = proxies or Proxies({}), proxy_unlisted
+        self._direct = _Backend(guard, resolve, clock)
+        self._new_pool = functools.partial(
+            httpcore.ConnectionPool,
+            ssl_context=self._tls,
             max_connections=max_connections,
             max_keepalive_connections=max_keepalive_connections,
             keepalive_expiry=keepalive_s,
             retries=0,
-            network_backend=_Backend(guard, resolve, clock),
         )
+        self._pool = self._new_pool(network_backend=self._direct)
+        self._proxy_pools: dict[tuple[Proxy, _Route], httpcore.ConnectionPool] = {}
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         if self._guard is not None:
             self._guard.check_url(str(request.url))
-        url = request.url
+        url, limits = request.url, _limits(request, self._clock)
         outgoing = httpcore.Request(
             method=request.method,
             url=httpcore.URL(scheme=url.raw_scheme, host=url.raw_host, port=url.port, target=url.raw_path),
             headers=request.headers.raw,
             content=request.stream,
-            extensions={**request.extensions, "timeout": _limits(request, self._clock)},
+            extensions={**request.extensions, "timeout": limits},
         )
         with _as_httpx():
-            response = self._pool.handle_request(outgoing)
+            via = self._choose_route(url, limits["connect"])
+            response = self._pool.handle_request(outgoing) if via is None else self._send_via(*via, outgoing)
         return httpx.Response(
             status_code=response.status,
             headers=response.headers,
@@ -311,8 +382,45 @@ class DeadlineTransport(httpx.BaseTransport):
             extensions=response.extensions,
         )
 
+    def _choose_route(self, url: httpx.URL, timeout: float | None) -> tuple[Proxy, _Route] | None:
+        host, port = url.raw_host.decode("ascii"), url.port or DEFAULT_PORTS.get(url.scheme, 0)
+        by_name = self._guard is None or self._proxies.may_resolve(host, port)
+        if not by_name and not self._proxy_unlisted:
+            return None
+        try:
+            proxy = self._proxies.select(url.scheme, host, port)
+        except BadSetting as error:
+            raise httpx.ConnectError(str(error)) from None
+        if proxy is None:
+            return None
+        if not by_name:
+            return proxy, _Route.PINNED
+        if self._guard is not None:
+            # The proxy has the last word, but a name that is known here to be private never reaches it.
+            left = _seconds_left(timeout, self._clock, httpcore.ConnectTimeout)
+            with suppress(httpcore.ConnectError, httpcore.ConnectTimeout):
+                self._direct.addresses(host, port, min(left or OPTIONAL_LOOKUP_S, OPTIONAL_LOOKUP_S))
+        return proxy, _Route.FORWARD if url.scheme == "http" else _Route.TUNNEL
+
+    def _send_via(self, proxy: Proxy, route: _Route, request: httpcore.Request) -> httpcore.Response:
+        pool = self._proxy_pools.get((proxy, route))
+        if pool is None:
+            pool = self._new_pool(network_backend=_ProxyBackend(self._direct, proxy, route, self._tls))
+            pool = self._proxy_pools.setdefault((proxy, route), pool)
+        if route is not _Route.FORWARD:
+            return pool.handle_request(request)
+        url = request.url  # not the Host header, which the guard has not checked
+        url.target = f"http://{authority(url.host.decode(), url.port or 80)}".removesuffix(":80").encode() + url.target
+        request.headers += proxy_headers(proxy)
+        response = pool.handle_request(request)
+        if response.status == HTTPStatus.PROXY_AUTHENTICATION_REQUIRED:
+            response.close()
+            raise ProxyFailed.for_status(proxy, response.status)
+        return response
+
     def close(self) -> None:
-        self._pool.close()
+        for pool in (self._pool, *self._proxy_pools.values()):
+            pool.close()
 
 
 class _NoCookies(CookieJar):
@@ -326,16 +434,23 @@ def no_cookies() -> CookieJar:
 
 
 def guarded_client(
-    allowed: Sequence[str], *, timeout: httpx.Timeout, resolve: Resolver = system_resolver
+    allowed: Sequence[str],
+    *,
+    timeout: httpx.Timeout,
+    resolve: Resolver = system_resolver,
+    proxies: Proxies | None = None,
 ) -> httpx.Client:
     """Return a client for untrusted URLs (`source_url`, `callback_url`). Close it after use.
 
     It uses no redirects, cookies, environment settings or keep-alive. Give every request a `deadline_s`. Read bodies
     with `iter_raw` against a size limit, because a server may compress them unasked.
 
-    `allowed` is `PARSEGATE_PRIVATE_HOSTS`. Raises BadSetting if an entry is malformed.
+    `allowed` is `PARSEGATE_PRIVATE_HOSTS`. Raises BadSetting if an entry is malformed. `proxies` applies only to the
+    hosts in `PARSEGATE_PROXY_HOSTS`.
     """
-    transport = DeadlineTransport(guard=AddressGuard(allowed), resolve=resolve, max_keepalive_connections=0)
+    transport = DeadlineTransport(
+        guard=AddressGuard(allowed), resolve=resolve, max_keepalive_connections=0, proxies=proxies, proxy_unlisted=False
+    )
     return httpx.Client(
         transport=transport,
         timeout=timeout,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -14,10 +15,12 @@ import peewee
 import psycopg
 
 import parsegate_client
+from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
 from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUnavailable
 from domain.settings import Mode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
+from llamaparse.egress.transport import DeadlineTransport
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
 from models.db.database import (
@@ -104,9 +107,10 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         url = settings.amqp_url_with_vhost()
         yield _run_check("workers", lambda: check_workers(url), "start 'parsegate worker'")
         yield _check_policies(url, management_url)
+    yield from _check_proxy(settings)
     if settings.public_url is not None:
         fix = "start the gateway and check that PARSEGATE_PUBLIC_URL reaches it, also from the internet"
-        yield _run_check("public URL", lambda: _check_public_url(str(settings.public_url)), fix)
+        yield _run_check("public URL", lambda: _check_public_url(str(settings.public_url), settings.proxies), fix)
     if running is not None and running["provider"] not in {None, redact_url(settings.base_url)}:
         yield Finding("provider", True, f"the local 'parsegate up' uses {running['provider']}")
     else:
@@ -254,9 +258,22 @@ def _check_overdue_jobs() -> str:
     return "no jobs are overdue"
 
 
-def _check_public_url(url: str) -> str:
+def _check_proxy(settings: Settings) -> Iterator[Finding]:
+    """Show the egress proxy. The provider check tests it, and reports an invalid one."""
+    with suppress(BadSetting, ValueError):
+        if (proxy := settings.proxies.for_url(settings.base_url)) is not None:
+            hosts = ", ".join(settings.proxy_hosts)
+            others = "sources and callbacks connect directly, and result links need local DNS"
+            if hosts:
+                others = f"it also resolves sources, callbacks and result links at {hosts}"
+            message = f"provider calls use {proxy.url} ({proxy.variable}); {others} (PARSEGATE_PROXY_HOSTS)"
+            yield Finding("proxy", True, message)
+
+
+def _check_public_url(url: str, proxies: Proxies) -> str:
     try:
-        response = httpx.get(f"{url}/healthz", timeout=TIMEOUT_S)
+        with httpx.Client(transport=DeadlineTransport(proxies=proxies), timeout=TIMEOUT_S) as http:
+            response = http.get(f"{url}/healthz")
     except httpx.HTTPError as error:
         raise StoreUnavailable(f"Cannot reach {redact_url(url)} ({type(error).__name__}).") from None
     if response.status_code != 200 or response.text != '{"status": "ok"}':
@@ -293,6 +310,8 @@ def _check_provider(settings: Settings, mode: Mode) -> str:
     if settings.api_key is None:
         raise BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it, or use PARSEGATE_MODE=mock.")
     timeouts = Timeouts(connect_s=TIMEOUT_S, read_s=TIMEOUT_S, write_s=TIMEOUT_S, deadline_s=2 * TIMEOUT_S)
-    with LlamaParseClient(settings.base_url, settings.api_key.get_secret_value(), timeouts=timeouts) as client:
+    with LlamaParseClient(
+        settings.base_url, settings.api_key.get_secret_value(), timeouts=timeouts, proxies=settings.proxies
+    ) as client:
         client.list_jobs(page_size=1)  # the versions route would not test the key
     return f"{redact_url(settings.base_url)} accepts the key"

@@ -29,6 +29,7 @@ MAX_PAUSE_S: Final = 5.0
 """The free plan allows 20 requests a minute."""
 _REDACTIONS: Final = {
     re.compile(r"\b[a-z][a-z0-9+.-]*://[^\s'\"]+", re.IGNORECASE): "[url]",
+    re.compile(r"(?<=let the proxy resolve )[^\s,]+"): "[hidden]",
     re.compile(r"llx-[\w-]+"): "[key]",
     re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE): "[id]",
 }

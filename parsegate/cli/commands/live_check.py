@@ -63,6 +63,9 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
         "date": now.date().isoformat(),
     }
     title = "Parsegate {parsegate} (Python {python}): live check of {provider} on {date}".format_map(environment)
+    if (proxy := settings.proxies.for_url(settings.base_url)) is not None:
+        environment["proxy"] = proxy.variable  # not its address: the report is meant to be shared
+        title += f", through the proxy in {proxy.variable}"
     click.echo(f"{title}\nIt costs at most {cost} at the configured prices.\n", err=as_json)
     findings = []
     with ExitStack() as stack:
@@ -71,7 +74,9 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
             stored_keys = () if settings.secret_key else read_secret_keys(settings.data_dir / SECRET_KEY_FILE)
             keys = (*settings.secret_key_bytes, *map(bytes.fromhex, stored_keys))
             stack.enter_context(existing_database(settings))
-        client = stack.enter_context(LlamaParseClient(settings.base_url, settings.api_key.get_secret_value()))
+        client = stack.enter_context(
+            LlamaParseClient(settings.base_url, settings.api_key.get_secret_value(), proxies=settings.proxies)
+        )
         session = Session(settings, client, terms, wait_s)
         for finding in LiveCheck(session, keys).run():
             findings.append(finding)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import json
 import os
 import shutil
 import subprocess
@@ -16,12 +17,24 @@ from pathlib import Path
 
 import pytest
 
+from domain.config.proxies import proxy_variables
 from tests.support.system.servers import ROOT
 
 REQUIREMENTS = ROOT / "requirements"
 INSTALLED = ROOT / ".venv" / "third-party"
 ORIGINAL_CERTIFICATES = "TESTS_ORIGINAL_SSL_CERT_FILE"
 """The test run replaces SSL_CERT_FILE (see conftest.py). Installers need the user's value, which is saved here."""
+ORIGINAL_PROXIES = "TESTS_ORIGINAL_PROXIES"
+
+
+def hide_proxies() -> None:
+    """Keep the user's proxy for installers only. It would resolve the hosts that tests must not reach."""
+    found = {name: os.environ.pop(name) for name in proxy_variables(os.environ)}
+    os.environ.setdefault(ORIGINAL_PROXIES, json.dumps(found))
+
+
+def original_proxies() -> dict[str, str]:
+    return json.loads(os.environ.get(ORIGINAL_PROXIES, "{}"))
 
 
 @pytest.fixture(scope="session")
@@ -67,6 +80,7 @@ def install_once(folder: Path, lock: Path, install: Callable[[Path], None]) -> P
 def installer_environment() -> dict[str, str]:
     """Undo what conftest.py did to keep the tests offline: an installer has to reach its registry."""
     environment = {name: value for name, value in os.environ.items() if name not in {"PYTHONPATH", "SSL_CERT_FILE"}}
+    environment |= original_proxies()
     if os.environ.get(ORIGINAL_CERTIFICATES):
         environment["SSL_CERT_FILE"] = os.environ[ORIGINAL_CERTIFICATES]
     return environment
