@@ -1,5 +1,6 @@
 """Files reach their final paths on S3 outside transactions, and races and crashes still leave the right ones."""
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from uuid import uuid4
@@ -17,9 +18,10 @@ from models.jobs.redo import create_retry
 from models.storage import erasures
 from models.storage.placement import placing
 from models.storage.results import is_intact
-from models.storage.store import staged_path
+from models.storage.store import Store, staged_path
 from models.tables import PendingWrite
-from tests.support.gateway_harness import running_gateway
+from tests.support.gateway_harness import THREADS, running_gateway
+from tests.support.waiting import until
 
 both_databases = pytest.mark.parametrize("database_kind", ["sqlite", "postgresql"])
 
@@ -217,3 +219,24 @@ def test_compatible_api_stores_files_outside_transactions(world, s3, monkeypatch
         assert http.get(link).status_code == 503
     assert [s3.read(path) for path in s3.files()] == [b"text", b"text"]
     assert world.services.store.remote.staged == {}
+
+
+@pytest.mark.parametrize("database_kind", ["postgresql"])
+def test_uploads_waiting_for_the_store_hold_no_transaction_and_few_connections(world, s3, tmp_path):
+    uploads = 10 * THREADS
+    store = Store(s3.url, patience_s=60)
+    store.check()
+    s3.proxy.ignored_method = "PUT"
+    with running_gateway(tmp_path, store=store) as gateway, ThreadPoolExecutor(uploads) as clients:
+        http = gateway.client()
+        posts = [clients.submit(http.post, "/v1/documents", files={"file": ("a.txt", b"a")}) for _ in range(uploads)]
+        try:
+            until(lambda: sum(request.startswith("PUT") for request in s3.proxy.requests) == uploads)
+            query = "SELECT state FROM pg_stat_activity WHERE datname = current_database()"
+            states = [state for (state,) in database.execute_sql(query)]
+        finally:
+            s3.proxy.ignored_method = None
+            s3.proxy.resume()
+        assert {post.result().status_code for post in posts} <= {202, 503}
+    assert "idle in transaction" not in states
+    assert len(states) <= 3 * THREADS + 1
