@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import IO, Any, Final, Protocol
 
+from fsspec.spec import AbstractBufferedFile
+
 BLOCK_BYTES: Final = 8 * 1024 * 1024
 BUCKET_PROTOCOLS: Final = frozenset({"gs", "gcs", "az", "abfs", "abfss", "s3"})
 """These have no folders, and their `makedirs` would create the bucket."""
@@ -67,11 +69,13 @@ class FsspecBackend:
             self._files.makedirs(target.rpartition("/")[0], exist_ok=True)
         file = self._files.open(target, "wb", block_size=BLOCK_BYTES, autocommit=False)
         try:
-            with file:
-                shutil.copyfileobj(content, file)
+            shutil.copyfileobj(content, file)
         except BaseException:
+            if isinstance(file, AbstractBufferedFile):
+                file.closed = True  # With some clients, closing would publish the truncated file.
             file.discard()
             raise
+        file.close()
         file.commit()
 
     def delete(self, path: str) -> None:

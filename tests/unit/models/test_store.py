@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import sys
 from collections.abc import Callable
@@ -12,8 +13,10 @@ from uuid import uuid4
 
 import pytest
 from fsspec.implementations.memory import MemoryFileSystem
+from fsspec.spec import AbstractBufferedFile
 
 from domain.errors import BadSetting, StoreUnavailable
+from models.storage.remote.backend import FsspecBackend
 from models.storage.store import MAX_STAGED_AGE_S, STAGING, Store, staged_path
 
 
@@ -117,3 +120,18 @@ def test_any_fsspec_file_system_works_as_a_store() -> None:
     assert [store.delete_stale_staged(now + timedelta(days=days)) for days in (0, 2)] == [0, 1]
     store.delete("files/a")
     assert not store.exists("files/a")
+
+
+def test_interrupted_upload_is_not_finished_by_closing_its_file(monkeypatch: pytest.MonkeyPatch) -> None:
+    finished, files = [], MemoryFileSystem(skip_instance_cache=True)
+
+    class Blob(AbstractBufferedFile):
+        def _upload_chunk(self, final: bool = False) -> None:
+            finished.append(final)
+
+    monkeypatch.setattr(files, "open", lambda path, mode, **options: Blob(files, path, mode, **options))
+    content = io.BytesIO(b"text")
+    content.close()
+    with pytest.raises(ValueError, match="closed file"):
+        FsspecBackend(files, f"/{uuid4()}").put("a", content)
+    assert finished == []
