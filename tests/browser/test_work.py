@@ -83,7 +83,8 @@ def test_job_list_paginates_and_filters_by_tenant(visit: Visit) -> None:
     expect(page.locator(f"#{first}")).to_have_count(0)
     expect(page.locator(".jobs tbody")).to_contain_text("tenant harbour-claims")
     user.press(page.get_by_role("link", name="Newest jobs"))
-    expect(page.locator(".jobs tbody")).to_contain_text("tenant northlight")
+    expect(page.locator(f"#{first}")).to_be_visible()
+    expect(page.get_by_label("Tenant")).to_have_value("harbour-claims")
 
 
 def test_rejected_submission_shows_an_error_on_the_form(visit: Visit) -> None:
@@ -193,7 +194,7 @@ def test_read_only_token_sees_only_its_tenant_and_no_actions(visit: Visit) -> No
     expect(page.locator(f"#job-{foreign.job_id}")).to_have_count(0)
     assert page.locator("#order summary").count() == 0
     page.locator(f"#job-{own.job_id} a").click()
-    expect(page.get_by_role("heading", name="Timeline")).to_be_visible()
+    expect(page.get_by_role("heading", name="Details")).to_be_visible()
     assert page.get_by_role("button", name="Retry").count() == 0
     page.get_by_role("link", name="Service").click()
     expect(page.get_by_role("heading", name="Service", exact=True)).to_be_visible()

@@ -15,6 +15,7 @@ from domain.wire.messages import EventMessage
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import ParseRequest
 from models.jobs import attempts, records
+from models.money.usage import Calendar, GroupBy, UsageFilter, usage_report
 from models.tables import Attempt, Drift
 from tests.support.database import KINDS
 from tests.support.provider.proxy import PARSE, nothing
@@ -75,6 +76,8 @@ def test_own_earlier_job_completes_a_second_document_at_no_cost(world):
     second = world.run_until(submit(world, "b.txt", TEXT, tenant="other"), rounds=20)
     assert [outcome(first), outcome(second)] == [("completed", "real", 3000), ("completed", "cached", 0)]
     assert second.parsed_sha256 == first.parsed_sha256
+    usage = usage_report(GroupBy.TENANT, UsageFilter(), Calendar.from_settings(world.services.settings))
+    assert {row.key: row.saved for row in usage.rows} == {"default": 0, "other": 3000}
     assert (world.stats()["jobs_created"], Drift.select().count()) == (1, 0)
     delete(world, second)
     assert world.stats()["delete_requests"] == 0
