@@ -38,6 +38,7 @@ nav:
       - tenants.md
   - Deploy:
       - deployment.md
+      - proxies.md
       - storage.md
       - rabbitmq.md
       - scale.md

@@ -149,7 +149,9 @@ class Settings(BaseModel):
     base_url: HttpUrl = _setting("LLAMA_CLOUD_BASE_URL", "LLAMAPARSE_BASE_URL", default=DEFAULT_BASE_URL)
     """The base URL of the LlamaCloud API. Unset: the provider's public API."""
     public_url: HttpUrl | None = _setting("PARSEGATE_PUBLIC_URL")
-    """The gateway's public URL, to which the provider sends webhooks. Unset: none: results are polled."""
+    """The gateway's public URL, to which the provider sends webhooks. Its path, if any, is the prefix of all links.
+    Unset: none: results are polled.
+    """
     secret_key: Annotated[tuple[SecretStr, ...], BeforeValidator(parse_hex_keys)] = _setting(
         "PARSEGATE_SECRET_KEY", default=(), secret=True
     )
