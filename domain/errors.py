@@ -13,7 +13,8 @@
     │       └── ListenerFull             one consumer's queue rejected an event; the others received it
     ├── Permanent                retrying cannot help; the job fails
     │   ├── OrderRefused             invalid request: malformed, empty, too large, unreadable source
-    │   │   └── OrderConflict        the id is already in use, or the job has finished
+    │   │   ├── OrderConflict        the id is already in use, or the job has finished
+    │   │   └── StorageQuotaExceeded the tenant must delete documents first
     │   ├── DocumentRefused          the provider or the local parser cannot read the document
     │   ├── CallRefused              the provider rejected the request (400, 404, 413, 415, 422; 403 for one file)
     │   └── NotFound                 no such job, document or result
@@ -137,6 +138,12 @@ class OrderConflict(OrderRefused):
     """The id was already used for a different request, or the job has already finished."""
 
     reason = "order_conflict"
+
+
+class StorageQuotaExceeded(OrderRefused):
+    """The file does not fit in the tenant's storage quota."""
+
+    reason = "storage_quota_exceeded"
 
 
 class DocumentRefused(Permanent):

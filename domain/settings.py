@@ -20,6 +20,7 @@ from pydantic import (
     BeforeValidator,
     ConfigDict,
     Field,
+    PlainValidator,
     PrivateAttr,
     SecretStr,
     ValidationError,
@@ -27,6 +28,7 @@ from pydantic import (
 
 from domain.config.proxies import Proxies, parse_proxy_hosts, proxy_variables
 from domain.config.sources import describe_invalid_setting, describe_unknown_names, read_dotenv, read_secret
+from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas, parse_storage_quotas
 from domain.config.values import (
     parse_amqp_url,
     parse_database_url,
@@ -244,6 +246,12 @@ class Settings(BaseModel):
     """
     max_file_mb: Annotated[int, Field(ge=1, le=1_000_000)] = _setting("PARSEGATE_MAX_FILE_MB", default=512)
     """The maximum document size in megabytes."""
+    storage_quotas: Annotated[StorageQuotas, PlainValidator(parse_storage_quotas)] = _setting(
+        "PARSEGATE_STORAGE_QUOTA", default=NO_QUOTAS
+    )
+    """How much each tenant may store, such as `10GB`. Name the tenants that differ: `10GB,acme=50GB,archive=unlimited`.
+    Unset: unlimited.
+    """
     token_rate: RateLimit = _setting("PARSEGATE_TOKEN_RATE", default=(Rate(10_000, 10),))
     """Rate limit for requests per token and gateway process. Excess requests get 429 with `Retry-After`."""
     trusted_proxies: Annotated[tuple[str, ...], BeforeValidator(parse_networks)] = _setting(

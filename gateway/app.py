@@ -37,6 +37,7 @@ from gateway.v1.documents.erasure import JobErasure
 from gateway.v1.documents.progress import JobEvents
 from gateway.v1.documents.redo import Redo
 from gateway.v1.documents.resource import DocumentJob, Documents
+from gateway.v1.documents.storage import StorageResource
 from gateway.v1.money.budget import BudgetResource
 from gateway.v1.money.drifts import DriftExplanation, Drifts
 from gateway.v1.money.page_counts import PageCounter
@@ -163,6 +164,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/redo": Redo(dependencies),
         "/v1/budget": BudgetResource(dependencies),
         "/v1/usage": UsageResource(dependencies),
+        "/v1/storage": StorageResource(dependencies),
         "/v1/drifts": Drifts(dependencies),
         "/v1/drifts/{drift_id:int(min=1,max=9223372036854775807)}/explain": DriftExplanation(dependencies),
         "/v1/limits": LimitsResource(dependencies),

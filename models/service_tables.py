@@ -180,3 +180,11 @@ class SettledSum(Base):
 
     class Meta:
         primary_key = CompositeKey("scope", "subject", "quarter", "tenant")
+
+
+class StorageChange(Base):
+    """Bytes that a tenant has stored, or freed if negative. The sum is its usage (`models.storage.usage`)."""
+
+    change_id = BigAutoField()
+    tenant = TextField()
+    bytes = BigIntegerField()

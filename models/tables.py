@@ -31,6 +31,7 @@ from models.service_tables import (
     Setting,
     SettledSum,
     Slot,
+    StorageChange,
     Token,
 )
 
@@ -198,7 +199,7 @@ class Attempt(Base):
 
 
 class Result(Base):
-    """A completed job's result. The content is in the store."""
+    """A completed job's result. The content is in the store; `stored_bytes` is the size of all its files."""
 
     job_id: UUID
     attempt_id: UUID
@@ -208,6 +209,7 @@ class Result(Base):
     markdown_path = TextField()
     markdown_sha256 = TextField()
     markdown_bytes = BigIntegerField()
+    stored_bytes = BigIntegerField(null=True)
     pages_path = TextField()
     pages = IntegerField()
     failed_pages = IntegerField()
@@ -442,6 +444,6 @@ TABLES = (
     *(Slot, PastCall, PastMessage, Pace),
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, MadeCall, JobWebhook),
-    *(Erasure, ErasedThing, PendingWrite),
+    *(Erasure, ErasedThing, PendingWrite, StorageChange),
     *(Batch, Endpoint, Change, IdempotencyKey),
 )

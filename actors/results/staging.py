@@ -25,6 +25,7 @@ class StagedResult:
     parsed: ParsedDocument
     truncated: bool
     markdown: StoredFile
+    pages: StoredFile
     markdown_staged: str
     pages_staged: str
     in_place: bool = False
@@ -54,6 +55,7 @@ class StagedResult:
             "markdown_path": markdown_path,
             "markdown_sha256": self.markdown.sha256,
             "markdown_bytes": self.markdown.size,
+            "stored_bytes": self.markdown.size + self.pages.size + (self.archive_columns["archive_bytes"] or 0),
             "pages_path": pages_path(document.user_id, document.document_id),
             "pages": len(self.parsed.pages),
             "failed_pages": len(self.parsed.failed_pages),
@@ -69,9 +71,9 @@ def stage_result(
     markdown_staged, pages_staged = staged_path(job.job_id), staged_path(job.job_id)
     staged = None
     try:
-        _write(store, pages_staged, page_chunks(parsed, provenance, truncated))
+        pages = _write(store, pages_staged, page_chunks(parsed, provenance, truncated))
         markdown = _write(store, markdown_staged, markdown_chunks(parsed, is_paged=is_paged))
-        staged = StagedResult(store, parsed, truncated, markdown, markdown_staged, pages_staged)
+        staged = StagedResult(store, parsed, truncated, markdown, pages, markdown_staged, pages_staged)
         yield staged
     finally:
         if staged is None or not staged.in_place:

@@ -21,6 +21,7 @@ from models.jobs.schedule import claim_due, has_due_polls, next_due, next_waitin
 from models.leases import ADMISSION_ENQUEUED, LEASE, RECONCILE_ENQUEUED
 from models.money.budgets import reprice
 from models.recovery.checkpoint import next_scan
+from models.storage.usage import merge_changes
 
 BATCH: Final = 200
 IDLE_S: Final = 0.5
@@ -125,6 +126,7 @@ def run_scheduler(context: Context, stop: Event) -> None:
             if context.clock() >= cleanup_at:
                 cleanup_at = context.after(CLEANUP_INTERVAL_S)
                 remove_leftover_files(context)
+                merge_changes()
                 # After a database restore, all jobs wait for the reconciliation.
                 cleanup_at = min(cleanup_at, schedule_reconciliation(context) or cleanup_at)
                 # A process may have died between releasing budget and waking the jobs that wait for it.

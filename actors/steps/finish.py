@@ -18,7 +18,7 @@ from models.db.database import transaction
 from models.jobs import records
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
-from models.tables import Attempt, Job
+from models.tables import Attempt, Job, Result
 
 _AWAITING_RESULT: Final = frozenset({JobState.PARSING, JobState.INGESTING})
 
@@ -88,7 +88,9 @@ def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
     ):
         document = records.lock_document(job.document_id)
         if document.deleted_at is None:
-            staged.move_into_place(document, str(job.parsed_path))
+            size = staged.move_into_place(document, str(job.parsed_path))["stored_bytes"]
+            kept_size = (job.archive_bytes or 0) if parsed.archive is None else 0
+            Result.update(stored_bytes=size + kept_size).where(Result.job == job.job_id).execute()
             if parsed.archive is not None:
                 update = Job.update(archive_bytes=parsed.archive.size, warnings=list(parsed.warnings))
                 update.where(Job.job_id == job.job_id).execute()

@@ -12,7 +12,7 @@ from actors.context import LEASE, Context, log
 from actors.steps.s3_source import read_s3_source
 from actors.steps.source import DEADLINE_S, allowed_paths, is_remote, read_source
 from actors.transitions import apply
-from domain.errors import OrderRefused, SourceUnavailable, Waiting
+from domain.errors import OrderRefused, SourceUnavailable, StorageQuotaExceeded, Waiting
 from domain.job import events
 from domain.job.states import WAITING
 from domain.job.submission import Submission
@@ -25,6 +25,7 @@ from models.jobs.snapshot import Snapshot, get_snapshot
 from models.storage.placement import placing
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import staged_path
+from models.storage.usage import check_not_full, enforce_quota, has_room
 from models.tables import Document
 
 SUBMITTER: Final = "submit message"
@@ -91,6 +92,7 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
         records.postpone(job, context.clock() + FETCH_LEASE, counts=False)
     settings, staged = context.settings, staged_path(job.job_id)
     try:
+        check_not_full(settings.storage_quotas, job.tenant)
         chunks = _read(context, job.document)
         content = context.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
     except (OrderRefused, SourceUnavailable) as error:
@@ -104,6 +106,9 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
         return False
     try:
         _store(context, snapshot, staged, content)
+    except StorageQuotaExceeded as error:
+        apply(context, snapshot, events.SourceFailed(error))
+        return False
     finally:
         context.store.discard(staged)
     return True
@@ -118,15 +123,18 @@ def _read(context: Context, document: Document) -> Iterator[bytes]:
 
 
 def _store(context: Context, snapshot: Snapshot, staged: str, content: records.StoredFile) -> None:
-    """Move a fetched document into place, unless another worker was first or it was deleted."""
+    """Move a fetched document into place, unless another worker was first or it was deleted. Enforces the quota."""
     document_id, path = snapshot.job.document_id, snapshot.job.document.raw_path
-    with (
-        placing(context.store, document_id, {staged: path}, lambda: _lacks_file(records.find_document(document_id))),
-        transaction(),
-    ):
+    quotas, tenant = context.settings.storage_quotas, snapshot.job.tenant
+
+    def is_wanted() -> bool:
+        return _lacks_file(records.find_document(document_id)) and has_room(quotas, tenant, content.size)
+
+    with placing(context.store, document_id, {staged: path}, is_wanted), transaction():
         # Lock the document before the job, in the same order as deletion.
         is_missing = _lacks_file(records.lock_document(document_id))
         if is_missing and apply(context, snapshot, events.FileStored(content.sha256, content.size)):
+            enforce_quota(quotas, tenant, content.size)
             context.store.move(staged, path)
 
 

@@ -68,7 +68,7 @@ FIELD_NAMES: Final = frozenset({*Submission.model_fields, "documents", "pages"})
 """Field names, which keep their case at the start of a detail."""
 RETRY_AFTER_S: Final = 5
 
-STATUS_BY_REASON: Final[Mapping[str, int]] = {"file_too_large": 413}
+STATUS_BY_REASON: Final[Mapping[str, int]] = {"file_too_large": 413, "storage_quota_exceeded": 413}
 STATUS_BY_CLASS: Final[Mapping[type[ParsegateError], int]] = {
     ParsegateError: 500,
     BadSignature: 401,

@@ -14,6 +14,7 @@ from uuid import uuid4
 
 import falcon.asgi
 
+from domain.config.storage_quotas import StorageQuotas
 from domain.errors import OrderRefused
 from domain.job.submission import Submission, describe_size_limit, raw_path
 from gateway.http.auth import bearer_of
@@ -27,6 +28,7 @@ from gateway.v1.documents.submission import FIELDS
 from models.jobs.records import StoredFile, find_document
 from models.storage.placement import placing
 from models.storage.store import STAGING, Store, Writer
+from models.storage.usage import has_room
 
 MAX_PARTS: Final = 64
 MAX_CONCURRENT: Final = 512
@@ -50,11 +52,15 @@ class Upload:
     content: StoredFile
     is_moved: bool = False
 
-    def placing(self, store: Store, submission: Submission) -> AbstractContextManager[None]:
+    def placing(self, store: Store, submission: Submission, quotas: StorageQuotas) -> AbstractContextManager[None]:
         """Enter this before the transaction that accepts the submission; see `placement.placing`."""
         document_id = submission.document_uuid
         target = raw_path(submission.user_uuid, document_id, submission.display_name)
-        return placing(store, document_id, {self.path: target}, lambda: find_document(document_id) is None)
+
+        def is_wanted() -> bool:
+            return find_document(document_id) is None and has_room(quotas, submission.tenant, self.content.size)
+
+        return placing(store, document_id, {self.path: target}, is_wanted)
 
     def move(self, store: Store, target: str) -> None:
         """Move the staged file to its final path."""

@@ -85,7 +85,7 @@ class JobCreator:
     def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
         self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
         self._enqueue, self._monotonic = dependencies.enqueue_job, dependencies.monotonic
-        self._read_bounded = dependencies.read
+        self._read_bounded, self._quotas = dependencies.read, dependencies.settings.storage_quotas
         self._submissions, self._webhooks = SubmissionValidator(dependencies.settings), WebhookParser(dependencies)
         self._budget = BudgetPrecheck(dependencies, counting)
 
@@ -198,7 +198,7 @@ class JobCreator:
 
     async def _create_with_file(self, call: _Call, submission: Submission, upload: Upload, extras: Extras) -> Job:
         def create_job() -> tuple[Job, bool]:
-            with upload.placing(self._store, submission):
+            with upload.placing(self._store, submission, self._quotas):
                 return self._create_once(call, lambda: self._accept_upload(submission, upload, extras, call.who))
 
         return await self._create_and_enqueue(create_job, "check_budget")
@@ -219,13 +219,21 @@ class JobCreator:
     def _accept_url(self, submission: Submission, extras: Extras, who: str) -> UUID:
         now = self._clock()
         accepted = accept_submission(
-            submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, user_metadata=extras.metadata, token=who
+            submission,
+            who=who,
+            now=now,
+            due_at=now + FIRST_CHECK_DELAY,
+            user_metadata=extras.metadata,
+            token=who,
+            quotas=self._quotas,
         )
         return self._save_extras(accepted, extras)
 
     def _accept_upload(self, submission: Submission, upload: Upload, extras: Extras, who: str) -> UUID:
         now = self._clock()
-        accepted = accept_upload(submission, upload, self._store, who=who, now=now, user_metadata=extras.metadata)
+        accepted = accept_upload(
+            submission, upload, self._store, self._quotas, who=who, now=now, user_metadata=extras.metadata
+        )
         return self._save_extras(accepted, extras)
 
     def _save_extras(self, accepted: Accepted, extras: Extras) -> UUID:

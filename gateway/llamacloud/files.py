@@ -38,6 +38,7 @@ from gateway.v1.documents.submission import FILE
 from models.admin.tokens import Bearer, Scope
 from models.storage.files import SORT_KEYS, FileFilter, add_file, delete_file, get_file, list_files
 from models.storage.placement import placing
+from models.storage.usage import has_room
 from models.tables import UploadFile
 
 PURPOSES: Final = ("user_data", "parse", "extract", "split", "classify", "sheet", "agent_app")
@@ -115,6 +116,7 @@ class Files:
 
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock, self._store = dependencies.pool, dependencies.clock, dependencies.store
+        self._quotas = dependencies.settings.storage_quotas
         self._uploads = UploadReceiver(self._store, self._pool, dependencies.settings.max_file_bytes, FIELDS)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -151,8 +153,10 @@ class Files:
             path=f"files/uploads/{file_id}",
             created_at=self._clock(),
         )
-        with placing(self._store, file_id, {upload.path: file.path}, lambda: True):
-            add_file(file, lambda: upload.move(self._store, file.path))
+        with placing(
+            self._store, file_id, {upload.path: file.path}, lambda: has_room(self._quotas, file.tenant, file.bytes)
+        ):
+            add_file(file, lambda: upload.move(self._store, file.path), self._quotas)
         return file_view(file)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:

@@ -10,6 +10,7 @@ from uuid import UUID
 
 from peewee import IntegerField, fn
 
+from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import OrderConflict
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
@@ -20,6 +21,7 @@ from models.db.database import is_postgres, reading, transaction
 from models.jobs.cancel import cancel_job
 from models.jobs.records import accept_submission
 from models.outbox.deliveries import EventSubject, add_deliveries, targets_of
+from models.storage.usage import check_not_full
 from models.tables import Attempt, Batch, Document, Job
 
 
@@ -41,13 +43,14 @@ class BatchSubmission:
     callback_url: str | None = None
 
 
-def create_batch(submission: BatchSubmission, *, who: str, now: datetime) -> Batch:
+def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas: StorageQuotas = NO_QUOTAS) -> Batch:
     """Create a batch and its jobs, or return the batch if the same request was made before.
 
     The jobs are due at once, and the scheduler enqueues them. `who` is the name of the submitting token.
 
     Raises:
         OrderConflict: the batch id or a document id is already in use. Nothing is created.
+        StorageQuotaExceeded: the batch is new, and the tenant of one of its documents has no room left.
     """
     with transaction():
         created = (
@@ -72,6 +75,8 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime) -> Bat
                     f"Batch {submission.batch_id} already exists with different content. Use another batch_id."
                 )
             return batch
+        for tenant in {document.tenant for document in submission.submissions}:
+            check_not_full(quotas, tenant)
         # Insert in sorted order, so that two batches with the same documents cannot deadlock.
         for document in sorted(submission.submissions, key=lambda document: document.document_uuid):
             if not accept_submission(

@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
+from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound, OrderConflict
 from domain.ids import external_id
 from domain.job.submission import Submission, raw_path
@@ -16,6 +17,7 @@ from models.db.compiled_queries import Prepared, PreparedUpdate, create_once
 from models.db.database import is_postgres, reading, transaction, writing
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import create_job
+from models.storage.usage import check_not_full, enforce_quota
 from models.tables import Document, History, Job
 
 
@@ -51,12 +53,17 @@ def accept_submission(
     batch_id: UUID | None = None,
     token: str | None = None,
     placeholder_id: UUID | None = None,
+    quotas: StorageQuotas = NO_QUOTAS,
 ) -> Accepted:
     """Create a submission's document and job, or return the job of an identical earlier submission.
 
     `content` is given if the file is already in the store; otherwise the source is fetched later. `token` names the
     submitter's API token, whose budget applies too. With a `placeholder_id`, the document is stored under that id, and
-    its own stays free. Raises `OrderConflict` if the `document_id` was used for a different submission or was deleted.
+    its own stays free.
+
+    Raises:
+        OrderConflict: the `document_id` was used for a different submission or was deleted.
+        StorageQuotaExceeded: the document is new, and `quotas` leaves no room for it.
     """
     document_id, user_id = placeholder_id or submission.document_uuid, submission.user_uuid
     content_sha256 = content.sha256 if content else None
@@ -94,6 +101,10 @@ def accept_submission(
             "token": token,
         }
         job = create_job(document, columns, who=who, why="submitted", now=now, due_at=due_at)
+        if content is None:
+            check_not_full(quotas, submission.tenant)
+        else:
+            enforce_quota(quotas, submission.tenant, content.size)
         return Accepted(Snapshot(job), created=True)
 
 

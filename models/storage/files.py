@@ -8,8 +8,10 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
+from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound
 from models.db.database import reading, transaction
+from models.storage.usage import enforce_quota
 from models.tables import UploadFile
 
 SORT_KEYS: Final = ("created_at", "name", "id")
@@ -25,10 +27,11 @@ class FileFilter:
     name: str | None = None
 
 
-def add_file(file: UploadFile, store_content: Callable[[], None]) -> None:
-    """Insert the file's row and store its content, or do neither."""
+def add_file(file: UploadFile, store_content: Callable[[], None], quotas: StorageQuotas = NO_QUOTAS) -> None:
+    """Insert the file's row and store its content, or do neither. Raises `StorageQuotaExceeded`."""
     with transaction():
         file.save(force_insert=True)
+        enforce_quota(quotas, file.tenant, file.bytes)
         store_content()
 
 

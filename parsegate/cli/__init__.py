@@ -48,6 +48,7 @@ COMMANDS: Final = {
     "usage": LazyCommand(
         "parsegate.cli.commands.money", "usage", "Report costs by day, month, tenant, user, tag or tier."
     ),
+    "storage": LazyCommand("parsegate.cli.commands.storage", "storage", "Show each tenant's storage and quota."),
     "drifts": LazyCommand("parsegate.cli.commands.drifts", "drifts", "List and explain billing discrepancies."),
     "limits": LazyCommand("parsegate.cli.commands.limits", "limits", "Show or set the rate limits for provider calls."),
     "mode": LazyCommand("parsegate.cli.commands.client", "mode", "Show or set the mode: real, mock or hybrid."),

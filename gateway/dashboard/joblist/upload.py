@@ -53,7 +53,8 @@ class FileSubmitter:
         return Outcome(name, accepted.job.job_id)
 
     def _accept(self, submission: Submission, upload: Upload, who: str) -> Accepted:
-        return accept_upload(submission, upload, self._dependencies.store, who=who, now=self._dependencies.clock())
+        store, quotas = self._dependencies.store, self._dependencies.settings.storage_quotas
+        return accept_upload(submission, upload, store, quotas, who=who, now=self._dependencies.clock())
 
 
 def _fields_of(upload: Upload, *, is_alone: bool) -> dict[str, Any]:

@@ -126,6 +126,7 @@ class Batches:
     def __init__(self, dependencies: Dependencies) -> None:
         self._pool, self._clock = dependencies.pool, dependencies.clock
         self._validator, self._view = SubmissionValidator(dependencies.settings), _BatchSerializer(dependencies)
+        self._quotas = dependencies.settings.storage_quotas
         self._in_flight, self._read_json = InFlightKeys(dependencies), dependencies.read_json
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -151,7 +152,7 @@ class Batches:
         submission = _parse_batch(req, body, self._validator)
         now = self._clock()
         with idempotent_transaction(derived_id(req), f"batch {submission.batch_id}", now):
-            batch = create_batch(submission, who=bearer_of(req).name, now=now)
+            batch = create_batch(submission, who=bearer_of(req).name, now=now, quotas=self._quotas)
         jobs = {job.document_id: job for job in list_batch_jobs(batch.batch_id)}
         items = [_item(jobs[document.document_uuid], document) for document in submission.submissions]
         return {**self._view.serialize(batch), "items": items}

@@ -12,6 +12,7 @@ from uuid import UUID
 import falcon.asgi
 from typing_extensions import TypedDict
 
+from domain.config.storage_quotas import StorageQuotas
 from domain.job.completeness import Completeness
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.job.submission import Submission
@@ -230,14 +231,17 @@ class Documents:
         self, req: falcon.asgi.Request, submission: Submission, upload: Upload | None
     ) -> tuple[Accepted, SubmissionResponse]:
         who, key_id, now = bearer_of(req).name, derived_id(req), self._clock()
+        quotas = self._settings.storage_quotas
         with (
-            nullcontext() if upload is None else upload.placing(self._store, submission),
+            nullcontext() if upload is None else upload.placing(self._store, submission, quotas),
             idempotent_transaction(key_id, f"document {submission.document_uuid}", now) as is_new_key,
         ):
             if upload is None:
-                accepted = accept_submission(submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, token=who)
+                accepted = accept_submission(
+                    submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, token=who, quotas=quotas
+                )
             else:
-                accepted = accept_upload(submission, upload, self._store, who=who, now=now)
+                accepted = accept_upload(submission, upload, self._store, quotas, who=who, now=now)
             job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
         return accepted, {"job_id": str(job_id), "document_id": str(submission.document_id), "state": state}
 
@@ -294,6 +298,7 @@ def accept_upload(
     submission: Submission,
     upload: Upload,
     store: Store,
+    quotas: StorageQuotas,
     *,
     who: str,
     now: datetime,
@@ -307,9 +312,10 @@ def accept_upload(
 
     Raises:
         OrderConflict: the `document_id` was used for a different submission.
+        StorageQuotaExceeded: the file does not fit in the tenant's quota.
         StoreUnavailable: the database or the store is unavailable.
     """
-    with upload.placing(store, submission), transaction():
+    with upload.placing(store, submission, quotas), transaction():
         accepted = accept_submission(
             submission,
             who=who,
@@ -318,6 +324,7 @@ def accept_upload(
             content=upload.content,
             user_metadata=user_metadata,
             token=who,
+            quotas=quotas,
         )
         if accepted.created:
             upload.move(store, accepted.job.document.raw_path)

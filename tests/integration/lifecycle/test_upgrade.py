@@ -16,6 +16,7 @@ from models.db.database import close_connection, database, open_database, transa
 from models.jobs import records
 from models.migrations import migrate, steps
 from models.storage.store import Store
+from models.storage.usage import used_bytes
 from models.tables import Document, Job
 from tests.support.database import KINDS, database_of
 from tests.support.gateway_harness import running_gateway
@@ -74,3 +75,13 @@ def test_a_migrated_deferred_job_is_estimated_again_and_completes(upgraded, simu
         world.ahead = max(timedelta(), deferred.updated_at - world.now())
         job = world.run_until(deferred)
         assert (job.state, job.page_count["pages"], world.stats()["jobs_created"]) == (JobState.COMPLETED, 1, 1)
+
+
+def test_existing_files_count_as_storage_until_they_are_deleted(upgraded, tmp_path):
+    kept = list(Job.select(Job, Document).join(Document).where(Document.deleted_at.is_null()))
+    [result] = RELEASED["rows"]["result"]
+    assert used_bytes("default") == sum(job.document.raw_bytes or 0 for job in kept) + 3 * result["markdown_bytes"]
+    with running_gateway(tmp_path / "store") as gateway:
+        for job in kept:
+            gateway.client().delete(f"/v1/documents/{job.job_id}").raise_for_status()
+    assert used_bytes("default") == 0

@@ -53,6 +53,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
         "Fix the service that sends the event.",
     ),
     **dict.fromkeys(("malformed_limit", "unknown_limit"), "Fix the request."),
+    "storage_quota_exceeded": "Delete documents or raise the quota. Then submit again, or retry the failed job.",
     "attempt_open": "Try again later.",
     "no_slot": "Nothing. The job resumes automatically.",
     "nothing_to_retry": "Nothing.",

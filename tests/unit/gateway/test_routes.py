@@ -97,6 +97,6 @@ def test_every_error_of_the_tree_has_its_status() -> None:
 
 def test_a_reason_may_have_a_status_of_its_own() -> None:
     """An oversized file gives 413, unlike other rejected submissions."""
-    assert STATUS_BY_REASON == {"file_too_large": 413}
+    assert STATUS_BY_REASON == {"file_too_large": 413, "storage_quota_exceeded": 413}
     assert status_of(errors.OrderRefused("too large", reason="file_too_large")) == 413
     assert status_of(errors.OrderRefused("empty", reason="file_empty")) == 422

@@ -37,6 +37,7 @@ ROUTES = {
     ("GET", "/v1/budget"): Scope.READ,
     ("PUT", "/v1/budget"): Scope.ADMIN,
     ("GET", "/v1/usage"): Scope.READ,
+    ("GET", "/v1/storage"): Scope.READ,
 }
 """The scope each route requires. Unsupported methods require admin."""
 WITH_BUDGET = {"PARSEGATE_DAILY_BUDGET_USD": "10"}

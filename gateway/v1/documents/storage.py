@@ -1,0 +1,60 @@
+"""``GET /v1/storage``: each tenant's stored bytes and quota."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import falcon.asgi
+from typing_extensions import TypedDict
+
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.threads import run_in
+from gateway.openapi.description import Operation, json_response
+from models.admin.tokens import Bearer, Scope
+from models.storage.usage import used_bytes, used_bytes_by_tenant
+
+
+class TenantStorage(TypedDict):
+    """The size of a tenant's originals, uploaded files and results. The other two fields are null without a quota."""
+
+    tenant: str
+    used_bytes: int
+    quota_bytes: int | None
+    remaining_bytes: int | None
+
+
+class StorageResponse(TypedDict):
+    """Storage by tenant, largest first."""
+
+    items: list[TenantStorage]
+
+
+class StorageResource:
+    """``GET /v1/storage``."""
+
+    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    operations: Mapping[str, Operation] = {"GET": Operation("getStorage", {200: json_response(StorageResponse)})}
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._pool, self._quotas = dependencies.pool, dependencies.settings.storage_quotas
+
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Get storage usage and quotas.
+
+        A non-admin token sees only its own tenant.
+        """
+        resp.media = await run_in(self._pool, self._report, bearer_of(req))
+
+    def _report(self, bearer: Bearer) -> StorageResponse:
+        if bearer.visible_tenant is None:
+            usage = dict.fromkeys([bearer.tenant, *self._quotas.by_tenant], 0) | used_bytes_by_tenant()
+        else:
+            usage = {bearer.tenant: used_bytes(bearer.tenant)}
+        tenants = sorted(usage, key=lambda tenant: (-usage[tenant], tenant))
+        return {"items": [self._item(tenant, usage[tenant]) for tenant in tenants]}
+
+    def _item(self, tenant: str, used: int) -> TenantStorage:
+        quota = self._quotas.of(tenant)
+        remaining = None if quota is None else max(quota - used, 0)
+        return {"tenant": tenant, "used_bytes": used, "quota_bytes": quota, "remaining_bytes": remaining}

@@ -1,0 +1,80 @@
+"""How many bytes each tenant keeps in the store, and the check against its quota.
+
+Triggers append a `StorageChange` whenever a document, result or uploaded file is recorded or deleted (migration 0039).
+The count is therefore current even while no quota is set.
+"""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Final
+
+from peewee import fn
+
+from domain.config.storage_quotas import StorageQuotas, format_size
+from domain.errors import StorageQuotaExceeded
+from models.db.database import advisory_lock, reading, transaction
+from models.service_tables import StorageChange
+
+_MERGE_LOCK: Final = 0x73746F72
+
+
+def used_bytes(tenant: str) -> int:
+    with reading():
+        return int(
+            StorageChange.select(fn.SUM(StorageChange.bytes)).where(StorageChange.tenant == tenant).scalar() or 0
+        )
+
+
+def used_bytes_by_tenant() -> dict[str, int]:
+    query = StorageChange.select(StorageChange.tenant, fn.SUM(StorageChange.bytes)).group_by(StorageChange.tenant)
+    with reading():
+        return {tenant: int(used) for tenant, used in query.tuples()}
+
+
+def has_room(quotas: StorageQuotas, tenant: str, size: int) -> bool:
+    """Whether a file would fit now. This only avoids wasted transfers; `enforce_quota` decides."""
+    quota = quotas.of(tenant)
+    return quota is None or used_bytes(tenant) + size <= quota
+
+
+def check_not_full(quotas: StorageQuotas, tenant: str) -> None:
+    """Raise `StorageQuotaExceeded` if the tenant has no room for any file. For sources, whose size is not known yet."""
+    quota = quotas.of(tenant)
+    if quota is not None and (used := used_bytes(tenant)) >= quota:
+        raise _refusal(tenant, used, quota, "")
+
+
+def enforce_quota(quotas: StorageQuotas, tenant: str, size: int) -> None:
+    """Raise `StorageQuotaExceeded` unless a new file of `size` bytes fits.
+
+    Call it in the transaction that records the file, after the row is written. The tenant's other uploads then wait
+    here until that transaction ends, so two files cannot take the same space.
+    """
+    quota = quotas.of(tenant)
+    if quota is None:
+        return
+    advisory_lock(int.from_bytes(sha256(f"storage {tenant}".encode()).digest()[:7]))
+    if (used := used_bytes(tenant)) > quota:
+        raise _refusal(tenant, used - size, quota, f", and this file needs {format_size(size)}")
+
+
+def _refusal(tenant: str, used: int, quota: int, detail: str) -> StorageQuotaExceeded:
+    return StorageQuotaExceeded(
+        f"Storage quota exceeded: tenant {tenant!r} uses {format_size(used)} of {format_size(quota)}{detail}. "
+        "Delete documents ('parsegate jobs delete', DELETE /v1/documents/{job_id}) or uploaded files "
+        "(DELETE /api/v1/beta/files/{file_id}), or ask the operator to raise PARSEGATE_STORAGE_QUOTA."
+    )
+
+
+def merge_changes() -> None:
+    """Replace each tenant's rows with their sum, so that reading its usage stays cheap."""
+    query = StorageChange.select(StorageChange.tenant).group_by(StorageChange.tenant)
+    with reading():
+        tenants = [row.tenant for row in query.having(fn.COUNT(StorageChange.tenant) > 1)]
+    for tenant in tenants:
+        with transaction():
+            advisory_lock(_MERGE_LOCK)  # Two schedulers could deadlock on the rows.
+            deleted = StorageChange.delete().where(StorageChange.tenant == tenant).returning(StorageChange.bytes)
+            if total := sum(size for (size,) in deleted.tuples().execute()):
+                StorageChange.insert(tenant=tenant, bytes=total).execute()

@@ -1,0 +1,36 @@
+"""``parsegate storage``."""
+
+from __future__ import annotations
+
+import json
+
+import click
+
+from domain.config.storage_quotas import format_size
+from parsegate.cli.connection import call, connect
+
+
+@click.command()
+@click.option("--json", "as_json", is_flag=True, help="Print JSON, with sizes in bytes.")
+def storage(as_json: bool) -> None:
+    """Show how much each tenant stores, and its quota (PARSEGATE_STORAGE_QUOTA).
+
+    Example: parsegate storage
+    """
+    with connect() as client:
+        response = call(client, "GET", "/v1/storage")
+    if as_json:
+        click.echo(json.dumps(response, indent=2))
+        return
+    from parsegate.cli.tables import print_rows
+
+    rows = [
+        {
+            "tenant": item["tenant"],
+            "used": format_size(item["used_bytes"]),
+            "quota": "unlimited" if item["quota_bytes"] is None else format_size(item["quota_bytes"]),
+            "remaining": "-" if item["remaining_bytes"] is None else format_size(item["remaining_bytes"]),
+        }
+        for item in response["items"]
+    ]
+    print_rows(rows, wrap=["tenant"])
