@@ -39,9 +39,14 @@ class LoggedIn(Visitor):
         return self.post(f"/dashboard/{path}", {"form_key": self.key, **fields})
 
 
+@pytest.fixture
+def site_settings():
+    return {}
+
+
 @pytest.fixture(params=KINDS)
-def site(request, tmp_path) -> Iterator[Site]:
-    settings = settings_of(PARSEGATE_BUDGET_TIMEZONE="Europe/Berlin", PARSEGATE_MAX_FILE_MB="1")
+def site(request, tmp_path, site_settings) -> Iterator[Site]:
+    settings = settings_of(PARSEGATE_BUDGET_TIMEZONE="Europe/Berlin", PARSEGATE_MAX_FILE_MB="1", **site_settings)
     publisher = RecordingPublisher()
     with (
         state_of(request.param, tmp_path),

@@ -101,3 +101,11 @@ def test_refused_upload_leaves_no_files_and_keeps_the_tier(site, monkeypatch):
     assert "more than 2 files" in detail_of(send_files(user, files * 2))
     assert "<option selected>agentic<" in send_files(user, [("a.txt", b"")], tier="agentic").text
     assert (Job.select().count(), site.gateway.files()) == (0, set())
+
+
+@pytest.mark.parametrize("site_settings", [{"PARSEGATE_STORAGE_QUOTA": "5B"}])
+def test_only_the_files_that_exceed_the_storage_quota_are_refused(site):
+    answer = send_files(site.log_in(Scope.SUBMIT), [("a.txt", b"One"), ("b.txt", b"Two"), ("c.txt", b"3")])
+    assert "uses 3 B of 5 B" in answer.text
+    assert sorted(job.document.filename for job in Job.select()) == ["a.txt", "c.txt"]
+    assert len(site.gateway.files()) == 2
