@@ -27,9 +27,9 @@ def used_bytes(tenant: str) -> int:
 
 
 def used_bytes_by_tenant() -> dict[str, int]:
-    query = StorageChange.select(StorageChange.tenant, fn.SUM(StorageChange.bytes)).group_by(StorageChange.tenant)
+    query = StorageChange.select(StorageChange.tenant, fn.SUM(StorageChange.bytes).alias("bytes"))
     with reading():
-        return {tenant: int(used) for tenant, used in query.tuples()}
+        return {row.tenant: int(row.bytes) for row in query.group_by(StorageChange.tenant)}
 
 
 def has_room(quotas: StorageQuotas, tenant: str, size: int) -> bool:

@@ -8,7 +8,6 @@ from uuid import uuid4
 import httpx
 import llama_cloud
 import pytest
-from click.testing import CliRunner
 
 import parsegate_client
 from actors.scheduler.retention import apply_retention
@@ -23,9 +22,9 @@ from models.storage import erasures
 from models.storage.store import Store
 from models.storage.usage import merge_changes, used_bytes, used_bytes_by_tenant
 from models.tables import Job, StorageChange
-from parsegate.cli import cli
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import running_gateway, settings_of
+from tests.support.system.installation import run_to_end
 from tests.support.world import world_of
 
 QUOTA = "1kB,large=1MB,archive=unlimited"
@@ -151,15 +150,14 @@ def test_concurrent_merges_lose_no_change(state):
     assert (used_bytes_by_tenant(), StorageChange.select().count()) == ({"a": 60, "b": 30}, 2)
 
 
-def test_tenants_have_their_own_quotas_and_see_only_their_own_usage(gateway, tmp_path, monkeypatch):
+def test_tenants_have_their_own_quotas_and_see_only_their_own_usage(gateway, start_program):
     statuses = [upload(gateway.client(tenant=name), 2500).status_code for name in ("small", "large", "archive")]
     assert statuses == [413, 202, 202]
     assert gateway.client(Scope.READ, "large").get("/v1/storage").json()["items"] == [
         {"tenant": "large", "used_bytes": 2500, "quota_bytes": 1_000_000, "remaining_bytes": 997_500}
     ]
-    monkeypatch.chdir(tmp_path)
     environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(Scope.ADMIN)}
-    output = CliRunner().invoke(cli, ["storage"], env=environment, catch_exceptions=False).output
+    output = run_to_end(start_program("storage", environment=environment))
     assert [" ".join(line.split()) for line in output.splitlines() if "B" in line] == [
         "archive 2.5 kB unlimited -",
         "large 2.5 kB 1 MB 997.5 kB",

@@ -68,6 +68,7 @@ STATUSES = {
     "Permanent": 422,
     "OrderRefused": 422,
     "OrderConflict": 409,
+    "StorageQuotaExceeded": 413,
     "DocumentRefused": 422,
     "CallRefused": 422,
     "NotFound": 404,

@@ -6,6 +6,8 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 from uuid import uuid4
 
+import pytest
+
 from domain.errors import DocumentRefused
 from gateway.dashboard.joblist import bulk, upload
 from models.admin.tokens import Scope
