@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
+import time
 from contextlib import contextmanager
 
+import httpx
 import pytest
 
+from gateway.server.timeouts import ConnectionLimits
 from models.admin.tokens import Scope
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway, settings_of
@@ -17,9 +20,9 @@ EITHER = pytest.mark.parametrize("sent", [PREFIX, ""], ids=["kept", "stripped"])
 
 
 @contextmanager
-def gateway_at(folder, public_url):
+def gateway_at(folder, public_url, **options):
     settings = settings_of(PARSEGATE_PUBLIC_URL=public_url)
-    with state_of("sqlite", folder), running_gateway(folder / "store", settings=settings) as running:
+    with state_of("sqlite", folder), running_gateway(folder / "store", settings=settings, **options) as running:
         yield running
 
 
@@ -87,3 +90,20 @@ def test_prefix_may_resemble_a_route(tmp_path, prefix):
         for path in ("/api/v2/parse", "/v1/documents", "/api/v1/beta/files"):
             assert [gateway.http.get(sent + path).status_code for sent in (prefix, "")] == [401, 401]
         assert gateway.http.get("/dashboard").headers["Location"] == f"{prefix}/dashboard/login"
+
+
+def test_upload_under_the_prefix_may_take_longer_than_other_bodies(tmp_path):
+    form = httpx.Request("POST", ORIGIN, files={"file": ("a.txt", b"text " * 200_000)})
+    body = form.read()
+
+    def slowly():
+        yield body[:-100]
+        time.sleep(2.5)
+        yield body[-100:]
+
+    with gateway_at(tmp_path, ORIGIN + PREFIX, patience=ConnectionLimits(body_s=1.5, check_interval_s=0.1)) as gateway:
+        headers = {
+            "Authorization": f"Bearer {gateway.token(Scope.ADMIN)}",
+            "Content-Type": form.headers["Content-Type"],
+        }
+        assert gateway.http.post(f"{PREFIX}/v1/documents", content=slowly(), headers=headers).status_code == 202
