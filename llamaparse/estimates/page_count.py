@@ -21,7 +21,7 @@ from llamaparse.estimates.opendocument import estimate_flat_opendocument, estima
 from llamaparse.estimates.other_archives import estimate_other_archive
 from llamaparse.estimates.package import Package
 from llamaparse.estimates.rtf import estimate_rtf
-from llamaparse.estimates.text import detect_bomless_utf16, estimate_delimited, estimate_text
+from llamaparse.estimates.text import estimate_delimited, estimate_text
 from llamaparse.estimates.upper_bounds import SPREADSHEET_SUFFIXES, estimate_unreadable
 from llamaparse.local.archives import ARCHIVE_ERRORS
 from llamaparse.local.file_kind import HEAD_BYTES, FileKind, file_kind, file_size, file_suffix, reject_media
@@ -71,7 +71,7 @@ def _count(content: BinaryIO, filename: str, kind: FileKind) -> PageCount | None
         return _estimate_archive(content, filename)
     if b"<office:document " in head or b"<office:document\n" in head:
         return estimate_flat_opendocument(content)
-    is_text = kind not in {"unknown", "empty"} or head.startswith(b"{\\rtf") or detect_bomless_utf16(head)
+    is_text = kind not in {"unknown", "empty"} or head.startswith(b"{\\rtf")
     # Exported files often contain control characters that make text look binary.
     is_named_text = head and file_suffix(filename) in {".csv", ".tsv", ".txt"}
     return _estimate_text_format(content, filename, kind, head) if is_text or is_named_text else None

@@ -13,6 +13,7 @@ from typing import Final
 from domain.job.documents import PageCount
 from llamaparse.estimates.layout import EXTRA_HEADROOM, MAX_PAGE_CHARACTERS, Layout
 from llamaparse.estimates.upper_bounds import spreadsheet_count
+from llamaparse.local.file_kind import detect_bomless_utf16
 
 _BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),
@@ -41,15 +42,6 @@ def decode(raw: bytes) -> str:
         return codecs.getincrementaldecoder("utf-8")().decode(raw)  # a sample may end within a character
     except UnicodeDecodeError:
         return raw.decode("cp1252", errors="replace")
-
-
-def detect_bomless_utf16(raw: bytes) -> str | None:
-    """Return the encoding of mostly Latin UTF-16 text without a byte order mark, otherwise None."""
-    even, odd = raw[:1024:2], raw[1:1024:2]
-    for zeros, letters, encoding in ((odd, even, "utf-16-le"), (even, odd, "utf-16-be")):
-        if zeros.count(0) > 0.8 * len(zeros) > 0 and 0 not in letters:
-            return encoding
-    return None
 
 
 def strip_inline_data(text: str) -> str:

@@ -31,10 +31,13 @@ _END_RECORD: Final = b"PK\x05\x06"
 _END_RECORD_BYTES: Final = 22
 _ZIP64_LOCATOR: Final = b"PK\x06\x07"
 _ZIP64_LOCATOR_BYTES: Final = 20
+_ZIP64_END_RECORD: Final = struct.Struct("<4s28xQQ8x")
+"""Its signature, the number of entries and the size of the directory."""
 _MAX_COMMENT_BYTES: Final = 65_535
 _CHUNK_BYTES: Final = 64 * 1024
 _DOCTYPE: Final = re.compile(rb"<\0?!\0?D\0?O\0?C\0?T\0?Y\0?P\0?E")
 """Also matches UTF-16 in either byte order."""
+_ENTITY: Final = re.compile(rb"<\0?!\0?E\0?N\0?T\0?I\0?T\0?Y")
 _DOCTYPE_SPAN: Final = 20
 
 
@@ -52,8 +55,11 @@ def open_archive(content: BinaryIO) -> zipfile.ZipFile:
         raise broken_archive_error() from error
 
 
-def check_safe_to_unpack(archive: zipfile.ZipFile) -> None:
+def check_safe_to_unpack(archive: zipfile.ZipFile, *, allow_doctype: bool = False) -> None:
     """Reject excessive unpacked sizes and compression ratios, unusual compression methods, and XML entities.
+
+    Args:
+        allow_doctype: accept a DOCTYPE that declares no entities, as EPUB and OpenDocument files have.
 
     Raises:
         DocumentRefused: DOCUMENT_TOO_LARGE or UNSUPPORTED_FILE_TYPE.
@@ -72,11 +78,11 @@ def check_safe_to_unpack(archive: zipfile.ZipFile) -> None:
             )
     for entry in archive.infolist():
         if _is_xml(entry.filename):
-            _reject_doctype(archive, entry)
+            _reject_declaration(archive, entry, _ENTITY if allow_doctype else _DOCTYPE)
 
 
 def _check_directory_size(content: BinaryIO) -> None:
-    """Check the end record that `zipfile` would use. Zip64 is rejected: no Office file within the limits needs it."""
+    """Check the end record that `zipfile` would use."""
     size = content.seek(0, os.SEEK_END)
     start = max(0, size - _END_RECORD_BYTES - _MAX_COMMENT_BYTES - _ZIP64_LOCATOR_BYTES)
     content.seek(start)
@@ -87,22 +93,39 @@ def _check_directory_size(content: BinaryIO) -> None:
     if end < 0 or end + _END_RECORD_BYTES > len(tail):
         raise broken_archive_error()
     entries, directory_bytes = struct.unpack_from("<HI", tail, end + 10)
-    zip64 = tail[max(0, end - _ZIP64_LOCATOR_BYTES) : end].startswith(_ZIP64_LOCATOR)
-    if zip64 or entries > MAX_ENTRIES or directory_bytes > MAX_DIRECTORY_BYTES:
+    if tail[max(0, end - _ZIP64_LOCATOR_BYTES) : end].startswith(_ZIP64_LOCATOR):
+        entries, directory_bytes = _zip64_directory_size(content, start + end - _ZIP64_LOCATOR_BYTES)
+    if entries > MAX_ENTRIES or directory_bytes > MAX_DIRECTORY_BYTES:
         raise DocumentRefused(
             f"The Office file exceeds the local parser's limit of {MAX_ENTRIES:,} parts. Convert it to PDF.",
             reason="DOCUMENT_TOO_LARGE",
         )
 
 
-def _reject_doctype(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> None:
-    """Reject any DOCTYPE. Office XML has none, and without one there are no entities to expand or fetch."""
+def _zip64_directory_size(content: BinaryIO, locator: int) -> tuple[int, int]:
+    """Return the entries and bytes of a Zip64 directory.
+
+    Depending on its version, `zipfile` reads the record before the locator or the one it points to. They must be one.
+    """
+    position = locator - _ZIP64_END_RECORD.size
+    content.seek(max(0, position))
+    record = content.read(_ZIP64_END_RECORD.size + _ZIP64_LOCATOR_BYTES)
+    if position < 0 or int.from_bytes(record[-12:-4], "little") != position:
+        raise broken_archive_error()
+    signature, entries, directory_bytes = _ZIP64_END_RECORD.unpack_from(record)
+    if signature != b"PK\x06\x06":
+        raise broken_archive_error()
+    return entries, directory_bytes
+
+
+def _reject_declaration(archive: zipfile.ZipFile, entry: zipfile.ZipInfo, declaration: re.Pattern[bytes]) -> None:
+    """Reject a part with this declaration. Without it, there are no entities to expand or fetch."""
     try:
         with archive.open(entry) as part:
             window = b""
             while chunk := part.read(_CHUNK_BYTES):
                 window = window[-_DOCTYPE_SPAN:] + chunk
-                if _DOCTYPE.search(window):
+                if declaration.search(window):
                     raise DocumentRefused(
                         f"The Office file's part {entry.filename[:80]!r} declares XML entities, which are not allowed.",
                         reason="UNSUPPORTED_FILE_TYPE",

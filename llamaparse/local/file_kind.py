@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 import re
 from pathlib import PurePosixPath
@@ -38,10 +39,10 @@ _HTML: Final = re.compile(_PROLOG + rb"<(?:!doctype\s+html|html)\b", re.I | re.S
 _SVG: Final = re.compile(_PROLOG + rb"(?:<!doctype\s+svg[^>]*>\s*)?<svg\b", re.I | re.S)
 _BINARY: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 
-_OFFICE_PARTS: Final[tuple[tuple[str, FileKind], ...]] = (
-    ("word/document.xml", "docx"),
-    ("xl/workbook.xml", "xlsx"),
-    ("ppt/presentation.xml", "pptx"),
+_OFFICE_PARTS: Final[tuple[tuple[re.Pattern[str], FileKind], ...]] = (
+    (re.compile(r"word[/\\]document\d*\.xml"), "docx"),
+    (re.compile(r"xl[/\\]workbook\d*\.xml"), "xlsx"),
+    (re.compile(r"ppt[/\\]presentation\d*\.xml"), "pptx"),
 )
 _OFFICE_SUFFIXES: Final[dict[str, FileKind]] = {".docx": "docx", ".xlsx": "xlsx", ".pptx": "pptx"}
 _TEXT_SUFFIXES: Final[dict[str, FileKind]] = {
@@ -98,7 +99,7 @@ def file_kind(content: BinaryIO, filename: str) -> FileKind:
     suffix = file_suffix(filename)
     if suffix == ".pdf" or (_PDF_MAGIC in head[:_PDF_SEARCH_BYTES] and _is_binary(head)):
         return "pdf"
-    if _is_binary(head):
+    if _is_binary(head) and not detect_bomless_utf16(head):
         return "unknown"
     return _TEXT_SUFFIXES.get(suffix, "text")
 
@@ -109,6 +110,26 @@ def preview_kind(head: bytes) -> Literal["pdf", "image"] | None:
         return "image"
     is_pdf = _kind_by_magic(head) == "pdf" or (_PDF_MAGIC in head[:_PDF_SEARCH_BYTES] and _is_binary(head))
     return "pdf" if is_pdf else None
+
+
+def detect_bomless_utf16(raw: bytes) -> str | None:
+    """Return the encoding of UTF-16 text without a byte order mark, otherwise None.
+
+    Text in any script has spaces, digits or line ends, which are ASCII in only one byte order.
+    """
+    head = raw[:HEAD_BYTES]
+    # Single-byte text with a few stray null bytes decodes too, as Chinese.
+    is_ascii = head.isascii() and _BINARY.search(head.replace(b"\0", b"")) is None
+    best, best_count = None, 0
+    for encoding in ("utf-16-le", "utf-16-be") if b"\0" in head else ():
+        try:
+            text = codecs.getincrementaldecoder(encoding)().decode(head, final=len(head) < HEAD_BYTES)
+        except UnicodeDecodeError:
+            continue
+        ascii_part = text.encode("ascii", errors="ignore")
+        if len(ascii_part) > max(best_count, len(text) * (0.5 if is_ascii else 0.01)) and not _is_binary(ascii_part):
+            best, best_count = encoding, len(ascii_part)
+    return best
 
 
 def file_suffix(filename: str) -> str:
@@ -143,7 +164,7 @@ def _kind_by_container(content: BinaryIO, head: bytes, filename: str) -> FileKin
             names = set(archive.namelist())
     except DocumentRefused:
         return _OFFICE_SUFFIXES.get(file_suffix(filename), "unknown")
-    return next((office_kind for part, office_kind in _OFFICE_PARTS if part in names), "unknown")
+    return next((office_kind for part, office_kind in _OFFICE_PARTS if any(map(part.fullmatch, names))), "unknown")
 
 
 def _is_riff_or_heif(head: bytes) -> bool:

@@ -11,7 +11,7 @@ from domain.errors import PERMANENT_FAILURES, DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.page_ranges import parse_target_pages
 from llamaparse.local.file_kind import FileKind, file_kind
-from llamaparse.local.office import PageSelector, read_office
+from llamaparse.local.office.reader import PageSelector, read_office
 from llamaparse.local.pdf import read_pdf
 from llamaparse.local.text import read_csv, read_html, read_markdown, read_text
 
@@ -24,12 +24,6 @@ _REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
     "empty": ("NO_DATA_FOUND_IN_FILE", "The file is empty."),
     "image": _IMAGE_REFUSAL,
     "tiff": _IMAGE_REFUSAL,
-    "old_office": (
-        "UNSUPPORTED_FILE_TYPE",
-        "The local parser cannot read legacy or password-protected Office files. "
-        "Save the file as .docx, .xlsx or .pptx without a password.",
-    ),
-    "unknown": ("UNSUPPORTED_FILE_TYPE", "The local parser does not support this file type. Convert the file to PDF."),
 }
 
 
@@ -74,7 +68,7 @@ def _read(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSe
     match kind:
         case "pdf":
             return list(read_pdf(content, select_pages))
-        case "docx" | "xlsx" | "pptx":
+        case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
             return read_office(content, kind, select_pages)
         case "html":
             return _filter_pages(read_html(content), select_pages)

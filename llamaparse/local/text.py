@@ -5,7 +5,6 @@ The whole document is loaded into memory, so larger ones than the limits below a
 
 from __future__ import annotations
 
-import codecs
 import csv
 import io
 import re
@@ -14,15 +13,14 @@ from itertools import islice
 from typing import Any, BinaryIO, Final
 
 from bs4 import BeautifulSoup
-from bs4.dammit import EncodingDetector
 from bs4.element import PageElement, PreformattedString, Tag
 from bs4.exceptions import ParserRejectedMarkup
-from charset_normalizer import from_bytes
 from markdownify import MarkdownConverter
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from llamaparse.local.clean_text import clean, escape_markdown_line, markdown_table, plain_table
+from llamaparse.local.encoding import declared_encoding, decode_text
 from llamaparse.local.file_kind import file_size, file_suffix
 
 MAX_TEXT_BYTES: Final = 6 * 1024 * 1024
@@ -37,39 +35,9 @@ MAX_CONVERSION_STEPS: Final = 15_000_000
 MAX_CELLS: Final = 5_000_000
 """Per CSV file. Even a short cell takes about 100 bytes of memory."""
 
-_BYTE_ORDER_MARKS: Final = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-_DETECTION_BYTES: Final = 256 * 1024
-_DECLARED_BYTES: Final = 16 * 1024
-_MIN_NON_ASCII_BYTES: Final = 12
-"""With fewer non-ASCII bytes, code page detection is unreliable and cp1252 is assumed."""
-_CODE_PAGES: Final = (
-    *("cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "iso8859_2", "koi8_r"),
-    *("cp932", "euc_jp", "gb18030", "big5", "cp949"),
-)
-"""The common legacy encodings. Allowing rarer ones mostly produces wrong guesses."""
-_WESTERN_ALPHABETS: Final = (
-    *("àâæçéèêëîïôœùûüÿ", "äöüßé", "áéíóúüñªº", "áâãàçéêíóôõúªº", "àèéìíîòóùúªº", "åäöé", "æøåéèòôü"),
-    *("ëïéöüèêáóç", "áéíóúýþæöð"),
-)
-"""French, German, Spanish, Portuguese, Italian, Swedish and Finnish, Danish and Norwegian, Dutch, Icelandic."""
-_NON_ASCII_LETTER: Final = re.compile(r"[^\W\d_a-zµ²³¹¼½¾]|(?<=[a-z])[^\x00-\x7f‘’–—·](?=[a-z])")
-_BROWSER_ENCODINGS: Final = {
-    **{"ascii": "cp1252", "iso8859-1": "cp1252", "iso8859-9": "cp1254"},
-    **{"gb2312": "gb18030", "gbk": "gb18030", "shift_jis": "cp932", "euc_kr": "cp949"},
-}
-"""How browsers interpret these declared encodings (https://encoding.spec.whatwg.org/#names-and-labels)."""
-_IGNORED_ENCODINGS: Final = re.compile(r"utf-?(?:7|16|32)|.*escape|punycode|idna", re.I)
-"""Ignored if declared: UTF-16 and UTF-32 would have a byte order mark, and the rest are not web encodings."""
-_NON_ASCII_BYTE: Final = re.compile(rb"[\x80-\xff]")
-_CONTROLS: Final = re.compile(r"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
-
 _DELIMITERS: Final = ",;\t|"
+_SEPARATOR_LINE: Final = re.compile(r'"?sep=([^"\n])"?[,;\t ]*\n', re.I)
+"""Excel reads this first line as the delimiter."""
 _SEPARATING_COMMA: Final = re.compile(r"(?<!\d),|,(?!\d)")
 """A comma that cannot be a decimal separator."""
 _SAMPLE_ROWS: Final = 50
@@ -165,7 +133,7 @@ def read_text(content: BinaryIO) -> list[ParsedPage]:
     Raises:
         DocumentRefused: DOCUMENT_TOO_LARGE, TOO_MANY_PAGES or UNSUPPORTED_FILE_TYPE (binary content).
     """
-    text = _decode(_read_all(content, MAX_TEXT_BYTES))
+    text = decode_text(_read_all(content, MAX_TEXT_BYTES))
     if text.count("\f") > MAX_TEXT_PAGES:
         raise DocumentRefused(
             f"The text exceeds the local parser's limit of {MAX_TEXT_PAGES:,} pages.", reason="TOO_MANY_PAGES"
@@ -178,7 +146,7 @@ def read_text(content: BinaryIO) -> list[ParsedPage]:
 
 def read_markdown(content: BinaryIO) -> list[ParsedPage]:
     """Return Markdown unchanged. Raises the same errors as `read_text`."""
-    text = clean(_decode(_read_all(content, MAX_TEXT_BYTES))).strip("\n")
+    text = clean(decode_text(_read_all(content, MAX_TEXT_BYTES))).strip("\n")
     return [ParsedPage(1, markdown=text, text=text)]
 
 
@@ -187,8 +155,11 @@ def read_csv(content: BinaryIO, filename: str) -> list[ParsedPage]:
 
     A file that the CSV reader rejects (a field over 128 KiB, usually an unclosed quote) is returned as text.
     """
-    text = clean(_decode(_read_all(content, MAX_TEXT_BYTES)))
-    delimiter = _detect_delimiter(text[:_SAMPLE_CHARS], "\t" if file_suffix(filename) in {".tsv", ".tab"} else ",")
+    text = clean(decode_text(_read_all(content, MAX_TEXT_BYTES)))
+    if declared := _SEPARATOR_LINE.match(text):
+        delimiter, text = declared[1], text[declared.end() :]
+    else:
+        delimiter = _detect_delimiter(text[:_SAMPLE_CHARS], "\t" if file_suffix(filename) in {".tsv", ".tab"} else ",")
     rows: list[list[str]] = []
     cells = 0
     try:
@@ -209,7 +180,7 @@ def read_csv(content: BinaryIO, filename: str) -> list[ParsedPage]:
 def read_html(content: BinaryIO) -> list[ParsedPage]:
     """Parse a web page without its scripts and styles. Raises the same errors as `read_text`."""
     raw = _read_all(content, MAX_HTML_BYTES)
-    markup = _sanitize_markup(_decode(raw, _declared_encoding(raw)))
+    markup = _sanitize_markup(decode_text(raw, declared_encoding(raw)))
     try:
         soup = _Soup(markup, "html.parser")
     except ParserRejectedMarkup as error:
@@ -235,76 +206,6 @@ def _read_all(content: BinaryIO, limit: int) -> bytes:
         )
     content.seek(0)
     return content.read()
-
-
-def _decode(raw: bytes, declared: str | None = None) -> str:
-    """Decode by byte order mark, then as UTF-8, then by the declared encoding, then by detection."""
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if raw.startswith(mark):
-            return raw.decode(encoding, errors="replace")
-    text = _try_decode(raw, "utf-8")
-    if text is None:
-        text = _decode_damaged_utf8(raw)
-    if text is None:
-        text = _try_decode(raw, declared)
-    if text is None:
-        text = _try_decode(raw, _detect_encoding(raw))
-    if text is None:
-        raise DocumentRefused("The file is neither text nor a supported document type.", reason="UNSUPPORTED_FILE_TYPE")
-    return text
-
-
-def _try_decode(raw: bytes, encoding: str | None, errors: str = "strict") -> str | None:
-    if encoding is None:
-        return None
-    try:
-        text = raw.decode(encoding, errors)
-    except (LookupError, UnicodeError, ValueError):
-        return None
-    return None if len(_CONTROLS.findall(text)) * 20 > len(text) else text
-
-
-def _decode_damaged_utf8(raw: bytes) -> str | None:
-    """Decode text that is UTF-8 except for a few bytes, such as a truncated last character."""
-    text = _try_decode(raw, "utf-8", errors="replace")
-    if text is None:
-        return None
-    replaced = text.count("\ufffd")
-    non_ascii = len(text) - len(text.encode("ascii", errors="ignore"))
-    return text if non_ascii > 3 * replaced else None
-
-
-def _declared_encoding(raw: bytes) -> str | None:
-    """Return the encoding that a web page declares, as browsers interpret it."""
-    name = EncodingDetector.find_declared_encoding(raw[:_DECLARED_BYTES], is_html=True)
-    if name is None or _IGNORED_ENCODINGS.match(name):
-        return None
-    try:
-        canonical = codecs.lookup(name).name
-    except (LookupError, ValueError):
-        return None
-    return _BROWSER_ENCODINGS.get(canonical, canonical)
-
-
-def _detect_encoding(raw: bytes) -> str | None:
-    """Return the most likely code page, or None if the content is not text."""
-    sample = raw[:_DETECTION_BYTES]
-    if len(raw) > len(sample):
-        sample = sample[: sample.rfind(b"\n") + 1] or sample
-    western = _try_decode(raw, "cp1252")
-    if western is not None and (len(_NON_ASCII_BYTE.findall(sample)) < _MIN_NON_ASCII_BYTES or _is_western(western)):
-        return "cp1252"
-    best = from_bytes(sample, cp_isolation=list(_CODE_PAGES)).best()
-    return best.encoding if best is not None else None
-
-
-def _is_western(text: str) -> bool:
-    """Whether nearly all non-ASCII letters belong to one Western language, whose code page detection confuses."""
-    letters = Counter(_NON_ASCII_LETTER.findall(text[:_DETECTION_BYTES].lower()))
-    return any(
-        25 * sum(number for letter, number in letters.items() if letter not in alphabet) <= letters.total()
-        for alphabet in _WESTERN_ALPHABETS
-    )
 
 
 def _text_page(number: int, text: str) -> ParsedPage:

@@ -24,7 +24,8 @@ from hypothesis import strategies as st
 from PIL import Image
 
 from domain.errors import DocumentRefused
-from llamaparse.local import archives, office, text
+from llamaparse.local import archives, text
+from llamaparse.local.office import workbook as sheets
 from tests.support.samples.documents import make_documents
 from tests.support.samples.local_parsing import one_page, parse, refused, saved
 
@@ -143,9 +144,9 @@ def test_excel_cells_by_their_kind() -> None:
     sheet["C3"], sheet["D3"], sheet["F3"] = "a|b", 1.5, True
     sheet["C5"], sheet["D5"], sheet["E5"] = datetime.datetime(2026, 1, 2), datetime.time(9, 30), "x\ny"  # noqa: DTZ001
     page = one_page(saved(workbook), "a.xlsx")
-    assert page.text == "Kinds\na|b\t1.5\t\tTRUE\n2026-01-02\t09:30:00\tx y"
+    assert page.text == "Kinds\na|b\t1.5\t\tTRUE\n2026-01-02 0:00:00\t9:30:00\tx y"
     assert page.markdown == (
-        "## Kinds\n\n| a\\|b | 1.5 |  | TRUE |\n| --- | --- | --- | --- |\n| 2026-01-02 | 09:30:00 | x<br>y |"
+        "## Kinds\n\n| a\\|b | 1.5 |  | TRUE |\n| --- | --- | --- | --- |\n| 2026-01-02 0:00:00 | 9:30:00 | x<br>y |"
     )
 
 
@@ -169,7 +170,7 @@ def test_excel_features_that_the_library_does_not_know_are_no_warning_and_no_fai
 
 
 def test_a_workbook_of_too_many_cells(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(office, "MAX_CELLS", 5)
+    monkeypatch.setattr(sheets, "MAX_CELLS", 5)
     monkeypatch.setattr(text, "MAX_CELLS", 5)
     workbook = openpyxl.Workbook()
     workbook.active["F1"] = "far out"
@@ -204,7 +205,7 @@ def deck() -> Any:
 def test_powerpoint_slide_by_slide() -> None:
     words, drawn, framed, odd = parse(saved(deck()), "a.pptx").pages
     assert words.markdown == (
-        "# The title\n\n- one\n  - two lines\n\n\\# grouped\n\n| head |  |\n| --- | --- |\n|  | a\\|b |"
+        "# The title\n\n- one\n  - two\n    lines\n\n\\# grouped\n\n| head |  |\n| --- | --- |\n|  | a\\|b |"
     )
     assert words.text == "The\ntitle\none\ntwo\nlines\n# grouped\nhead\t\n\ta|b"
     for page, number in ((drawn, 2), (framed, 3)):
@@ -223,23 +224,14 @@ def test_slide_title_survives_a_duplicate_shape_id() -> None:
     assert one_page(saved(presentation), "a.pptx").markdown == "# title\n\nbox"
 
 
-@pytest.mark.parametrize("name", OFFICE)
-def test_without_the_extra_it_says_what_to_install(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(office, "OFFICE_INSTALLED", False)
-    with pytest.raises(DocumentRefused, match="'office'") as refusal:
-        parse(OFFICE[name][0](), name)
-    assert refusal.value.reason == "UNSUPPORTED_FILE_TYPE"
-
-
-def test_a_word_file_with_macros_is_not_called_broken() -> None:
+def test_a_word_file_with_macros_is_read() -> None:
     plain = b"wordprocessingml.document.main+xml"
     types = part_of(word(), "[Content_Types].xml")
     assert plain in types
     with_macros = changed(
         word(), {"[Content_Types].xml": types.replace(plain, b"ms-word.document.macroEnabled.main+xml")}
     )
-    with pytest.raises(DocumentRefused, match=r"\.docx"):
-        parse(with_macros, "a.docm")
+    assert one_page(with_macros, "a.docm").text == "a word"
 
 
 @pytest.mark.parametrize("name", OFFICE)
@@ -265,7 +257,7 @@ def test_file_type_is_detected_from_content_not_name(name: str, sent_as: str) ->
         (b"<svg xmlns='http://www.w3.org/2000/svg'><text>x</text></svg>", "a.html", "NO_DATA_FOUND_IN_FILE"),
         (OLE, "a.doc", "UNSUPPORTED_FILE_TYPE"),
         (OLE, "a.docx", "UNSUPPORTED_FILE_TYPE"),
-        (b"{\\rtf1 text}", "a.txt", "UNSUPPORTED_FILE_TYPE"),
+        (b"{\\rtf1 }", "a.txt", "NO_DATA_FOUND_IN_FILE"),
         (b"\x00\x01\x02", "a.csv", "UNSUPPORTED_FILE_TYPE"),
         (b"text with \x00 in it", "a.txt", "UNSUPPORTED_FILE_TYPE"),
         (b"\x7fELF\x02\x01\x01\x00", "a", "UNSUPPORTED_FILE_TYPE"),

@@ -1,0 +1,1 @@
+"""Office documents, OpenDocument, RTF and EPUB, read with anydoc (decision 0055)."""

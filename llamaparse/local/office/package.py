@@ -1,0 +1,126 @@
+"""The parts of a zip-based document, in memory, so that they can be adjusted before anydoc reads them."""
+
+from __future__ import annotations
+
+import io
+import posixpath
+import re
+import zipfile
+from typing import Final, NamedTuple
+from urllib.parse import unquote
+from xml.etree.ElementTree import Element, TreeBuilder, tostring
+from xml.parsers import expat
+
+from domain.errors import DocumentRefused
+
+RELATIONSHIP_TYPES: Final = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
+_MEDIA: Final = re.compile(r"(?:^|/)embeddings/|\.(?:png|jpe?g|gif|bmp|tiff?|[ew]mf|webp|mp[34]|mov|wav|[ot]tf)$", re.I)
+
+
+class Relationship(NamedTuple):
+    """A link to another part. `kind` is the last segment of its type, which Strict and Transitional files share."""
+
+    id: str
+    kind: str
+    part: str
+
+
+class Package:
+    """Maps part names to their content."""
+
+    def __init__(self, parts: dict[str, bytes]) -> None:
+        self.parts = parts
+        self._names = {name.lower(): name for name in parts}
+
+    @classmethod
+    def unpack(cls, archive: zipfile.ZipFile) -> Package:
+        """Read an archive that passed `check_safe_to_unpack`. Media parts are left empty: only text is extracted."""
+        parts = {}
+        for entry in archive.infolist():
+            with archive.open(entry) as part:  # an unbounded read would trust the stream instead of the checked size
+                size = 0 if _MEDIA.search(entry.filename) else entry.file_size
+                parts[entry.filename.replace("\\", "/").lstrip("/")] = part.read(size)
+        return cls(parts)
+
+    def pack(self) -> bytes:
+        """Return the parts as an uncompressed archive."""
+        output = io.BytesIO()
+        with zipfile.ZipFile(output, "w") as archive:
+            for name, content in self.parts.items():
+                archive.writestr(zipfile.ZipInfo(name), content)
+        return output.getvalue()
+
+    def read(self, name: str) -> Element:
+        """Parse a part. Tags keep their prefixes, because attribute values such as ``Requires`` refer to them."""
+        builder, parser = TreeBuilder(), xml_parser()
+        parser.StartElementHandler, parser.EndElementHandler = builder.start, builder.end
+        parser.CharacterDataHandler = builder.data
+        parser.Parse(self.parts[name], True)
+        return builder.close()
+
+    def write(self, name: str, root: Element) -> None:
+        """Add or replace a part."""
+        self.parts[name] = tostring(root, encoding="unicode").encode()
+
+    def relationships(self, source: str) -> list[Relationship]:
+        """Return the links from a part, or from the package if `source` is empty, to parts that exist."""
+        name = relationships_part(source)
+        found = []
+        for link in self.read(name) if name in self.parts else ():
+            target = posixpath.normpath(posixpath.join(posixpath.dirname(source), link.get("Target", ""))).lstrip("/")
+            if part := self._names.get(target.lower()) or self._names.get(unquote(target).lower()):
+                found.append(Relationship(link.get("Id", ""), link.get("Type", "").rpartition("/")[2], part))
+        return found
+
+    def related(self, source: str, *kinds: str) -> list[str]:
+        """Return the parts of these kinds that `source` links to."""
+        return [link.part for link in self.relationships(source) if link.kind in kinds]
+
+
+def xml_parser() -> expat.XMLParserType:
+    """Return a parser that raises `DocumentRefused` at an entity declaration, whatever the part is called."""
+
+    def reject_entities(*_: object) -> None:
+        raise DocumentRefused("The file declares XML entities, which are not allowed.", reason="UNSUPPORTED_FILE_TYPE")
+
+    parser = expat.ParserCreate()
+    parser.buffer_text = True
+    parser.EntityDeclHandler = reject_entities
+    return parser
+
+
+def relationships_part(source: str) -> str:
+    """Return the name of the part that holds the links of `source`."""
+    folder, name = posixpath.split(source)
+    return posixpath.join(folder, "_rels", f"{name}.rels")
+
+
+def relationships_xml(**targets: str) -> bytes:
+    """Return a relationships part with one link of each kind. The kind is also the link's id."""
+    root = Element("Relationships", xmlns="http://schemas.openxmlformats.org/package/2006/relationships")
+    for kind, target in targets.items():
+        root.append(Element("Relationship", Id=kind, Type=f"{RELATIONSHIP_TYPES}/{kind}", Target=f"/{target}"))
+    return tostring(root, encoding="unicode").encode()
+
+
+def local_name(element: Element) -> str:
+    """Return the tag without its prefix."""
+    return element.tag.rpartition(":")[2]
+
+
+def descendants(element: Element, *names: str) -> list[Element]:
+    """Return the elements with these local names, in document order."""
+    return [found for found in element.iter() if local_name(found) in names]
+
+
+def child(element: Element | None, *path: str) -> Element | None:
+    """Follow a path of local names."""
+    for name in path:
+        element = None if element is None else next((found for found in element if local_name(found) == name), None)
+    return element
+
+
+def attribute(element: Element | None, name: str, default: str = "") -> str:
+    """Return the value of the attribute with this local name and any prefix."""
+    attributes = () if element is None else element.items()
+    return next((value for key, value in attributes if key.endswith(f":{name}")), default)

@@ -1,0 +1,164 @@
+"""Read an Excel workbook, one page per visible sheet.
+
+The cells are streamed here, and anydoc only formats their numbers. Its own reader drops filtered rows and formulas
+without a result, and refuses sheets of more than about 600,000 cells.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from domain.errors import DocumentRefused
+from domain.job.documents import ParsedPage
+from llamaparse.local.clean_text import clean, markdown_table, plain_table
+from llamaparse.local.office.number_formats import NumberFormats
+from llamaparse.local.office.package import Package, attribute, child, descendants, xml_parser
+
+MAX_CELLS: Final = 2_000_000
+"""Per workbook. Empty cells count too, up to the last value of each row."""
+
+_TRUE: Final = frozenset({"1", "true"})
+_ESCAPE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")
+
+_Cell = str | tuple[int, str]
+"""Text, or a style and a number that is not formatted yet."""
+
+
+def visible_sheets(package: Package, main: str) -> list[tuple[str, str]]:
+    """Return the name and part of each worksheet that is not hidden."""
+    links = {link.id: link for link in package.relationships(main)}
+    sheets = [sheet for sheet in descendants(package.read(main), "sheet") if sheet.get("state", "visible") == "visible"]
+    named = [(sheet.get("name", ""), links[attribute(sheet, "id")]) for sheet in sheets]
+    return [(name, link.part) for name, link in named if link.kind == "worksheet"]
+
+
+def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]]) -> list[ParsedPage]:
+    """Read sheets from `visible_sheets`, given by page number."""
+    workbook = package.read(main)
+    styles = next(map(package.read, package.related(main, "styles")), Element("styleSheet"))
+    formats = NumberFormats(styles, date1904=_is_set(workbook, "workbookPr", "date1904"))
+    reader = _CellReader(is_stale=_is_set(workbook, "calcPr", "fullCalcOnLoad"))
+    for part in package.related(main, "sharedStrings"):
+        reader.read(package.parts[part])
+    pages = []
+    for number, (name, part) in sheets.items():
+        rows = reader.read(package.parts[part])
+        shown = formats.apply({cell for row in rows for cell in row if isinstance(cell, tuple)})
+        pages.append(sheet_page(number, name, [[c if isinstance(c, str) else shown[c] for c in row] for row in rows]))
+    return pages
+
+
+def sheet_page(number: int, name: str, rows: list[list[str]]) -> ParsedPage:
+    """Render a sheet as its name and a table, without empty rows and leading empty columns."""
+    rows = [row for row in rows if any(row)]
+    if not rows:
+        return ParsedPage(number)
+    margin = min(next(index for index, cell in enumerate(row) if cell) for row in rows)
+    rows, name = [row[margin:] for row in rows], clean(name)
+    if not name:
+        return ParsedPage(number, markdown_table(rows), plain_table(rows))
+    return ParsedPage(number, f"## {name}\n\n{markdown_table(rows)}", f"{name}\n{plain_table(rows)}")
+
+
+class _CellReader:
+    """Reads the shared strings first, and then any number of sheets."""
+
+    def __init__(self, *, is_stale: bool) -> None:
+        self._is_stale = is_stale
+        self._cells_left = MAX_CELLS
+        self._strings: list[str] = []
+        self._rows: list[list[_Cell]] = []
+        self._column = 0
+        self._attributes: dict[str, str] = {}
+        self._value: list[str] = []
+        self._formula: list[str] = []
+        self._target: list[str] | None = None
+        self._is_phonetic = False
+
+    def read(self, xml: bytes) -> list[list[_Cell]]:
+        self._rows = [[]]
+        parser = xml_parser()
+        parser.StartElementHandler, parser.EndElementHandler = self._start, self._end
+        parser.CharacterDataHandler = self._text
+        parser.Parse(xml, True)
+        return self._rows
+
+    def _start(self, tag: str, attributes: dict[str, str]) -> None:
+        match tag.rpartition(":")[2]:
+            case "c" | "si":
+                self._attributes, self._value, self._formula = attributes, [], []
+            case "v" | "t" if not self._is_phonetic:
+                self._target = self._value
+            case "f":
+                self._target = self._formula
+            case "rPh":
+                self._is_phonetic = True
+            case "row":
+                self._column = 0
+                self._rows += [[]] if self._rows[-1] else []
+
+    def _text(self, text: str) -> None:
+        if self._target is not None:
+            self._target.append(text)
+
+    def _end(self, tag: str) -> None:
+        self._target = None
+        match tag.rpartition(":")[2]:
+            case "c":
+                letters = self._attributes.get("r", "").rstrip("0123456789")
+                self._column = _column_number(letters) if letters else self._column + 1
+                if cell := self._cell():
+                    self._place(cell)
+            case "si":
+                self._strings.append(_unescape("".join(self._value)))
+            case "rPh":
+                self._is_phonetic = False
+
+    def _cell(self) -> _Cell:
+        value, kind = "".join(self._value), self._attributes.get("t", "n")
+        # Programs that cannot calculate store no result, or store 0 and ask Excel to recalculate.
+        if self._formula and ((not value and kind != "str") or (value == "0" and self._is_stale)):
+            return "=" + clean("".join(self._formula))
+        if not value.strip():
+            return ""
+        match kind:
+            case "n":
+                return int(self._attributes.get("s", 0)), value
+            case "s":
+                return self._strings[int(value)]
+            case "b":
+                return "TRUE" if value in _TRUE else "FALSE"
+            case "d":
+                return value.removesuffix("Z").replace("T", " ").removesuffix(" 00:00:00").strip()
+        return _unescape(value)
+
+    def _place(self, cell: _Cell) -> None:
+        row = self._rows[-1]
+        added = max(0, self._column - len(row))
+        self._cells_left -= added
+        if self._cells_left < 0:
+            raise DocumentRefused(
+                f"The workbook exceeds the local parser's limit of {MAX_CELLS:,} cells. Split it into smaller files.",
+                reason="DOCUMENT_TOO_LARGE",
+            )
+        row += [""] * added
+        row[self._column - 1] = cell
+
+
+@cache
+def _column_number(letters: str) -> int:
+    if not re.fullmatch("[A-Za-z]{1,3}", letters):
+        raise ValueError("invalid cell reference")
+    return sum((ord(letter) - ord("A") + 1) * 26**place for place, letter in enumerate(reversed(letters.upper())))
+
+
+def _unescape(text: str) -> str:
+    return clean(_ESCAPE.sub(lambda escape: chr(int(escape[1], 16)), text)).strip()
+
+
+def _is_set(workbook: Element, element: str, name: str) -> bool:
+    properties = child(workbook, element)
+    return properties is not None and properties.get(name) in _TRUE
