@@ -240,7 +240,7 @@ class ValidatingConsumer(_RabbitmqConsumer):
         first_poll = islice(self.channel.consume(self.queue_name, inactivity_timeout=0), 1)
         self.iterator: Iterator[Any] = chain(first_poll, self.iterator)
 
-    def __iter__(self) -> Iterator[dramatiq.MessageProxy | None]:
+    def __iter__(self) -> Iterator[dramatiq.MessageProxy | None]:  # type: ignore[override]
         status: ConsumerStatus = self.broker.consumer_status
         return status.watch(self.queue_name, self.__next__)
 
@@ -349,7 +349,7 @@ class _DiscardingConsumer(_StubConsumer):
         super().__init__(broker.queues[queue_name], [], prefetch, timeout)  # type: ignore[no-untyped-call]
         self._status, self._queue_name = broker.consumer_status, queue_name
 
-    def __iter__(self) -> Iterator[dramatiq.MessageProxy | None]:
+    def __iter__(self) -> Iterator[dramatiq.MessageProxy | None]:  # type: ignore[override]
         return self._status.watch(self._queue_name, self.__next__)
 
     def nack(self, message: Any) -> None:
