@@ -23,12 +23,15 @@ _REPLACEMENTS: Final = str.maketrans(
         **dict.fromkeys("\r\v\f\x85\u2028\u2029", "\n"),
     }
 )
-_UNPRINTABLE: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\x80-\x9f\ud800-\udfff\ufff9-\ufffb\ufffe\uffff]")
+_UNPRINTABLE: Final = re.compile(
+    r"\x1b\[[0-9;]{0,32}[mK]"  # a terminal's colour codes
+    r"|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\x80-\x9f\ud800-\udfff\ufff9-\ufffb\ufffe\uffff]"
+)
 _BLOCK_START: Final = re.compile(r" {0,3}(?=#{1,6}(?:\s|$)|>|\+\s|```|~~~|(?:-+|=+)\s*$|(?:[-_*]\s*){3,}$)")
 
 
 def clean(text: str) -> str:
-    """Remove control characters, byte order marks and soft hyphens, expand ligatures and normalize line ends."""
+    """Remove control characters, colour codes and soft hyphens, expand ligatures and normalize line ends."""
     return _UNPRINTABLE.sub("", text.replace("\r\n", "\n").translate(_REPLACEMENTS))
 
 

@@ -99,7 +99,9 @@ def file_kind(content: BinaryIO, filename: str) -> FileKind:
     suffix = file_suffix(filename)
     if suffix == ".pdf" or (_PDF_MAGIC in head[:_PDF_SEARCH_BYTES] and _is_binary(head)):
         return "pdf"
-    if _is_binary(head) and not detect_bomless_utf16(head):
+    # Exports and logs often contain a few control characters.
+    is_named_text = suffix in {".txt", *_TEXT_SUFFIXES} and 20 * len(_BINARY.findall(head)) <= len(head)
+    if _is_binary(head) and not is_named_text and not detect_bomless_utf16(head):
         return "unknown"
     return _TEXT_SUFFIXES.get(suffix, "text")
 

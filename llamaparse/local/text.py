@@ -170,7 +170,7 @@ def read_csv(content: BinaryIO, filename: str) -> list[ParsedPage]:
                     f"The table exceeds the local parser's limit of {MAX_CELLS:,} cells. Split it into smaller files.",
                     reason="DOCUMENT_TOO_LARGE",
                 )
-            if any(row):
+            if any(map(str.strip, row)):
                 rows.append(row)
     except csv.Error:
         return [_text_page(1, text)]

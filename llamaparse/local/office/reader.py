@@ -10,7 +10,15 @@ from collections.abc import Callable, Sequence
 from typing import BinaryIO, Final, TypeVar
 from xml.parsers.expat import ExpatError
 
-from anydoc import ConvertError, EncryptedError, Format, ResourceLimitError, format_from_bytes, to_document
+from anydoc import (
+    ConvertError,
+    EncryptedError,
+    Format,
+    ResourceLimitError,
+    UnsupportedError,
+    format_from_bytes,
+    to_document,
+)
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
@@ -33,6 +41,7 @@ _UNSUPPORTED: Final = "UNSUPPORTED_FILE_TYPE"
 _READ_ERRORS: Final = (ConvertError, ExpatError, LookupError, StopIteration, ValueError, *ARCHIVE_ERRORS)
 """Raised for missing or malformed parts."""
 _MAIN_PARTS: Final = {"docx": "word/document.xml", "xlsx": "xl/workbook.xml", "pptx": "ppt/presentation.xml"}
+_ENCRYPTED_STREAM: Final = "EncryptedPackage".encode("utf-16-le")
 _MANIFEST: Final = "META-INF/manifest.xml"
 _PACKAGE_MARKERS: Final = frozenset({"_rels/.rels", "mimetype", "content.xml", "META-INF/container.xml"})
 
@@ -58,8 +67,12 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
             raise _too_large_error()
         content.seek(0)
         data = content.read()
-        # An encrypted Office file has no detectable format, but the DOCX reader recognizes it.
-        return list(_select(_read_whole(data, format_from_bytes(data) or "docx"), select_pages).values())
+        format_name = format_from_bytes(data)
+        if format_name is None:
+            raise _encrypted_error() if _ENCRYPTED_STREAM in data else _unsupported_error()
+        return list(_select(_read_whole(data, format_name), select_pages).values())
+    except UnsupportedError as error:
+        raise _unsupported_error() from error
     except EncryptedError as error:
         raise _encrypted_error() from error
     except ResourceLimitError as error:

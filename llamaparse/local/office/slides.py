@@ -30,6 +30,8 @@ _SEPARATOR_SLIDE: Final = (
     "</txBody></sp></spTree></cSld></sld>"
 ).encode()
 _HIDDEN: Final = re.compile(rb"""<(?:\w+:)?sld\s[^>]*?\bshow=["'](?:0|false)["']""")
+_FOOTER: Final = re.compile(rb'<(?:\w+:)?ph\s[^<>]*?\btype="(?:ftr|dt)"[^<>]*/>')
+"""Anydoc skips shapes that are marked as a footer or date."""
 
 
 def visible_slides(package: Package, main: str) -> list[str]:
@@ -44,6 +46,8 @@ def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[Par
     """Read PowerPoint slides, given as page numbers and relationship ids. Speaker notes follow as a quotation."""
     if not slides:
         return []
+    for part in package.related(main, "slide"):
+        package.parts[part] = _FOOTER.sub(b"", package.parts[part])
     links, presentation = package.read(relationships_part(main)), package.read(main)
     link = {"Id": SEPARATOR, "Type": f"{RELATIONSHIP_TYPES}/slide", "Target": f"/{_SEPARATOR_PART}"}
     links.append(Element(links[0].tag, link))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import datetime
 import io
 import zipfile
@@ -11,11 +12,12 @@ import openpyxl
 import pptx
 import pytest
 
+from domain.errors import DocumentRefused
 from llamaparse.local import archives
 from llamaparse.local.office import number_formats
 from tests.support.samples.bombs import office, part_of, with_parts
 from tests.support.samples.local_parsing import one_page, parse, refused, saved
-from tests.support.samples.office import archive
+from tests.support.samples.office import archive, ole
 
 RELATIONSHIPS = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
 W = (
@@ -117,6 +119,29 @@ def test_word_clauses_are_numbered_as_word_shows_them():
     page = one_page(word(body, numbering=numbering), "a.docx")
     assert page.markdown == "1. a\n   - 1.1 b\n     - i. c\n     - ii. d\n\naside\n\n2. e"
     assert page.text == "1. a\n1.1 b\ni. c\nii. d\naside\n2. e"
+
+
+def test_numbered_word_headings_keep_their_numbers():
+    numbering = (
+        '<w:abstractNum w:abstractNumId="0"><w:lvl w:ilvl="0"><w:start w:val="4"/><w:numFmt w:val="upperRoman"/>'
+        '<w:lvlText w:val="Article %1"/></w:lvl></w:abstractNum><w:num w:numId="1"><w:abstractNumId w:val="0"/></w:num>'
+    )
+    body = paragraph("Scope", '<w:numPr><w:numId w:val="1"/></w:numPr><w:outlineLvl w:val="0"/>')
+    assert one_page(word(body, numbering=numbering), "a.docx").markdown == "# Article IV Scope"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_a_text_box_with_a_fallback_appears_once(encoding):
+    box = f"<w:txbxContent>{paragraph('box')}</w:txbxContent>"
+    shape = (
+        '<w:p><w:r><mc:AlternateContent xmlns:mc="http://schemas.openxmlformats.org/markup-compatibility/2006" '
+        'xmlns:wps="http://schemas.microsoft.com/office/word/2010/wordprocessingShape">'
+        f'<mc:Choice Requires="wps"><w:drawing><wps:wsp><wps:txbx>{box}</wps:txbx></wps:wsp></w:drawing></mc:Choice>'
+        f"<mc:Fallback><w:pict><v:textbox>{box}</v:textbox></w:pict></mc:Fallback></mc:AlternateContent></w:r></w:p>"
+    )
+    content = word(paragraph("body") + shape, header=shape)
+    main = part_of(content, "word/document.xml").decode().encode(encoding)
+    assert one_page(with_parts(content, {"word/document.xml": main}), "a.docx").text == "box\nbody\nbox"
 
 
 def test_word_footnotes_and_endnotes_follow_the_text():
@@ -224,6 +249,21 @@ def test_speaker_notes_stay_with_their_slide():
     assert [(page.page_number, page.markdown) for page in pages] == [(2, ""), (3, "# three\n\n> say this")]
 
 
+def test_a_slide_keeps_its_footer():
+    presentation = pptx.Presentation()
+    layout = presentation.slide_layouts[6]
+    slide = presentation.slides.add_slide(layout)
+    slide.shapes.element.append(copy.deepcopy(layout.placeholders[1].element))
+    slide.shapes[0].text_frame.text = "Confidential"
+    assert one_page(saved(presentation), "a.pptx").markdown == "Confidential"
+
+
+@pytest.mark.parametrize(("stream", "cause"), [("EncryptedPackage", "encrypted"), ("Other", "file type")])
+def test_an_unreadable_compound_file_is_not_called_damaged(stream, cause):
+    with pytest.raises(DocumentRefused, match=cause):
+        parse(ole({stream: bytes(5000)}), "a.docx")
+
+
 def test_opendocument_text_keeps_its_header():
     styles = (
         f"<office:document-styles {ODF}><office:master-styles><style:master-page><style:header><text:p>top</text:p>"
@@ -303,3 +343,8 @@ def test_letters_survive_legacy_encodings(text, encoding, name):
 @pytest.mark.parametrize("line", ["sep=;\r\n", "\ufeffSEP=;\n", '"sep=;"\n'])
 def test_excels_separator_line_sets_the_delimiter(line):
     assert one_page(f"{line}a,b,c;d\n1,2,3;4\n", "a.csv").text == "a,b,c\td\n1,2,3\t4"
+
+
+def test_stray_control_characters_and_blank_lines_are_dropped():
+    page = one_page("city,amount\n  \n\x1b[32mBern\x1b[0m,1\0\n", "a.csv")
+    assert page.text == "city\tamount\nBern\t1"
