@@ -35,6 +35,7 @@ nav:
       - money.md
       - rate-limits.md
       - modes.md
+      - local-parser.md
       - tenants.md
   - Deploy:
       - deployment.md

@@ -75,6 +75,7 @@ class Context:
     parsers: ParserPool = field(default_factory=ParserPool)
     bulkheads: Bulkheads = field(default_factory=Bulkheads)
     parser_bulkhead: Bulkhead = field(default_factory=Bulkhead)
+    counter_bulkhead: Bulkhead = field(default_factory=Bulkhead)
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))

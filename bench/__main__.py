@@ -8,12 +8,28 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 import structlog
 
-from bench import ceilings, database, flight, folder, growth, latency, memory, pace, path, scale, start, store, webhooks
+from bench import (
+    ceilings,
+    database,
+    flight,
+    folder,
+    growth,
+    latency,
+    memory,
+    pace,
+    path,
+    quality,
+    scale,
+    start,
+    store,
+    webhooks,
+)
 from bench.kit import QUICK_S, Table, machine, publish, wait_for_quiet
 
 Comparison = Callable[[Path, int, float, Callable[[str], None]], Table]
@@ -48,15 +64,21 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(
         prog="scripts/bench", description="Measure Parsegate beside what people would use instead, in one run."
     )
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight, folder")
+    parser.add_argument(
+        "names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight, folder, quality"
+    )
+    parser.add_argument("--data", type=Path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
     args = parser.parse_args(arguments)
-    if unknown := set(args.names) - set(COMPARISONS):
+    comparisons: Mapping[str, Comparison] = {**COMPARISONS, "quality": partial(quality.run, args.data)}
+    if "quality" in args.names and not (args.data and any(args.data.glob("*.pdf")) and any(args.data.glob("*.md"))):
+        parser.error("quality needs --data DIR, a folder with pairs of NAME.pdf and NAME.md")
+    if unknown := set(args.names) - set(comparisons):
         parser.error(f"there is no {', '.join(sorted(unknown))}: --list names them")
     if args.list:
-        print(*COMPARISONS, sep="\n")
+        print(*comparisons, sep="\n")
         return 0
     # Production functions run in this process too, and their log is not what is wanted.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
@@ -68,7 +90,7 @@ def main(arguments: Sequence[str]) -> int:
         before, begun = machine(), time.monotonic()
         with tempfile.TemporaryDirectory(prefix="parsegate-bench-") as scratch:
             Path(scratch).chmod(0o711)  # PostgreSQL's own user passes through
-            table = COMPARISONS[name](Path(scratch), rounds, seconds, say)
+            table = comparisons[name](Path(scratch), rounds, seconds, say)
         print(f"\n{name}\n\n{table.markdown}", flush=True)
         if not args.quick:
             publish(table, before, time.monotonic() - begun)

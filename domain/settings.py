@@ -145,7 +145,7 @@ class Settings(BaseModel):
     comma-separated. Use `*` only if the proxy blocks private addresses (see `docs/proxies.md`). Unset: none.
     """
     mode: Annotated[Mode | None, spelled_as(Mode)] = _setting("PARSEGATE_MODE", "SERVICE_MODE")
-    """`real`, `mock` or `hybrid`. Unset: `real` with an API key or `--simulator`, else `mock`."""
+    """`real`, `mock` (or `local`) or `hybrid`. Unset: `real` with an API key or `--simulator`, else `mock`."""
     api_key: SecretStr | None = _setting("LLAMA_CLOUD_API_KEY", "LLAMAPARSE_API_KEY", secret=True)
     """The LlamaCloud API key. Unset: none."""
     base_url: HttpUrl = _setting("LLAMA_CLOUD_BASE_URL", "LLAMAPARSE_BASE_URL", default=DEFAULT_BASE_URL)

@@ -12,6 +12,8 @@ from pydantic import BeforeValidator
 _T = TypeVar("_T")
 _SEPARATORS: Final = re.compile(r"[\s_\-\u2010-\u2015]+")
 _SYNONYMS: Final = {"canceled": "cancelled", "daily": "day", "monthly": "month"}
+_FALLBACKS: Final = {"local": "mock"}
+"""Other names that count only in a list that does not have them itself."""
 _BOOLEANS: Final = {
     **dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True),
     **dict.fromkeys(("false", "no", "off", "0", "f", "n"), False),
@@ -26,8 +28,8 @@ def canonical_name(value: _T, names: Iterable[str]) -> _T | str:
     """
     if not isinstance(value, str) or len(value) > _MAX_CHARS:
         return value
-    folded = _fold(value)
-    return next((str(name) for name in names if name == value or _fold(name) == folded), value)
+    folded, known = _fold(value), {_fold(name): str(name) for name in names}
+    return known.get(folded) or known.get(_FALLBACKS.get(folded, folded), value)
 
 
 def spelled_as(names: Iterable[str]) -> BeforeValidator:

@@ -30,6 +30,7 @@ from tests.support.system.servers import Postgres, RabbitMQ, Server, StartFailed
 
 TEARDOWN_S = 60.0
 BROWSER = "chromium"
+OCR_DATA = "tesseract-ocr-eng"
 TOOLS = {"default": ["patch"], "full": ["nginx", "npm", "pgbouncer", "prometheus"], "soak": ["wrk"]}
 """By tier: patch applies the mutants, npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
@@ -55,6 +56,8 @@ def missing(tiers: list[str]) -> list[str]:
         needed.append(BROWSER)
     if not _has_library(DRIVERS_LIBRARY):
         needed.append(DRIVERS_PACKAGE)
+    if not any(Path("/usr/share").glob("tess*/**/eng.traineddata")):
+        needed.append(OCR_DATA)
     path = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin"  # Debian puts servers there, outside a user's PATH.
     return needed + [tool for tier in tiers for tool in TOOLS[tier] if shutil.which(tool, path=path) is None]
 

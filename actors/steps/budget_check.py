@@ -91,7 +91,7 @@ def _count_pages(context: Context, job: Job) -> PageCount:
     """
     document = job.document
     try:
-        with context.parser_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
+        with context.counter_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
             counted = context.parsers.count(content, document.filename)
     except NotFound as error:
         raise NotFound(f"The document is missing from the file store. Submit it again. {error}") from error

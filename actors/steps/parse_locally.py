@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any, Final
 
 from actors.context import Context
+from actors.results.fetch import with_archive
 from actors.steps.finish import complete_job
 from actors.transitions import apply
-from domain.errors import Permanent, Waiting
+from domain.errors import Permanent, StoreUnavailable, Waiting
 from domain.job import events
-from domain.job.documents import ParsedDocument
+from domain.job.documents import ParsedDocument, StagedArchive
+from domain.job.items import encode_items
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
 from models.jobs import records
-from models.jobs.snapshot import Snapshot
+from models.jobs.snapshot import Snapshot, find_snapshot
+from models.storage.result_archive import write_archive
+from models.storage.store import staged_path
 from models.tables import Attempt, Job
 
 PARSE_LEASE_S: Final = 600.0
-"""A local parse that takes longer is assumed to have crashed."""
+"""A local parse that has not renewed its lease for this long is assumed to have crashed."""
+RENEWAL_S: Final = 15.0
 BUSY_RETRY_S: Final = 2.0
 """The retry delay when every local parser is busy."""
 
@@ -44,16 +51,48 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
         event = events.AttemptEnded(attempt.attempt_id, *states, str(error), events.FREE, error, who="local parser")
         apply(context, snapshot, event)
     else:
-        complete_job(context, snapshot, attempt, parsed, provenance=Provenance.MOCK, bill=Bill(ZERO))
+        with _with_items(context, job, parsed) as complete:
+            complete_job(context, snapshot, attempt, complete, provenance=Provenance.MOCK, bill=Bill(ZERO))
+
+
+def _with_items(context: Context, job: Job, parsed: ParsedDocument) -> AbstractContextManager[ParsedDocument]:
+    """Stage the pages' items in an archive, from which they are served like the provider's."""
+    if not any(page.items_json for page in parsed.pages):
+        return nullcontext(parsed)
+    path = staged_path(job.job_id)
+    with context.store.writing(path) as writer, write_archive(writer) as archive:
+        archive.add_part("items", encode_items(parsed.pages))
+    return with_archive(context, parsed, StagedArchive(path, writer.content.size, parsed.warnings))
 
 
 def _parse(context: Context, job: Job) -> ParsedDocument:
     ranges: dict[str, Any] = job.options.get("page_ranges") or {}
     target = ranges.get("target_pages")
+    ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
     with context.parser_bulkhead.permit(job.tenant), context.store.open(job.document.raw_path) as content:
         return context.parsers.parse(
             content,
             job.document.filename,
             max_pages=job.pages if target is None else None,
             target_pages=target,
+            languages=ocr.get("languages") or (),
+            on_wait=_lease_renewer(context, job),
         )
+
+
+def _lease_renewer(context: Context, job: Job) -> Callable[[], None]:
+    """A callback that keeps the scheduler from starting a second parse, and stops this one if the job has ended."""
+    renew_at = context.clock()
+
+    def renew() -> None:
+        nonlocal renew_at
+        if context.clock() < renew_at:
+            return
+        with suppress(StoreUnavailable):  # a short database outage must not throw away an hour of OCR
+            current = find_snapshot(job.job_id)
+            if current is None or current.job.state != JobState.INGESTING:
+                raise Waiting("the job ended while it was parsed")
+            records.postpone(job, context.after(PARSE_LEASE_S), counts=False)
+        renew_at = context.after(RENEWAL_S)
+
+    return renew

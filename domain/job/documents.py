@@ -16,6 +16,7 @@ class ParsedPage:
         text: the page's plain text.
         success: False for a page that could not be read; then `error` says why and there is no text.
         error: one sentence, or None.
+        items_json: the page's entry in the part ``items``, if the local parser found its layout.
     """
 
     page_number: int
@@ -23,6 +24,7 @@ class ParsedPage:
     text: str = ""
     success: bool = True
     error: str | None = None
+    items_json: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,7 @@ from llamaparse.estimates.text import estimate_delimited, estimate_text
 from llamaparse.estimates.upper_bounds import SPREADSHEET_SUFFIXES, estimate_unreadable
 from llamaparse.local.archives import ARCHIVE_ERRORS
 from llamaparse.local.file_kind import HEAD_BYTES, FileKind, file_kind, file_size, file_suffix, reject_media
-from llamaparse.local.pdf import count_pdf_pages
+from llamaparse.local.pdf.document import count_pdf_pages
 
 MAX_FRAMES: Final = 20_000
 TEXT_SAMPLE_BYTES: Final = 8 * 1024 * 1024

@@ -17,6 +17,7 @@ import signal
 import socket
 import sys
 import threading
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import astuple
 from typing import Any, BinaryIO, Final
@@ -24,6 +25,7 @@ from typing import Any, BinaryIO, Final
 from domain.errors import DocumentRefused, OrderRefused
 from llamaparse.estimates.page_count import count_pages
 from llamaparse.local.pool import LENGTH_PREFIX, resource_limit_error
+from llamaparse.local.steps import Steps
 
 NICENESS: Final = 10
 """Lower the child's priority, so that a document that takes minutes does not delay HTTP requests on the same cores."""
@@ -41,6 +43,9 @@ def main(arguments: list[str]) -> None:
     threading.Thread(target=_exit_on_disconnect, args=(parent,), daemon=True).start()
     with suppress(ValueError, OSError):  # not supported on every system
         resource.setrlimit(resource.RLIMIT_AS, (memory_bytes, memory_bytes))
+    # From here on, errors travel over the socket. Tesseract's remarks would only corrupt the parent's log.
+    with open(os.devnull, "wb") as nowhere:
+        os.dup2(nowhere.fileno(), sys.stderr.fileno())
     _send(parent, {"ready": True})
     while True:
         header, descriptors, *_ = socket.recv_fds(parent, LENGTH_PREFIX.size, 1)
@@ -48,7 +53,7 @@ def main(arguments: list[str]) -> None:
             return
         with io.BufferedReader(_DescriptorReader(descriptors[0])) as content:
             body = parent.recv(LENGTH_PREFIX.unpack(header)[0], socket.MSG_WAITALL)
-            response = _handle_task(json.loads(body), content)
+            response = _handle_task(parent, json.loads(body), content)
         _send(parent, {**response, "retires": _resident_bytes() > max_resident_bytes})
 
 
@@ -59,18 +64,22 @@ def _resident_bytes() -> int:
 
 
 def _exit_on_disconnect(parent: socket.socket) -> None:
-    """Exit as soon as the parent's socket closes. This works during a parse, because PDFium releases the GIL."""
+    """Exit as soon as the parent's socket closes. This works during a parse, because the readers release the GIL."""
     poller = select.poll()
     poller.register(parent, 0)
     poller.poll()
     os._exit(0)
 
 
-def _handle_task(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
-    # Last resort: if neither the parent nor the watcher thread stops this process, SIGALRM does.
-    signal.setitimer(signal.ITIMER_REAL, task["limit_s"] + 10.0)
+def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
+    def begin(numbers: Sequence[int]) -> None:
+        signal.setitimer(signal.ITIMER_PROF, task["limit_s"])
+        _send(parent, {"step": list(numbers)})
+
+    # This timer counts the CPU time of all threads. Its signal, SIGPROF, ends the process.
+    signal.setitimer(signal.ITIMER_PROF, task["limit_s"])
     try:
-        return _run_task(task, content)
+        return _run_task(task, content, Steps(begin, task.get("suspects", ()), task.get("skipped", ())))
     except MemoryError:
         error = resource_limit_error()
         return {"refused": [type(error).__name__, str(error), error.reason]}
@@ -79,10 +88,10 @@ def _handle_task(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
     except Exception as error:  # noqa: BLE001 - the parent raises it
         return {"mistake": f"{type(error).__name__}: {error}"}
     finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.setitimer(signal.ITIMER_PROF, 0)
 
 
-def _run_task(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
+def _run_task(task: dict[str, Any], content: BinaryIO, steps: Steps) -> dict[str, Any]:
     if task["do"] == "count":
         return {"count": astuple(count_pages(content, task["filename"]))}
     # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
@@ -98,8 +107,8 @@ def _run_task(task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
         return {"pages": [render_markdown(markdown, images) for markdown in pages]}
     from llamaparse.local.parser import parse_locally  # noqa: PLC0415
 
-    parsed = parse_locally(content, task["filename"], max_pages=task["max_pages"], target_pages=task["target_pages"])
-    return {"pages": [astuple(page) for page in parsed.pages]}
+    parsed = parse_locally(content, task["filename"], steps=steps, **task["options"])
+    return {"pages": [astuple(page) for page in parsed.pages], "warnings": parsed.warnings}
 
 
 def _send(parent: socket.socket, response: dict[str, Any]) -> None:
@@ -113,6 +122,9 @@ class _DescriptorReader(io.RawIOBase):
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor, self._position = descriptor, 0
+
+    def fileno(self) -> int:
+        return self._descriptor
 
     def readable(self) -> bool:
         return True

@@ -1,10 +1,8 @@
-"""The local parser, which mock mode and fallbacks use instead of the provider.
-
-It extracts existing text and has no OCR, so a scanned page is reported as failed.
-"""
+"""The local parser, which mock mode and fallbacks use instead of the provider."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import BinaryIO, Final
 
 from domain.errors import PERMANENT_FAILURES, DocumentRefused
@@ -12,25 +10,27 @@ from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.page_ranges import parse_target_pages
 from llamaparse.local.file_kind import FileKind, file_kind
 from llamaparse.local.office.reader import PageSelector, read_office
-from llamaparse.local.pdf import read_pdf
+from llamaparse.local.pdf.images import read_image
+from llamaparse.local.pdf.reader import read_pdf
+from llamaparse.local.steps import Steps
 from llamaparse.local.text import read_csv, read_html, read_markdown, read_text
 
 _ALL_PAGES: Final = 10**9
-_IMAGE_REFUSAL: Final = (
-    "NO_DATA_FOUND_IN_FILE",
-    "The file is an image, and the local parser has no OCR. Parse it with LlamaParse.",
-)
 _REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
     "empty": ("NO_DATA_FOUND_IN_FILE", "The file is empty."),
-    "image": _IMAGE_REFUSAL,
-    "tiff": _IMAGE_REFUSAL,
 }
 
 
 def parse_locally(
-    content: BinaryIO, filename: str, *, max_pages: int | None = None, target_pages: str | None = None
+    content: BinaryIO,
+    filename: str,
+    *,
+    max_pages: int | None = None,
+    target_pages: str | None = None,
+    languages: Sequence[str] = (),
+    steps: Steps | None = None,
 ) -> ParsedDocument:
-    """Parse a document into pages of text and simple Markdown.
+    """Parse a document into pages of text and Markdown.
 
     PDFs are streamed. Other documents are loaded into memory, up to a limit for each type.
 
@@ -39,6 +39,8 @@ def parse_locally(
         filename: its suffix decides the type if the content is ambiguous.
         max_pages: the maximum number of pages to read.
         target_pages: the pages to read, such as ``1,3,5-8``. Overrides `max_pages`, as at the provider.
+        languages: the provider's codes of the languages for OCR.
+        steps: set by the child process.
 
     Returns:
         A document with at least one readable page. Unreadable pages are included and marked as failed.
@@ -53,7 +55,12 @@ def parse_locally(
     def select_pages(page_count: int) -> list[int]:
         return [number for first, last in spans for number in range(first, min(last, page_count) + 1)]
 
-    pages = _read(content, filename, file_kind(content, filename), select_pages)
+    kind = file_kind(content, filename)
+    if kind in {"pdf", "image", "tiff"}:
+        parsed = (read_pdf if kind == "pdf" else read_image)(content, select_pages, languages, steps or Steps())
+    else:
+        parsed = ParsedDocument(tuple(_read(content, filename, kind, select_pages)))
+    pages = parsed.pages
     if not pages:
         raise DocumentRefused(
             "The document has none of the requested pages. Check target_pages.", reason="NO_DATA_FOUND_IN_FILE"
@@ -61,13 +68,11 @@ def parse_locally(
     if not any(page.success and page.text.strip() for page in pages):
         error = next((page.error for page in pages if page.error), None)
         raise DocumentRefused(error or PERMANENT_FAILURES["NO_DATA_FOUND_IN_FILE"], reason="NO_DATA_FOUND_IN_FILE")
-    return ParsedDocument(tuple(pages))
+    return parsed
 
 
 def _read(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
     match kind:
-        case "pdf":
-            return list(read_pdf(content, select_pages))
         case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
             return read_office(content, kind, select_pages)
         case "html":

@@ -4,7 +4,10 @@ PDFium and the other readers are not safe against hostile files: 2 KB can demand
 contains the damage. Children are reused, so a small document does not pay for a process start.
 
 Over a Unix socket, the parent sends the document's file descriptor and a JSON task, and the child replies with JSON.
-Each message has a four-byte length prefix. A child exits as soon as the socket closes, however its parent ended.
+Each message has a four-byte length prefix. Before its reply, a child may announce each step with the pages that it
+reads next. A child exits as soon as the socket closes, however its parent ended.
+
+Time limits count CPU time, so a busy machine fails no document, and apply to each step, so neither does its length.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ import json
 import math
 import os
 import shutil
+import signal
 import socket
 import struct
 import subprocess
@@ -22,8 +26,9 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, Any, BinaryIO, Final
 
@@ -42,6 +47,10 @@ MAX_RESIDENT_BYTES: Final = 400 * 1024 * 1024
 PARSE_TIMEOUT_S: Final = 45.0
 COUNT_TIMEOUT_S: Final = 20.0
 RENDER_TIMEOUT_S: Final = 10.0
+STALL_TIMEOUT_S: Final = 120.0
+"""A child that uses no CPU at all for this long is stuck."""
+MAX_PARSE_TRIES: Final = 7
+"""Finding a page that exceeds a limit takes up to two tries, so a document may have three such pages."""
 ACQUIRE_TIMEOUT_S: Final = 5.0
 """How long a thread waits for a free child."""
 START_TIMEOUT_S: Final = 60.0
@@ -49,10 +58,26 @@ MAX_TRIES: Final = 2
 """A child can die for reasons unrelated to its document, such as the OOM killer, so a second child retries."""
 MAX_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 """Enough for thousands of pages. Storing and serving a result keeps several copies of it in memory."""
+RESPONSE_BYTES_PER_PAGE: Final = 48 * 1024
+"""What each page of a PDF or an image adds to that limit, up to `MAX_PAGED_RESPONSE_BYTES`."""
+MAX_PAGED_RESPONSE_BYTES: Final = 256 * 1024 * 1024
 
+_POLL_S: Final = 1.0
 _CHUNK_BYTES: Final = 1024 * 1024
-_INHERITED_VARIABLES: Final = ("PATH", "HOME", "LANG", "LC_ALL", "LC_CTYPE", "TMPDIR", "LD_LIBRARY_PATH", "PYTHONPATH")
+_INHERITED_VARIABLES: Final = (
+    "PATH",
+    "HOME",
+    "LANG",
+    "LC_ALL",
+    "LC_CTYPE",
+    "TMPDIR",
+    "LD_LIBRARY_PATH",
+    "PYTHONPATH",
+    "TESSDATA_PREFIX",
+)
 """A child reads untrusted files, so it must not inherit keys or passwords."""
+_SINGLE_THREADED: Final = {"TOKIO_WORKER_THREADS": "1", "OMP_THREAD_LIMIT": "1", "MALLOC_ARENA_MAX": "1"}
+"""With a thread and a heap for each core, liteparse would exhaust a child's address space on a large machine."""
 _REFUSALS: Final = {"DocumentRefused": DocumentRefused, "OrderRefused": OrderRefused}
 
 
@@ -61,7 +86,15 @@ class ParserInternalError(Exception):
 
 
 class _ChildDied(Exception):
-    """A child exited without responding."""
+    """A child exited without responding, or was stuck.
+
+    Args:
+        pages: those of the step that it had begun.
+        timed_out: it exceeded its time limit, so another child would too.
+    """
+
+    def __init__(self, pages: Sequence[int] = (), *, timed_out: bool = False) -> None:
+        self.pages, self.timed_out = set(pages), timed_out
 
 
 class ParserPool:
@@ -70,9 +103,11 @@ class ParserPool:
     Create the pool after any fork, and close it after use.
 
     Args:
+        max_children: how many may parse at once. As many again may do other work, so parsing never delays pricing.
         memory_bytes: the address space limit of each child.
         max_resident_bytes: the memory that a child may retain between documents.
-        parse_s, count_s: the time limit per document, from when it gets a child.
+        parse_s, count_s: the CPU time limit of each step.
+        stall_s: how long a child may use no CPU.
         wait_s: how long to wait for a free child.
     """
 
@@ -84,11 +119,13 @@ class ParserPool:
         max_resident_bytes: int = MAX_RESIDENT_BYTES,
         parse_s: float = PARSE_TIMEOUT_S,
         count_s: float = COUNT_TIMEOUT_S,
+        stall_s: float = STALL_TIMEOUT_S,
         wait_s: float = ACQUIRE_TIMEOUT_S,
     ) -> None:
         self._memory_bytes, self._max_resident_bytes = memory_bytes, max_resident_bytes
-        self._parse_s, self._count_s, self._wait_s = parse_s, count_s, wait_s
+        self._parse_s, self._count_s, self._stall_s, self._wait_s = parse_s, count_s, stall_s, wait_s
         self._max_children, self._permits = max_children, threading.BoundedSemaphore(max_children)
+        self._parse_permits, self._last_parse_at = threading.BoundedSemaphore(max_children), time.monotonic()
         self._lock = threading.Lock()
         self._idle: list[_Child] = []
         self._children: set[_Child] = set()
@@ -96,9 +133,19 @@ class ParserPool:
         weakref.finalize(self, _close_all, self._children)
 
     def parse(
-        self, content: BinaryIO, filename: str, *, max_pages: int | None = None, target_pages: str | None = None
+        self,
+        content: BinaryIO,
+        filename: str,
+        *,
+        max_pages: int | None = None,
+        target_pages: str | None = None,
+        languages: Sequence[str] = (),
+        on_wait: Callable[[], None] = lambda: None,
     ) -> ParsedDocument:
-        """Run `parse_locally` in a child.
+        """Run `parse_locally` in a child. A page that exceeds the memory or time limit becomes a failed page.
+
+        Args:
+            on_wait: called about every second while the child works. An exception from it stops the child.
 
         Raises:
             DocumentRefused: also DOCUMENT_TOO_LARGE if the document exceeds the memory or time limit.
@@ -107,15 +154,18 @@ class ParserPool:
             StoreUnavailable: the document cannot be read, or no child could be started.
             ParserInternalError: the parser raised an unexpected exception.
         """
-        task = {"do": "parse", "filename": filename, "max_pages": max_pages, "target_pages": target_pages}
-        response = self._run(task, content, self._parse_s)
-        return ParsedDocument(tuple(ParsedPage(*page) for page in response["pages"]))
+        options = {"max_pages": max_pages, "target_pages": target_pages, "languages": languages}
+        task = {"do": "parse", "filename": filename, "options": options, "limit_s": self._parse_s}
+        with _as_file(content) as descriptor, self._parse_permit():
+            response = self._parse_around_bad_pages(task, descriptor, on_wait)
+        pages = tuple(ParsedPage(*page) for page in response["pages"])
+        return ParsedDocument(pages, warnings=tuple(response["warnings"]))
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
         """Run `count_pages` in a child. A document that exceeds the limits is estimated from its size.
 
         Args:
-            limit_s: a shorter time limit than usual, which includes starting a child.
+            limit_s: a limit on elapsed time, which includes starting a child.
 
         Raises:
             Waiting, StoreUnavailable, ParserInternalError: as for `parse`.
@@ -129,12 +179,12 @@ class ParserPool:
 
     def draw_page(self, content: BinaryIO, page_number: int) -> bytes:
         """Run `page_image.draw_page` in a child. Raises the same errors as `parse`."""
-        return base64.b64decode(self._run({"do": "draw", "page": page_number}, content, RENDER_TIMEOUT_S)["jpeg"])
+        return base64.b64decode(self._render({"do": "draw", "page": page_number}, content)["jpeg"])
 
     def render_markdown(self, pages: Sequence[str], images: Mapping[str, str]) -> list[tuple[str, bool]]:
         """Run `safe_html.render_markdown` on each page in a child. Raises the same errors as `parse`."""
         content = io.BytesIO(json.dumps([pages, images]).encode())
-        response = self._run({"do": "render"}, content, RENDER_TIMEOUT_S)
+        response = self._render({"do": "render"}, content)
         return [(html, is_shortened) for html, is_shortened in response["pages"]]
 
     def warm_up(self) -> None:
@@ -161,29 +211,63 @@ class ParserPool:
         for child in busy:  # the thread using a busy child closes its socket
             child.kill()
 
+    def _render(self, task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
+        """Someone is waiting for a web page, so elapsed time is limited too."""
+        return self._run(task, content, RENDER_TIMEOUT_S, time.monotonic() + self._wait_s + RENDER_TIMEOUT_S)
+
     def _run(
         self, task: dict[str, Any], content: BinaryIO, limit_s: float, deadline: float = math.inf
     ) -> dict[str, Any]:
-        with _as_file(content) as descriptor:
+        with _as_file(content) as descriptor, _holding(self._permits, self._wait_s):
             for _ in range(MAX_TRIES):
-                with self._borrow_child() as child, suppress(_ChildDied):
-                    # All tries share one deadline, so a document that kills children takes no longer than any other.
-                    deadline = min(deadline, time.monotonic() + limit_s)
-                    return _raise_for_error(child.request(task, descriptor, deadline))
+                try:
+                    with self._borrow_child() as child:
+                        remaining_s = max(min(limit_s, deadline - time.monotonic()), 0.001)
+                        return _raise_for_error(child.request({**task, "limit_s": remaining_s}, descriptor, deadline))
+                except _ChildDied as death:
+                    if death.timed_out:
+                        break
+        raise resource_limit_error()
+
+    def _parse_around_bad_pages(
+        self, task: dict[str, Any], descriptor: int, on_wait: Callable[[], None]
+    ) -> dict[str, Any]:
+        """After a child's death, start again with the pages of its last step one by one, or without the culprit."""
+        suspects: set[int] = set()
+        skipped: set[int] = set()
+        other_deaths = 0
+        for _ in range(MAX_PARSE_TRIES):
+            task = {**task, "suspects": sorted(suspects), "skipped": sorted(skipped)}
+            try:
+                with self._borrow_child() as child:
+                    response = child.request(task, descriptor, on_wait=on_wait)
+            except _ChildDied as death:
+                if len(death.pages) == 1 and (death.timed_out or death.pages <= suspects):
+                    skipped |= death.pages
+                suspects |= death.pages
+                other_deaths += not death.pages
+                if not death.pages and (death.timed_out or other_deaths == MAX_TRIES):
+                    break
+            else:
+                if skipped and "refused" in response:
+                    break
+                return _raise_for_error(response)
         raise resource_limit_error()
 
     @contextmanager
+    def _parse_permit(self) -> Iterator[None]:
+        # If no parse has begun lately, all running ones are long, and waiting would only block the caller's thread.
+        with _holding(self._parse_permits, max(self._last_parse_at + self._wait_s - time.monotonic(), 0)):
+            self._last_parse_at = time.monotonic()
+            yield
+
+    @contextmanager
     def _borrow_child(self) -> Iterator[_Child]:
-        if not self._permits.acquire(timeout=self._wait_s):
-            raise Waiting("all local parsers are busy")
+        child = self._acquire()
         try:
-            child = self._acquire()
-            try:
-                yield child
-            finally:
-                self._release(child)
+            yield child
         finally:
-            self._permits.release()
+            self._release(child)
 
     def _acquire(self) -> _Child:
         while True:
@@ -196,7 +280,7 @@ class ParserPool:
             if child.is_alive:
                 return child
             self._discard(child)
-        child = _Child(self._memory_bytes, self._max_resident_bytes)
+        child = _Child(self._memory_bytes, self._max_resident_bytes, self._stall_s)
         with self._lock:
             self._children.add(child)
         return child
@@ -221,12 +305,12 @@ class _Child:
         StoreUnavailable: the child did not start.
     """
 
-    def __init__(self, memory_bytes: int, max_resident_bytes: int) -> None:
+    def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float) -> None:
         self._socket, child_socket = socket.socketpair()
-        self.is_usable = False
+        self.is_usable, self._stall_s = False, stall_s
         arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
         command = [sys.executable, "-P", "-m", "llamaparse.local.child", *map(str, arguments)]
-        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
+        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ} | _SINGLE_THREADED
         try:
             with child_socket:
                 self._process = subprocess.Popen(  # noqa: S603 - this program itself
@@ -236,7 +320,7 @@ class _Child:
             self._socket.close()
             raise StoreUnavailable(f"cannot start a local parser: {error.strerror or error}") from error
         try:
-            self._receive(time.monotonic() + START_TIMEOUT_S)
+            self._receive(MAX_RESPONSE_BYTES, _Watch(self._process.pid, stall_s, time.monotonic() + START_TIMEOUT_S))
         except (OSError, _ChildDied):
             self.close()
             raise StoreUnavailable(
@@ -247,28 +331,37 @@ class _Child:
     def is_alive(self) -> bool:
         return self._process.poll() is None
 
-    def request(self, task: dict[str, Any], descriptor: int, deadline: float) -> dict[str, Any]:
+    def request(
+        self,
+        task: dict[str, Any],
+        descriptor: int,
+        deadline: float = math.inf,
+        on_wait: Callable[[], None] = lambda: None,
+    ) -> dict[str, Any]:
         """Send a task and return the response.
 
         Args:
             deadline: a `time.monotonic` value.
 
         Raises:
-            DocumentRefused: no response came before the deadline.
-            _ChildDied: the child exited.
+            DocumentRefused: the response is too large.
+            _ChildDied: the child exited, was stuck or missed the deadline.
         """
         self.is_usable = False
-        limit_s = max(deadline - time.monotonic(), 0.001)
-        body = json.dumps({**task, "limit_s": limit_s}).encode()
+        body, watch = json.dumps(task).encode(), _Watch(self._process.pid, self._stall_s, deadline, on_wait)
+        step: list[int] = []
+        pages: set[int] = set()
         try:
-            self._socket.settimeout(limit_s)
+            self._socket.settimeout(self._stall_s)
             socket.send_fds(self._socket, [LENGTH_PREFIX.pack(len(body))], [descriptor])
             self._socket.sendall(body)
-            response = self._receive(deadline)
-        except TimeoutError:
-            raise resource_limit_error() from None
-        except OSError as error:
-            raise _ChildDied from error
+            while "step" in (response := self._receive(_max_response_bytes(len(pages)), watch)):
+                step = response["step"]
+                pages.update(step)
+        except (OSError, _ChildDied) as error:
+            self.kill()
+            timed_out = time.monotonic() >= deadline or self._process.returncode == -signal.SIGPROF
+            raise _ChildDied(step, timed_out=timed_out) from error
         self.is_usable = not response.get("retires")
         return response
 
@@ -280,22 +373,64 @@ class _Child:
         self.kill()
         self._socket.close()
 
-    def _receive(self, deadline: float) -> dict[str, Any]:
-        (length,) = LENGTH_PREFIX.unpack(self._read(LENGTH_PREFIX.size, deadline))
-        if length > MAX_RESPONSE_BYTES:
+    def _receive(self, max_bytes: int, watch: _Watch) -> dict[str, Any]:
+        (length,) = LENGTH_PREFIX.unpack(self._read(LENGTH_PREFIX.size, watch))
+        if length > max_bytes:
             raise resource_limit_error()
-        response: dict[str, Any] = json.loads(self._read(length, deadline).decode("utf-8", "surrogatepass"))
+        response: dict[str, Any] = json.loads(self._read(length, watch).decode("utf-8", "surrogatepass"))
         return response
 
-    def _read(self, size: int, deadline: float) -> bytearray:
+    def _read(self, size: int, watch: _Watch) -> bytearray:
         buffer = bytearray()
         while len(buffer) < size:
-            self._socket.settimeout(max(deadline - time.monotonic(), 0.001))
-            chunk = self._socket.recv(min(size - len(buffer), _CHUNK_BYTES))
-            if not chunk:
-                raise _ChildDied
-            buffer += chunk
+            self._socket.settimeout(watch.check())
+            with suppress(TimeoutError):
+                chunk = self._socket.recv(min(size - len(buffer), _CHUNK_BYTES))
+                if not chunk:
+                    raise _ChildDied
+                buffer += chunk
         return buffer
+
+
+class _Watch:
+    """Watches a working child for a missed deadline, and for a hang that its own CPU timer would never end."""
+
+    def __init__(self, pid: int, stall_s: float, deadline: float, on_wait: Callable[[], None] = lambda: None) -> None:
+        self._status, self._stall_s, self._deadline, self._on_wait = (
+            Path(f"/proc/{pid}/stat"),
+            stall_s,
+            deadline,
+            on_wait,
+        )
+        self._look_at, self._idle_s = time.monotonic() + _POLL_S, 0.0
+        self._cpu_ticks: list[str] = []
+
+    def check(self) -> float:
+        """Return the seconds until the next check. Raise `TimeoutError` if the child should be stopped."""
+        now = time.monotonic()
+        if now >= self._look_at:
+            # Idle time is counted in looks, so a pause of the whole machine is not held against the child.
+            ticks = self._status.read_text().rpartition(")")[2].split()[11:13]
+            self._idle_s = self._idle_s + _POLL_S if ticks == self._cpu_ticks else 0.0
+            self._cpu_ticks, self._look_at = ticks, now + _POLL_S
+            self._on_wait()
+        if now >= self._deadline or self._idle_s >= self._stall_s:
+            raise TimeoutError
+        return min(self._look_at, self._deadline) - now
+
+
+@contextmanager
+def _holding(permits: threading.BoundedSemaphore, wait_s: float) -> Iterator[None]:
+    if not permits.acquire(timeout=wait_s):
+        raise Waiting("all local parsers are busy")
+    try:
+        yield
+    finally:
+        permits.release()
+
+
+def _max_response_bytes(pages: int) -> int:
+    return min(MAX_RESPONSE_BYTES + pages * RESPONSE_BYTES_PER_PAGE, MAX_PAGED_RESPONSE_BYTES)
 
 
 def resource_limit_error() -> DocumentRefused:

@@ -35,7 +35,7 @@ class ReaderResult:
 
     Attributes:
         job: the job whose result this is, which may have redone the one that was asked for.
-        archive: the provider's full result; None for a local result or one stored by release 0.1.
+        archive: the full result; None if there are only pages, as in a result stored by release 0.1.
         stored, parsed_pages: the pages as `read_pages` returns them, and as objects.
     """
 

@@ -112,7 +112,7 @@ class ResultArchive:
 
 @contextmanager
 def open_archive(store: Store, job: Job) -> Iterator[ResultArchive | None]:
-    """A completed job's archive; None for a local or "003" result, or one stored by release 0.1.
+    """A completed job's archive; None for a result that has only pages, such as one stored by release 0.1.
 
     Raises:
         ResultLost: the archive is missing or damaged.

@@ -21,6 +21,7 @@ from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUn
 from domain.settings import Mode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from llamaparse.egress.transport import DeadlineTransport
+from llamaparse.local.pdf.tessdata import installed_languages
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
 from models.db.database import (
@@ -101,6 +102,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     yield _run_check(
         "store", lambda: _check_store(settings), "check PARSEGATE_RESULTS_URL or PARSEGATE_DATA_DIR, and the disk"
     )
+    yield _check_ocr()
     fix = "start RabbitMQ, or check the host, user, password and vhost in PARSEGATE_AMQP_URL"
     yield _run_check("RabbitMQ", lambda: _check_rabbitmq(settings), fix)
     if settings.amqp_url is not None:
@@ -117,6 +119,14 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         current_mode = mode.mode if running is None else Mode(running["mode"])
         fix = "check LLAMA_CLOUD_BASE_URL and the network"
         yield _run_check("provider", lambda: _check_provider(settings, current_mode), fix)
+
+
+def _check_ocr() -> Finding:
+    """OCR is optional, so its absence is reported but is not a failure."""
+    languages = installed_languages()
+    if not languages.available:
+        return Finding("OCR", True, f"no languages, so the local parser cannot read scans. {languages.advice}")
+    return Finding("OCR", True, f"{', '.join(languages.available)} in {languages.folder}")
 
 
 def _check_policies(amqp_url: str, management_url: str | None) -> Finding:

@@ -188,7 +188,7 @@ class SimStore(Store):
 class Parsers:
     """Runs the local parser in process, without child processes."""
 
-    def parse(self, content: BinaryIO, filename: str, **kwargs: Any) -> ParsedDocument:
+    def parse(self, content: BinaryIO, filename: str, *, on_wait: object, **kwargs: Any) -> ParsedDocument:
         """See `llamaparse.local.pool.ParserPool.parse`."""
         return parse_locally(content, filename, **kwargs)
 

@@ -105,6 +105,7 @@ class SharedEnvironment:
             random=random_module.Random(self.seed),
             parsers=cast(ParserPool, Parsers()),
             parser_bulkhead=Bulkhead(monotonic=lambda: 0.0),  # no document is slow
+            counter_bulkhead=Bulkhead(monotonic=lambda: 0.0),
             flags=flags,
             backlog=Backlog(self.unattended_messages),
         )

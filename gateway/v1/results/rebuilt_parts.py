@@ -5,18 +5,15 @@ That applies to results from the local parser, the "003" pipeline and release 0.
 
 from __future__ import annotations
 
-import csv
-import html
-import io
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import Any, Final
+
+from domain.job.items import UNKNOWN_SIZE, table_item
 
 Json = dict[str, Any]
 
 PAGE_SEPARATOR: Final = "\n\n"
-UNKNOWN_SIZE: Final = 0.0
-"""The SDK requires a number even if a page's size is unknown."""
 
 
 def _markdown(result: Json) -> Json:
@@ -81,20 +78,9 @@ def _item(block: str) -> Json:
         return {"type": "heading", "level": len(heading[1]), "md": block, "value": heading[2]}
     if block.startswith("| ") and "\n| --- " in block:
         rows = [_cells(line) for line in block.splitlines() if not line.startswith("| --- ")]
-        return {"type": "table", "md": block, "rows": rows, "csv": _csv(rows), "html": _html_table(rows)}
+        return table_item(block, rows)
     return {"type": "text", "md": block, "value": block}
 
 
 def _cells(line: str) -> list[str]:
     return [cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", line)[1:-1]]
-
-
-def _csv(rows: Sequence[Sequence[str]]) -> str:
-    out = io.StringIO()
-    csv.writer(out, lineterminator="\n").writerows(rows)
-    return out.getvalue()
-
-
-def _html_table(rows: Sequence[Sequence[str]]) -> str:
-    lines = ("".join(f"<td>{html.escape(cell)}</td>" for cell in row) for row in rows)
-    return f"<table>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"

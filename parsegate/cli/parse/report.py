@@ -23,7 +23,7 @@ from parsegate.cli.tables import printable
 
 _IDS_AND_NUMBERS: Final = re.compile(r"[\w-]*\d[\w-]*")
 _STAND_INS: Final[Mapping[int, str]] = {
-    Origin.LOCAL_PARSER: "the local text extractor",
+    Origin.LOCAL_PARSER: "the local parser",
     Origin.SIMULATOR: "the simulator",
 }
 
@@ -85,7 +85,7 @@ class Report:
             self.failed(name, f"{message} ({job['reason']}, job {job['job_id']})")
             return
         paths = ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
-        fallback = " (local text extractor)" if entry.origin == Origin.LOCAL_PARSER else ""
+        fallback = " (local parser)" if entry.origin == Origin.LOCAL_PARSER else ""
         outcome = "parsed" if is_new else "fetched"
         self.say(f"{outcome:<9} {name} -> {paths}{fallback}")
         self._has_result(outcome, name, entry)

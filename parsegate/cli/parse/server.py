@@ -76,7 +76,7 @@ def _describe_parser(client: Client) -> tuple[Origin, str]:
     status = client.request("GET", "/v1/mode").json()
     if status["mode"] == Mode.MOCK:
         advice = "" if status["provider"] else " Set LLAMA_CLOUD_API_KEY to use LlamaParse."
-        return Origin.LOCAL_PARSER, f"the local text extractor, at no cost (mock mode).{advice}".removesuffix(".")
+        return Origin.LOCAL_PARSER, f"the local parser, at no cost (mock mode).{advice}".removesuffix(".")
     if status.get("simulator"):
         return Origin.SIMULATOR, "the simulator, so nothing is charged"
     # A gateway may have no API key, and then does not know its workers' provider.

@@ -22,6 +22,16 @@ def run_check(name: str, url: str, **others: str) -> Finding:
     return next(finding for finding in run_checks(settings, []) if finding.name == name)
 
 
+def test_ocr_languages_are_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv("TESSDATA_PREFIX", str(tmp_path))
+    with state_of("sqlite", tmp_path) as url:
+        without = run_check("OCR", url, PARSEGATE_DATA_DIR=str(tmp_path))
+        for name in ("deu", "chi_sim", "osd"):
+            (tmp_path / f"{name}.traineddata").touch()
+        assert run_check("OCR", url, PARSEGATE_DATA_DIR=str(tmp_path)).message == f"chi_sim, deu in {tmp_path}"
+    assert (without.ok, "tesseract-ocr-eng" in without.message) == (True, True)
+
+
 def test_clock_skew_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path) as url:
         assert run_check("clocks", url).ok

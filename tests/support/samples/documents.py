@@ -17,7 +17,7 @@ from typing import ClassVar, Final
 import docx
 import openpyxl
 from fpdf import FPDF
-from PIL import Image, ImageDraw, ImageFont
+from PIL import Image, ImageDraw
 
 MADE_AT: Final = datetime(2026, 1, 5, 9, 0, tzinfo=UTC)
 _ZIP_TIME: Final = (2026, 1, 5, 9, 0, 0)
@@ -252,9 +252,11 @@ def _protected(words: _Words) -> tuple[bytes, Pages]:
 
 
 def _scan(words: _Words) -> tuple[bytes, Pages]:
+    """A picture without text, so that it also fails with OCR."""
     picture = Image.new("1", (500, 120), 1)
-    ImageDraw.Draw(picture).text((20, 40), " ".join(words.some(2, 3)), font=ImageFont.load_default(24), fill=0)
+    ImageDraw.Draw(picture).rectangle((20, 20, 480, 100), fill=0)
     pdf = new_pdf()
+    pdf.set_title(" ".join(words.some(2, 3)))
     pdf.add_page()
     pdf.image(picture, x=20, y=20, w=150)
     return bytes(pdf.output()), ()

@@ -8,7 +8,7 @@ PAGE = b"<</Type/Page/Parent 2 0 R/MediaBox[0 0 99 99]/Resources<</XObject<</X 5
 MEGABYTE = 1024 * 1024
 
 
-def nested_forms(depth: int = 9, calls: int = 10) -> bytes:
+def nested_forms(depth: int = 9, calls: int = 10, *, between_good_pages: bool = False) -> bytes:
     """One page whose forms draw each other, `calls` times a level: a text object for each of calls ** depth."""
     draw = b"/X Do " * calls
     objects = [b"<</Type/Catalog/Pages 2 0 R>>", b"<</Type/Pages/Count 1/Kids[3 0 R]>>", PAGE, stream(b"", draw)]
@@ -16,6 +16,12 @@ def nested_forms(depth: int = 9, calls: int = 10) -> bytes:
         resources = b"/Resources<</XObject<</X %d 0 R>>/Font<</F<</Type/Font/Subtype/Type1" % (number + 1)
         form = b"/Type/XObject/Subtype/Form/BBox[0 0 99 99]" + resources + b"/BaseFont/Helvetica>>>>>>"
         objects.append(stream(form, draw if number < 4 + depth else b"BT /F 9 Tf (abc) Tj ET"))
+    if between_good_pages:
+        first = len(objects) + 1
+        font = b"/Resources<</Font<</F<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>>>>>"
+        page = b"<</Type/Page/Parent 2 0 R/MediaBox[0 0 99 99]%b/Contents %d 0 R>>" % (font, first + 2)
+        objects += [page, page, stream(b"", b"BT /F 9 Tf 9 50 Td (A good page) Tj ET")]
+        objects[1] = b"<</Type/Pages/Count 3/Kids[%d 0 R 3 0 R %d 0 R]>>" % (first, first + 1)
     return pdf_of(*objects)
 
 

@@ -6,10 +6,12 @@ import io
 from typing import Any
 
 import pytest
+from fpdf import FPDF
 
 from domain.errors import PERMANENT_FAILURES, DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
 from llamaparse.local.parser import parse_locally
+from tests.support.samples.documents import new_pdf
 
 
 def parse(content: bytes | str, name: str = "a.txt", **pages: Any) -> ParsedDocument:
@@ -31,6 +33,22 @@ def refused(content: bytes | str, name: str = "a.txt", **pages: Any) -> str:
     assert refusal.value.reason in PERMANENT_FAILURES
     assert str(refusal.value).endswith(".")
     return refusal.value.reason
+
+
+def typed(pdf: FPDF, *lines: str, size: float = 11, gap: float = 0) -> None:
+    """Write lines below each other, and leave a gap."""
+    pdf.set_font("Helvetica", size=size)
+    for line in lines:
+        pdf.cell(0, size * 0.55, line, new_x="LMARGIN", new_y="NEXT")
+    pdf.ln(gap)
+
+
+def pdf_of(*pages: tuple[str, ...]) -> bytes:
+    pdf = new_pdf()
+    for lines in pages:
+        pdf.add_page()
+        typed(pdf, *lines)
+    return bytes(pdf.output())
 
 
 def saved(document: Any) -> bytes:

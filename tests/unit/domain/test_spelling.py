@@ -37,6 +37,12 @@ def test_only_a_whole_name_matches(text, state):
     assert canonical_name(text, JobState) == state
 
 
+def test_local_is_another_name_for_mock():
+    assert read_settings({"PARSEGATE_MODE": "local"}, None).mode == "mock"
+    assert Submission.model_validate_json('{"document_id": "a", "mode": "Local"}').mode == "mock"
+    assert canonical_name("local", ("mock", "local")) == "local"
+
+
 @pytest.mark.parametrize("text", ["$5", "5 USD", " usd 5.00 ", "US$5", "5$", "5\u00a0Dollars", "$5 USD", "$ 5"])
 def test_dollars_mean_the_same_in_settings_limits_and_requests(text):
     assert read_settings({"PARSEGATE_DAILY_BUDGET_USD": text}, None).daily_budget_usd == 5

@@ -22,6 +22,7 @@ from llamaparse.local.parser import parse_locally
 from llamaparse.local.pool import MAX_CHILDREN, MAX_RESIDENT_BYTES, MEMORY_BYTES, ParserPool
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.samples.expensive_pdfs import nested_forms, packed_catalog
+from tests.support.samples.local_parsing import pdf_of
 from tests.support.samples.parsers import shared_parsers
 from tests.support.waiting import until
 
@@ -126,13 +127,43 @@ def test_a_document_that_eats_memory_fails_alone(pool: ParserPool) -> None:
     assert parsed(pool, NOTE, "a.txt") == "A note."
 
 
-def test_a_document_that_takes_too_long_fails() -> None:
-    # A child's first document waits for the parser to be loaded, too.
-    pool = ParserPool(parse_s=10.0, memory_bytes=MEMORY_BYTES)
+def test_a_page_that_takes_too_long_fails_alone() -> None:
+    pool = ParserPool(memory_bytes=MEMORY_BYTES, parse_s=10.0)
     parsed(pool, NOTE, "a.txt")
-    assert refused(pool, nested_forms()) == "DOCUMENT_TOO_LARGE"
-    assert children() == set()
+    pool._parse_s = 0.5
+    pages = pool.parse(io.BytesIO(nested_forms(between_good_pages=True)), "a.pdf").pages
+    pool.close()
+    assert [(page.page_number, page.success, page.text) for page in pages] == [
+        (1, True, "A good page"),
+        (2, False, ""),
+        (3, True, "A good page"),
+    ]
+
+
+def test_the_time_limit_applies_to_each_step(pool: ParserPool) -> None:
+    """The document needs several times the limit, and has more pages than liteparse reads by default."""
+    parsed(pool, NOTE, "a.txt")
+    pool._parse_s = 0.3
+    pages = pool.parse(io.BytesIO(pdf_of(*((f"Sheet {number}",) for number in range(1, 1011)))), "a.pdf").pages
+    assert [page.text for page in pages] == [f"Sheet {number}" for number in range(1, 1011)]
+
+
+def test_time_without_a_processor_does_not_count(pool: ParserPool) -> None:
+    parsed(pool, NOTE, "a.txt")
+    pool._parse_s = 0.5
+    (child,) = children()
+    os.kill(child, signal.SIGSTOP)
+    document = pool.parse(io.BytesIO(NOTE), "a.txt", on_wait=lambda: os.kill(child, signal.SIGCONT))
+    assert (document.text, children()) == ("A note.", {child})
+
+
+def test_a_stuck_child_is_replaced() -> None:
+    pool = ParserPool(stall_s=1.0)
+    parsed(pool, NOTE, "a.txt")
+    (stuck,) = children()
+    os.kill(stuck, signal.SIGSTOP)
     assert parsed(pool, NOTE, "a.txt") == "A note."
+    assert stuck not in children()
     pool.close()
 
 
@@ -163,8 +194,10 @@ def cpu_of(pid: int) -> int:
 def test_busy_pool_raises_waiting() -> None:
     pool = ParserPool(max_children=1, wait_s=0, memory_bytes=SMALL_MEMORY)
     parsed(pool, NOTE, "a.txt")
-    with pool._borrow_child(), pytest.raises(Waiting, match="busy"):
-        parsed(pool, NOTE, "a.txt")
+    with pool._parse_permit():
+        with pytest.raises(Waiting, match="busy"):
+            parsed(pool, NOTE, "a.txt")
+        assert not pool.count(io.BytesIO(pdf_of(("one",))), "a.pdf").guessed, "parsing must not delay pricing"
     assert parsed(pool, NOTE, "a.txt") == "A note."
     pool.close()
 

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from typing import Any, Final
 
 import openpyxl
 import pytest
-from fpdf import FPDF
-from PIL import Image
 
 from domain.errors import DocumentRefused, OrderRefused
-from tests.support.samples.documents import TestDocument, make_documents, new_pdf
-from tests.support.samples.local_parsing import one_page, parse, refused, saved
+from tests.support.samples.documents import TestDocument, make_documents
+from tests.support.samples.local_parsing import one_page, parse, pdf_of, refused, saved
 
 KINDS: Final = 12
 TEXTS: Final = {
@@ -29,32 +26,6 @@ TEXTS: Final = {
     "Japanese": "これは文字コードの検出を確認するための日本語の文章です。",
     "Chinese": "这是一个用于检测字符编码的中文文本文件，内容很简单。",
 }
-
-
-def typed(pdf: FPDF, *lines: str, size: float = 11, gap: float = 0) -> None:
-    """Write lines below each other, and leave a gap."""
-    pdf.set_font("Helvetica", size=size)
-    for line in lines:
-        pdf.cell(0, size * 0.55, line, new_x="LMARGIN", new_y="NEXT")
-    pdf.ln(gap)
-
-
-def pdf_of(*pages: tuple[str, ...]) -> bytes:
-    pdf = new_pdf()
-    for lines in pages:
-        pdf.add_page()
-        typed(pdf, *lines)
-    return bytes(pdf.output())
-
-
-def bare_pdf(drawing: bytes) -> bytes:
-    """A page of these drawing commands; without a table of objects, which PDFium makes by itself."""
-    return (
-        b"%%PDF-1.7\n1 0 obj<</Type/Catalog/Pages 2 0 R>>endobj\n2 0 obj<</Type/Pages/Count 1/Kids[3 0 R]>>endobj\n"
-        b"3 0 obj<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Contents 4 0 R/Resources<</Font<</F1 5 0 R>>>>>>endobj"
-        b"\n4 0 obj<</Length %d>>stream\n%b\nendstream endobj\n"
-        b"5 0 obj<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>endobj\ntrailer<</Size 6/Root 1 0 R>>\n"
-    ) % (len(drawing), drawing)
 
 
 def workbook_of(*cells: str) -> bytes:
@@ -83,95 +54,6 @@ def test_every_word_comes_out_in_order_page_by_page(kind: int, documents: list[T
                 places = [text.find(token) for token in tokens]
                 assert -1 not in places, document.filename
                 assert places == sorted(places), document.filename
-
-
-def test_pdf_headings_paragraphs_and_lists() -> None:
-    pdf = new_pdf()
-    pdf.add_page()
-    typed(pdf, "The whole", size=22, gap=3)
-    typed(pdf, "A part", size=16, gap=3)
-    typed(pdf, "The first paragraph has a line", "and another one.", gap=6)
-    typed(pdf, "The second one has one line.", gap=5)
-    typed(pdf, "- apples", "- pears", gap=5)
-    typed(pdf, "A small part", size=13.5, gap=3)
-    typed(pdf, "# not a heading", "1. first", "2. second")
-    page = one_page(bytes(pdf.output()), "a.pdf")
-    assert page.markdown == (
-        "# The whole\n\n## A part\n\nThe first paragraph has a line\nand another one.\n\nThe second one has one line."
-        "\n\n- apples\n- pears\n\n### A small part\n\n\\# not a heading\n1. first\n2. second"
-    )
-    assert page.text.split("\n")[:3] == ["The whole", "A part", "The first paragraph has a line"]
-
-
-def test_a_pdf_initial_is_no_heading() -> None:
-    pdf = new_pdf()
-    pdf.add_page()
-    typed(pdf, "E", size=30, gap=10)
-    typed(pdf, "very beginning is hard,", "they say.")
-    assert one_page(bytes(pdf.output()), "a.pdf").markdown == "E\n\nvery beginning is hard,\nthey say."
-
-
-@pytest.mark.parametrize(
-    ("lines", "text"),
-    [
-        (("A hyphen-", "ated word, as hyphenated as"), "A hyphenated word, as hyphenated as"),
-        (("A well-", "known word"), "A well-known word"),
-        (("In ILSVRC-", "2010 it won"), "In ILSVRC-2010 it won"),
-        (("state-", "of-", "the-", "art"), "state-of-the-art"),
-    ],
-)
-def test_pdf_word_is_dehyphenated_only_if_it_appears_elsewhere(lines: tuple[str, ...], text: str) -> None:
-    assert one_page(pdf_of(lines), "a.pdf").text == text
-
-
-def test_pdf_word_split_across_pages_is_not_joined_to_the_page_number() -> None:
-    pdf = new_pdf()
-    pdf.add_page()
-    pdf.set_font("Helvetica", size=11)
-    pdf.text(20, 200, "Every position is a simple, position-")
-    pdf.text(100, 280, "2")
-    assert one_page(bytes(pdf.output()), "a.pdf").text == "Every position is a simple, position-\n2"
-
-
-def test_a_scanned_page_is_a_failed_page_and_a_blank_one_is_blank() -> None:
-    pdf = new_pdf()
-    pdf.add_page()
-    typed(pdf, "readable")
-    pdf.add_page()
-    pdf.image(Image.new("L", (60, 20), 90), x=20, y=20, w=100)
-    pdf.add_page()
-    document = parse(bytes(pdf.output()), "a.pdf")
-    first, second, third = document.pages
-    assert (first.success, first.text, first.error) == (True, "readable", None)
-    assert (second.success, second.text, second.markdown) == (False, "", "")
-    assert "2" in second.error
-    assert "OCR" in second.error
-    assert (third.success, third.text, third.error) == (True, "", None)
-    assert (document.failed_pages, document.text, document.markdown) == ((second,), "readable", "readable")
-    assert refused(bytes(pdf.output()), "a.pdf", target_pages="2-3") == "NO_DATA_FOUND_IN_FILE"
-
-
-def test_a_pdf_that_only_its_owner_may_change_is_read() -> None:
-    pdf = new_pdf()
-    pdf.set_encryption(owner_password="the owner")
-    pdf.add_page()
-    typed(pdf, "for all to read")
-    assert one_page(bytes(pdf.output()), "a.pdf").text == "for all to read"
-
-
-def test_pdf_with_non_finite_glyph_positions_is_read() -> None:
-    """A huge letter spacing makes the glyph coordinates non-finite."""
-    large, small = b"3" + b"0" * 38, b"0." + b"0" * 31 + b"1"
-    nowhere = b"BT /F1 12 Tf %b Tc 1 100 2%b %b 1000000 700 Tm (some words) Tj ET" % (large, b"0" * 19, small)
-    assert one_page(bare_pdf(b"BT /F1 12 Tf 50 700 Td (some words) Tj ET"), "a.pdf").text == "some words"
-    assert one_page(bare_pdf(nowhere), "a.pdf").text.replace(" ", "") == "somewords"
-
-
-def test_pdf_line_parsing_is_not_quadratic() -> None:
-    before = time.process_time()
-    page = one_page(bare_pdf(b"BT /F1 1 Tf 5 700 Td " + (b"(" + b"a" * 30_000 + b") Tj ") * 4 + b"ET"), "a.pdf")
-    assert len(page.text) >= 120_000
-    assert time.process_time() - before < 12.0
 
 
 PAGED: Final[dict[str, Callable[[], bytes]]] = {

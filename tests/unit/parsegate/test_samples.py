@@ -105,7 +105,8 @@ def test_its_snippet_is_in_its_text(sample: Sample) -> None:
 
 
 @pytest.mark.parametrize("sample", FAILED, ids=by_name)
-def test_sample_fails_with_its_declared_reason(sample: Sample) -> None:
+def test_sample_fails_with_its_declared_reason(sample: Sample, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TESSDATA_PREFIX", str(tmp_path))  # like the simulator, without OCR
     with pytest.raises(DocumentRefused) as refused:
         parsed(sample)
     assert refused.value.reason == sample.expected_reason

@@ -69,7 +69,7 @@ def test_waiting_for_a_busy_parser_pool_does_not_count_as_a_try(world: World) ->
     pool = with_pool(world, ParserPool(max_children=1, wait_s=0))
     note = world.folder / "note.txt"
     note.write_text("A note.")
-    with pool._borrow_child():
+    with pool._permits:
         job = world.submit_file(note)
         world.drain()
         waiting = records.get_job(job.job_id)

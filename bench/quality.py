@@ -1,0 +1,123 @@
+"""Measure the local engine: its Markdown against ground truth, its speed, and its memory for a long PDF.
+
+The data folder holds pairs of ``NAME.pdf`` and ``NAME.md``. A page's score is the mean of the measures that its truth
+has: the similarity of the word sequences, F1 over pairs of neighbouring table cells, and F1 over heading texts.
+"""
+
+from __future__ import annotations
+
+import difflib
+import html
+import os
+import re
+import resource
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from itertools import pairwise
+from pathlib import Path
+from statistics import mean
+
+import pypdfium2
+
+from bench.kit import Table, is_full
+from domain.errors import DocumentRefused
+from llamaparse.local.pool import ParserPool
+
+MIN_SCORE, MIN_PAGES_PER_CPU_S, MAX_MB = 0.88, 40, 400
+LONG_PAGES, QUICK_PAGES = 2000, 50
+MEASURES = ("overall", "text", "tables", "headings")
+
+
+def _words(text: str) -> tuple[str, ...]:
+    return tuple(re.findall(r"\w+", html.unescape(re.sub(r"</?[a-z]+[^>]*>", " ", text)).lower()))
+
+
+def _cell_pairs(markdown: str) -> Counter[object]:
+    rows = [re.findall(r"<t[dh][^>]*>(.*?)</t[dh]>", row, re.S) for row in re.findall(r"<tr.*?</tr>", markdown, re.S)]
+    rows += [line.strip().strip("|").split("|") for line in markdown.splitlines() if line.lstrip().startswith("|")]
+    filled = [[cell for cell in map(_words, row) if cell] for row in rows]
+    return Counter(pair for row in filled for pair in pairwise(row))
+
+
+def _headings(markdown: str) -> Counter[object]:
+    return Counter(map(_words, re.findall(r"^#+ (.*)", markdown, re.M)))
+
+
+def score_page(truth: str, predicted: str) -> dict[str, float]:
+    """Each measure that applies to this page, from 0 to 1."""
+    scores = {"text": difflib.SequenceMatcher(None, _words(truth), _words(predicted), autojunk=False).ratio()}
+    for name, measure in {"tables": _cell_pairs, "headings": _headings}.items():
+        if expected := measure(truth):
+            found = measure(predicted)
+            scores[name] = 2 * (expected & found).total() / (expected.total() + found.total())
+    return scores | {"overall": mean(scores.values())}
+
+
+def _markdown(pool: ParserPool, path: Path) -> str:
+    with path.open("rb") as content:
+        try:
+            return pool.parse(content, path.name).markdown
+        except DocumentRefused:
+            return ""
+
+
+def _write_long_pdf(sources: list[Path], pages: int, path: Path) -> None:
+    with ExitStack() as stack:
+        long = stack.enter_context(closing(pypdfium2.PdfDocument.new()))
+        opened = [stack.enter_context(closing(pypdfium2.PdfDocument(source))) for source in sources]
+        for number in range(pages):
+            long.import_pages(opened[number % len(opened)], [0])
+        long.save(path)
+
+
+def _parse_long(path: str) -> None:
+    """Print the pages read, the child's CPU seconds and both peaks in MB. Run it in a fresh process."""
+    with closing(ParserPool(max_resident_bytes=2**40)) as pool, open(path, "rb") as content:
+        pages = len(pool.parse(content, path).pages)
+        (child,) = pool._children
+        peaks = [_peak_mb(child._process.pid), _peak_mb("self")]
+    used = resource.getrusage(resource.RUSAGE_CHILDREN)
+    print(pages, used.ru_utime + used.ru_stime, *peaks)
+
+
+def _peak_mb(process: int | str) -> float:
+    return int(Path(f"/proc/{process}/status").read_text().partition("VmHWM:")[2].split()[0]) * 1024 / 1e6
+
+
+def run(data: Path, folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
+    """One round, whatever `rounds` is: the score does not vary, and the time is CPU time."""
+    sources = sorted(path for path in data.glob("*.pdf") if path.with_suffix(".md").exists())
+    say(f"scoring {len(sources)} documents")
+    with closing(ParserPool()) as pool:
+        pages = [score_page(path.with_suffix(".md").read_text(), _markdown(pool, path)) for path in sources]
+    scores = {name: mean(found) for name in MEASURES if (found := [page[name] for page in pages if name in page])}
+    length = LONG_PAGES if is_full(seconds) else QUICK_PAGES
+    say(f"parsing {length:,} pages without OCR")
+    _write_long_pdf(sources, length, folder / "long.pdf")
+    command = [sys.executable, "-m", "bench.quality", str(folder / "long.pdf")]
+    output = subprocess.check_output(command, env={**os.environ, "TESSDATA_PREFIX": str(folder)})
+    read, cpu_s, child_mb, parent_mb = map(float, output.split())
+    rate = read / cpu_s
+    return Table(
+        "quality",
+        ["Measure", "Result"],
+        [
+            *([f"{name.capitalize()} score, {len(pages)} pages", f"{score:.3f}"] for name, score in scores.items()),
+            ["Pages per CPU second, without OCR", f"{rate:.0f}"],
+            [f"Peak memory for {read:,.0f} pages, parsing process", f"{child_mb:.0f} MB"],
+            [f"Peak memory for {read:,.0f} pages, receiving process", f"{parent_mb:.0f} MB"],
+        ],
+        {"scores": scores, "pages": read, "cpu_s": cpu_s, "child_mb": child_mb, "parent_mb": parent_mb},
+        targets=[
+            (f"an overall score of at least {MIN_SCORE}", scores["overall"] >= MIN_SCORE),
+            (f"at least {MIN_PAGES_PER_CPU_S} pages per CPU second", rate >= MIN_PAGES_PER_CPU_S),
+            (f"{length:,} pages in at most {MAX_MB} MB", read == length and max(child_mb, parent_mb) <= MAX_MB),
+        ],
+    )
+
+
+if __name__ == "__main__":
+    _parse_long(sys.argv[1])
