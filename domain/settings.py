@@ -141,8 +141,8 @@ class Settings(BaseModel):
     proxy_hosts: Annotated[tuple[str, ...], BeforeValidator(parse_proxy_hosts)] = _setting(
         "PARSEGATE_PROXY_HOSTS", default=()
     )
-    """Domains of sources, callbacks and result links that the egress proxy (`HTTPS_PROXY`) may resolve and reach,
-    comma-separated. Use `*` only if the proxy blocks private addresses (see `docs/proxies.md`). Unset: none.
+    """Domains of sources and callbacks that the egress proxy (`HTTPS_PROXY`) may resolve and reach, comma-separated.
+    Use `*` only if the proxy blocks private addresses (see `docs/proxies.md`). Unset: none.
     """
     mode: Annotated[Mode | None, spelled_as(Mode)] = _setting("PARSEGATE_MODE", "SERVICE_MODE")
     """`real`, `mock` (or `local`) or `hybrid`. Unset: `real` with an API key or `--simulator`, else `mock`."""

@@ -16,6 +16,7 @@ from domain.errors import BadSetting
 PROXY_VARIABLES: Final = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY")
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _NAME: Final = re.compile(r"[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*\.?", re.ASCII)
+_SOCKS: Final = re.compile(r"socks\w*://", re.IGNORECASE)
 _LOCAL_SUFFIXES: Final = (".internal", ".local", ".localdomain", ".localhost", ".home.arpa", ".svc")
 
 
@@ -59,6 +60,9 @@ class Proxies:
         variable, value = self._lookup(f"{scheme.upper()}_PROXY", "ALL_PROXY")
         if not value or scheme not in DEFAULT_PORTS:
             return None
+        # ALL_PROXY is usually set for other programs, and release 0.1 ignored it.
+        if variable.upper() == "ALL_PROXY" and _SOCKS.match(value):
+            return None
         if any(_matches(entry, host, port or DEFAULT_PORTS[scheme]) for entry in self._direct):
             return None
         if not _is_loopback(host):
@@ -71,13 +75,18 @@ class Proxies:
 
     def may_resolve(self, host: str, port: int) -> bool:
         """Whether the operator trusts the proxy with this host of an untrusted URL. `*` excludes local names."""
-        name = host.lower().removesuffix(".")
-        is_local = _address(name) is None and ("." not in name or name.endswith(_LOCAL_SUFFIXES))
+        is_local = is_local_name(host)
         return any(_matches(entry, host, port) for entry in self.trusted_hosts if entry != "*" or not is_local)
 
     def _lookup(self, *names: str) -> tuple[str, str]:
         spellings = (spelling for name in names for spelling in (name.lower(), name))
         return next(((name, self._values[name]) for name in spellings if name in self._values), ("", ""))
+
+
+def is_local_name(host: str) -> bool:
+    """Whether a host is a name that only a private network resolves."""
+    name = host.lower().removesuffix(".")
+    return _address(name) is None and ("." not in name or name.endswith(_LOCAL_SUFFIXES))
 
 
 def proxy_variables(variables: Mapping[str, str]) -> dict[str, str]:

@@ -30,9 +30,10 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import MAX_TOKEN_LENGTH, Resource, bearer_of
 from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
+from gateway.http.urls import path_prefix
 from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, parse_note
 from gateway.webhooks.rejections import RejectionLog
-from models.admin.tokens import Bearer, Scope, find_bearer
+from models.admin.tokens import Bearer, Scope, find_bearer, find_bearer_by_id
 from models.money import drifts
 
 INVALID_TOKEN_MESSAGE: Final = "Invalid API token. Check that it is complete and has not expired or been revoked."
@@ -77,7 +78,13 @@ class LogIn:
         self._failed = FailedLogins(dependencies.monotonic)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        send_html(resp, _render_login(safe_next_path(single_param(req, "next"))))
+        next_path = safe_next_path(single_param(req, "next"))
+        # A link without the path prefix leads here, because the browser sends the cookie only under the prefix.
+        session = self._sessions.from_request(req) if path_prefix() else None
+        if session is not None and await run_in(self._pool, lambda: find_bearer_by_id(session.token_id, self._clock())):
+            redirect(resp, next_path)
+        else:
+            send_html(resp, _render_login(next_path))
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Open a session for a valid token. The response does not say why a token is invalid."""

@@ -26,7 +26,7 @@ import httpcore
 import httpx
 
 from domain.clock import boot_seconds
-from domain.config.proxies import DEFAULT_PORTS, Proxies, Proxy, authority
+from domain.config.proxies import DEFAULT_PORTS, Proxies, Proxy, authority, is_local_name
 from domain.errors import BadSetting
 from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.egress.tunnel import NestedTls, ProxyFailed, open_tunnel, proxy_errors, proxy_headers
@@ -327,8 +327,9 @@ class DeadlineTransport(httpx.BaseTransport):
     `extensions["deadline_s"]` is the limit in seconds, and `extensions["until"]` caps it at a time on `clock`. Without
     `guard`, any address is allowed. `max_keepalive_connections=0` gives each request its own connection.
 
-    With a `guard`, a proxy resolves only the hosts in `PARSEGATE_PROXY_HOSTS`. Other hosts are resolved and checked
-    here, and then reached by address: through the proxy if `proxy_unlisted`, else directly.
+    With a `guard`, a proxy resolves the hosts in `PARSEGATE_PROXY_HOSTS`. With `proxy_unlisted`, which is for the
+    provider's links, it also resolves public names in HTTPS URLs: the certificate proves whom it reached. Other hosts
+    are resolved and checked here, and then reached by address: through the proxy if `proxy_unlisted`, else directly.
 
     Requests raise OrderRefused if the guard rejects the host, `ProxyFailed` if the proxy passed nothing on, and
     `httpx.TimeoutException` at the deadline.
@@ -384,7 +385,8 @@ class DeadlineTransport(httpx.BaseTransport):
 
     def _choose_route(self, url: httpx.URL, timeout: float | None) -> tuple[Proxy, _Route] | None:
         host, port = url.raw_host.decode("ascii"), url.port or DEFAULT_PORTS.get(url.scheme, 0)
-        by_name = self._guard is None or self._proxies.may_resolve(host, port)
+        is_certified = self._proxy_unlisted and url.scheme == "https" and not is_local_name(host)
+        by_name = self._guard is None or is_certified or self._proxies.may_resolve(host, port)
         if not by_name and not self._proxy_unlisted:
             return None
         try:

@@ -63,18 +63,19 @@ def placing(store: Store, owner_id: UUID, moves: Mapping[str, str], is_wanted: C
         yield
         return
     # After an error the claim stays until it expires, because the request may still arrive.
-    for source, target in moves.items():
-        claim.renew()
-        remote.put(target, remote.staged[source].content, claim.renew)
-        remote.staged[source].confirm = claim.commit
-    try:
-        yield
-    except StoreUnavailable:
-        raise  # The commit may still succeed.
-    except Exception:
-        claim.is_committed = False
-        claim.clean_up_if_possible(remote)
-        raise
+    with claim.restored_if_lost():
+        for source, target in moves.items():
+            claim.renew()
+            remote.put(target, remote.staged[source].content, claim.renew)
+            remote.staged[source].confirm = claim.commit
+        try:
+            yield
+        except StoreUnavailable:
+            raise  # The commit may still succeed.
+        except Exception:
+            claim.is_committed = False
+            claim.clean_up_if_possible(remote)
+            raise
     claim.clean_up_if_possible(remote)
 
 
@@ -92,6 +93,10 @@ def has_pending_writes(owner_id: UUID) -> bool:
     """Whether a file of this document may still appear in the store."""
     with reading():
         return bool(PendingWrite.select().where(PendingWrite.owner_id == owner_id).exists())
+
+
+class _ClaimLost(StoreUnavailable):
+    """The claim has expired, or nearly."""
 
 
 class _Claim:
@@ -138,7 +143,17 @@ class _Claim:
         with writing():
             changed = statement.where(self._rows(list(self._hashes)), is_held).execute()
         if changed != len(self._hashes):
-            raise StoreUnavailable("A write to the file store was suspended for too long and must be repeated.")
+            raise _ClaimLost("A write to the file store was suspended for too long and must be repeated.")
+
+    @contextmanager
+    def restored_if_lost(self) -> Iterator[None]:
+        """Record a lost claim again: its files may have been written after the scheduler cleaned up."""
+        try:
+            yield
+        except _ClaimLost:
+            for path, sha256 in self._hashes.items():
+                self._set(path, sha256, LEASE)
+            raise
 
     def clean_up_if_possible(self, remote: RemoteFiles) -> None:
         if not self.is_committed:

@@ -273,9 +273,9 @@ def _check_proxy(settings: Settings) -> Iterator[Finding]:
     with suppress(BadSetting, ValueError):
         if (proxy := settings.proxies.for_url(settings.base_url)) is not None:
             hosts = ", ".join(settings.proxy_hosts)
-            others = "sources and callbacks connect directly, and result links need local DNS"
+            others = "sources and callbacks connect directly"
             if hosts:
-                others = f"it also resolves sources, callbacks and result links at {hosts}"
+                others = f"so do sources and callbacks at {hosts}"
             message = f"provider calls use {proxy.url} ({proxy.variable}); {others} (PARSEGATE_PROXY_HOSTS)"
             yield Finding("proxy", True, message)
 

@@ -42,7 +42,7 @@ class S3Backend:
         self._first_seen: dict[str, datetime] = {}
         try:
             self._client = _connect(self._options)
-        except BotoCoreError as error:
+        except (BotoCoreError, TypeError) as error:  # TypeError: an option that botocore does not know
             raise ValueError(str(error)) from None
 
     def probe(self) -> None:
@@ -72,7 +72,7 @@ class S3Backend:
 
     def put(self, path: str, content: IO[bytes]) -> None:
         # One request takes up to 5 GB, streams from the file, and leaves no parts behind if it is interrupted.
-        self._call("put_object", Key=self._prefix + path, Body=content, **self._options.get("s3_additional_kwargs", {}))
+        self._call("put_object", Key=self._prefix + path, Body=content)
 
     def delete(self, path: str) -> None:
         self._call("delete_object", Key=self._prefix + path)
@@ -94,13 +94,21 @@ class S3Backend:
 
     def _list(self, operation: str, field: str, prefix: str) -> Iterator[dict[str, Any]]:
         with self._standard_errors():
-            pages = self._client.get_paginator(operation).paginate(Bucket=self._bucket, Prefix=self._prefix + prefix)
-            for page in pages:
+            paginator = self._client.get_paginator(operation)
+            for page in paginator.paginate(**self._common_parameters(operation), Prefix=self._prefix + prefix):
                 yield from page.get(field, ())
 
     def _call(self, operation: str, **parameters: Any) -> Any:
         with self._standard_errors():
-            return getattr(self._client, operation)(Bucket=self._bucket, **parameters)
+            return getattr(self._client, operation)(**self._common_parameters(operation) | parameters)
+
+    def _common_parameters(self, operation: str) -> dict[str, Any]:
+        """The bucket, and the configured parameters that the operation takes, such as a customer's encryption key."""
+        meta, configured = self._client.meta, dict(self._options.get("s3_additional_kwargs", {}))
+        if _is_true(self._options.get("requester_pays")):
+            configured["RequestPayer"] = "requester"
+        accepted = meta.service_model.operation_model(meta.method_to_api_mapping[operation]).input_shape.members
+        return {name: value for name, value in configured.items() if name in accepted} | {"Bucket": self._bucket}
 
     @contextmanager
     def _standard_errors(self) -> Iterator[None]:
@@ -121,6 +129,10 @@ class S3Backend:
             raise
 
 
+def _is_true(option: object) -> bool:
+    return str(option).lower() in {"true", "1"}
+
+
 def _connect(options: dict[str, Any]) -> Any:
     config = {
         "connect_timeout": SOCKET_TIMEOUT_S,  # urllib3 also applies it to sending
@@ -129,7 +141,7 @@ def _connect(options: dict[str, Any]) -> Any:
         "max_pool_connections": MAX_IDLE_CONNECTIONS,
         # Several compatible stores reject botocore's default, a checksum that follows the body.
         "request_checksum_calculation": os.environ.get("AWS_REQUEST_CHECKSUM_CALCULATION", "when_required"),
-        **({"signature_version": botocore.UNSIGNED} if str(options.get("anon")).lower() == "true" else {}),
+        **({"signature_version": botocore.UNSIGNED} if _is_true(options.get("anon")) else {}),
         **options.get("config_kwargs", {}),
     }
     arguments = {

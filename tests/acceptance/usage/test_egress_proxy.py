@@ -49,7 +49,7 @@ def site(start_program, tmp_path):
         settings = {
             "https_proxy": proxy.url.replace("://", "://me:hunter2@"),
             "SSL_CERT_FILE": str(certificate),
-            "PARSEGATE_PROXY_HOSTS": "files.test,app.test",
+            "PARSEGATE_PROXY_HOSTS": "app.test",
             "LLAMA_CLOUD_BASE_URL": "https://provider.test",
             "LLAMA_CLOUD_API_KEY": "llx-test",
             "PARSEGATE_DAILY_BUDGET_USD": "10",
@@ -85,12 +85,9 @@ def test_doctor_and_live_check_use_and_show_the_proxy(site, start_program):
     assert f"{site.proxy.url} (https_proxy)" in doctor.output
     assert "https://provider.test accepts the key" in doctor.output
 
-    unlisted = site.settings | {"PARSEGATE_PROXY_HOSTS": ""}
-    check = start_program("live-check", "--yes", "--json", "--wait", "20", environment=unlisted)
+    check = start_program("live-check", "--yes", "--json", "--wait", "20", environment=site.settings)
     check.wait()
     report = json.loads(check.output[check.output.index("{") :])
-    [link] = [entry for entry in report["checks"] if not entry["well"]]
-    assert (report["proxy"], link["name"]) == ("https_proxy", "link")
-    assert "PARSEGATE_PROXY_HOSTS" in link["words"]
-    assert "files.test" not in check.output
+    assert (report["proxy"], [entry for entry in report["checks"] if not entry["well"]]) == ("https_proxy", [])
+    assert "files.test:443" in {request.target for request in site.proxy.requests}
     assert "hunter2" not in doctor.output + check.output

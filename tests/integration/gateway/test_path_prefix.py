@@ -69,6 +69,11 @@ def test_direct_login_over_plain_http_still_works(gateway):
     assert gateway.http.get(response.headers["Location"]).status_code == 200
 
 
+def test_direct_link_without_the_prefix_needs_no_second_login(gateway):
+    log_in(gateway, gateway.url)
+    assert gateway.http.get("/dashboard/jobs", follow_redirects=True).url.path == f"{PREFIX}/dashboard/jobs"
+
+
 @pytest.mark.parametrize("origin", ["http://example.org", "https://example.org:8443", "https://other.example.org"])
 def test_other_origins_are_rejected(gateway, origin):
     assert log_in(gateway, origin).status_code == 403

@@ -135,34 +135,45 @@ def test_failure_after_the_tunnel_is_in_doubt(tls, scheme, response):
 
 
 def test_invalid_settings_are_reported_at_start(tls, monkeypatch, tmp_path):
-    with pytest.raises(BadSetting, match="ALL_PROXY"):
-        LlamaParseClient("https://provider.test", "llx-key", proxies=via("socks5://127.0.0.1:1"))
+    with pytest.raises(BadSetting, match="HTTPS_PROXY"):
+        LlamaParseClient("https://provider.test", "llx-key", proxies=Proxies({"HTTPS_PROXY": "socks5://127.0.0.1:1"}))
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "missing.pem"))
     with pytest.raises(BadSetting, match="SSL_CERT_FILE"):
         LlamaParseClient("https://provider.test", "llx-key")
 
 
-def test_result_link_needs_a_checked_address_or_a_listed_host(tls):
+def test_https_result_link_is_resolved_by_the_proxy(tls):
     with RawServer(answering(reply(200, "file")), tls=tls) as files, egress_proxy(files.port) as proxy:
-        with pytest.raises(DownloadFailed, match="PARSEGATE_PROXY_HOSTS") as raised:
-            download(via(proxy.url), "https://files.test/a?signature=s")
-        assert (raised.value.permanent, proxy.requests) == (False, [])
-        assert download(via(proxy.url, "files.test"), "https://files.test/a") == b"file"
+        assert download(via(proxy.url), "https://files.test/a") == b"file"
         assert download(via(proxy.url), "https://provider.test/a") == b"file"
-    assert [request.target for request in proxy.requests] == ["files.test:443", "provider.test:443"]
+        with pytest.raises(DownloadFailed):
+            download(via(proxy.url), "https://not-in-the-certificate.test/a")
+    assert [request.target for request in proxy.requests[:2]] == ["files.test:443", "provider.test:443"]
+    assert len(files.requests) == 2
 
 
-def test_tunnel_for_an_unlisted_host_leads_to_the_checked_address(tls):
-    with RawServer(answering(reply(200, "file")), tls=tls) as files, egress_proxy(files.port) as proxy:
+@pytest.mark.parametrize("url", ["http://files.test/a", "https://files.internal/a"])
+def test_other_result_link_needs_a_checked_address_or_a_listed_host(decoy, url):
+    def unresolvable(host, port):
+        raise OSError("no such host")
 
-        def get(*allowed):
+    guarded = DeadlineTransport(guard=AddressGuard(), resolve=unresolvable, proxies=via(decoy.url))
+    with httpx.Client(transport=guarded) as client, pytest.raises(httpx.ConnectError, match="PARSEGATE_PROXY_HOSTS"):
+        client.get(url)
+
+
+def test_tunnel_for_an_unlisted_host_leads_to_the_checked_address():
+    with RawServer(answering(reply(200, "file"))) as files, egress_proxy(files.port) as proxy:
+
+        def get(scheme, *allowed):
             guarded = DeadlineTransport(guard=AddressGuard(allowed), resolve=loopback, proxies=via(proxy.url))
             with httpx.Client(transport=guarded) as client:
-                return client.get(f"https://files.test:{files.port}").text
+                return client.get(f"{scheme}://files.test:{files.port}").text
 
-        with pytest.raises(OrderRefused):
-            get()
-        assert get("127.0.0.1") == "file"
+        for scheme in ("http", "https"):
+            with pytest.raises(OrderRefused):
+                get(scheme)
+        assert get("http", "127.0.0.1") == "file"
         assert [request.target for request in proxy.requests] == [f"127.0.0.1:{files.port}"]
 
 

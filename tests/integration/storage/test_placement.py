@@ -148,6 +148,23 @@ def test_deletion_racing_ingest_leaves_no_file(world, s3, monkeypatch, crashes):
     assert s3.files() == []
 
 
+def test_writer_that_resumes_after_its_claim_was_removed_leaves_no_file(world, s3, monkeypatch):
+    def pause():
+        delete(world, job)
+        expire_claims()
+        remove_leftover_files(world.services)
+
+    monkeypatch.setattr("models.storage.placement.RENEWAL_S", 0)
+    job = parsing_job(world)
+    around_upload(world, monkeypatch, ".zip", before=pause)
+    with suppress(StoreUnavailable):
+        world.run_until(job)
+    assert any(path.endswith(".zip") for path in s3.files())
+    expire_claims()
+    remove_leftover_files(world.services)
+    assert s3.files() == []
+
+
 def test_erasure_is_unfinished_while_a_write_may_still_arrive(world, s3):
     job = world.run_until(world.submit_sample())
     claim = {"path": "files/a", "write_id": uuid4(), "sha256": "0", "expires_at": server_now()}

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import fsspec.config
 import pytest
 
-from domain.errors import NotFound, StoreUnavailable
+from domain.errors import BadSetting, NotFound, StoreUnavailable
 from models.storage.store import Store
 from tests.support.system.object_store import ADMIN_KEY, BUCKET, LIMITED_KEY
 
@@ -46,6 +46,25 @@ def test_s3fs_options_still_apply(s3, monkeypatch):
     monkeypatch.setitem(fsspec.config.conf, "s3", options)
     Store(s3.url).write_bytes("files/a", b"text")
     assert s3.files() == ["files/a"]
+
+
+def test_s3fs_request_options_reach_every_operation_that_takes_them(s3, monkeypatch):
+    encryption = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+    s3.admin.put_object(Bucket=BUCKET, Key=f"{s3.prefix}/files/old", Body=b"stored earlier", **encryption)
+    additional = {**encryption, "CacheControl": "no-store", "MetadataDirective": "COPY"}
+    monkeypatch.setitem(fsspec.config.conf, "s3", {"s3_additional_kwargs": additional})
+    store = Store(s3.url)
+    assert store.read("files/old") == b"stored earlier"
+    store.write_bytes("staging/new", b"text")
+    assert store.read("staging/new") == b"text"
+    store.delete_staged("new")
+    assert s3.files() == ["files/old"]
+
+
+def test_unknown_s3fs_client_option_is_a_bad_setting(s3, monkeypatch):
+    monkeypatch.setitem(fsspec.config.conf, "s3", {"config_kwargs": {"connector_args": {}}})
+    with pytest.raises(BadSetting, match="connector_args"):
+        Store(s3.url)
 
 
 def test_changes_by_other_processes_are_seen_at_once(s3):

@@ -24,6 +24,7 @@ from domain.settings import read_settings
         ({"ALL_PROXY": "127.0.0.1:1"}, "https://localhost:9009", "http://127.0.0.1:1"),
         ({"ALL_PROXY": "a:1"}, "https://[::1]:9009", None),
         ({"ALL_PROXY": "socks5://a:1"}, "http://localhost:9009", None),
+        ({"all_proxy": "SOCKS5h://a:1"}, "https://api.test", None),
     ],
 )
 def test_proxy_is_chosen_by_scheme(variables, url, expected):
@@ -63,8 +64,8 @@ def test_credentials_are_decoded_and_never_shown(tmp_path):
 
 @pytest.mark.parametrize("value", ["socks5://me:hunter@a:1", "http://me:hunter/2@a", "me:hunter", "me:1#hunter@a", "["])
 def test_invalid_proxy_is_reported_without_its_value(value):
-    proxies = read_settings({"ALL_PROXY": value}, None).proxies
-    with pytest.raises(BadSetting, match="ALL_PROXY") as raised:
+    proxies = read_settings({"HTTPS_PROXY": value}, None).proxies
+    with pytest.raises(BadSetting, match="HTTPS_PROXY") as raised:
         proxies.for_url("https://api.test")
     assert "hunter" not in str(raised.value)
 
