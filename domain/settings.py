@@ -20,7 +20,6 @@ from pydantic import (
     BeforeValidator,
     ConfigDict,
     Field,
-    PlainValidator,
     PrivateAttr,
     SecretStr,
     ValidationError,
@@ -246,7 +245,7 @@ class Settings(BaseModel):
     """
     max_file_mb: Annotated[int, Field(ge=1, le=1_000_000)] = _setting("PARSEGATE_MAX_FILE_MB", default=512)
     """The maximum document size in megabytes."""
-    storage_quotas: Annotated[StorageQuotas, PlainValidator(parse_storage_quotas)] = _setting(
+    storage_quotas: Annotated[StorageQuotas, BeforeValidator(parse_storage_quotas)] = _setting(
         "PARSEGATE_STORAGE_QUOTA", default=NO_QUOTAS
     )
     """How much each tenant may store, such as `10GB`. Name the tenants that differ: `10GB,acme=50GB,archive=unlimited`.

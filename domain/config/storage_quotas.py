@@ -25,6 +25,10 @@ class StorageQuotas:
     def of(self, tenant: str) -> int | None:
         return self.by_tenant.get(tenant, self.default)
 
+    def __str__(self) -> str:
+        sizes = {"": self.default} | {f"{tenant}=": size for tenant, size in self.by_tenant.items()}
+        return ",".join(name + ("unlimited" if size is None else format_size(size)) for name, size in sizes.items())
+
 
 NO_QUOTAS: Final = StorageQuotas()
 

@@ -29,3 +29,8 @@ def test_quota_applies_to_every_tenant_that_is_not_named(text, acme, other):
 def test_invalid_quota_is_reported(text):
     with pytest.raises(BadSetting, match="PARSEGATE_STORAGE_QUOTA"):
         quotas(text)
+
+
+@pytest.mark.parametrize("text", ["unlimited", "10 GB", "1.5 MB,acme=unlimited"])
+def test_quota_is_shown_as_it_is_written(text):
+    assert str(quotas(text)) == text
