@@ -16,7 +16,7 @@ from uuid import UUID
 import httpx
 
 Source = str | os.PathLike[str] | bytes | bytearray | memoryview | IO[bytes] | io.IOBase
-"""A path, an http(s) URL, a document's content, or a binary file."""
+"""A path, an http(s) or s3 URL, a document's content, or a binary file."""
 
 
 class UploadStream(httpx.SyncByteStream):
@@ -38,7 +38,7 @@ class UploadStream(httpx.SyncByteStream):
 
 
 def is_url(source: object) -> bool:
-    return isinstance(source, str) and source.lower().startswith(("http://", "https://"))
+    return isinstance(source, str) and source.lower().startswith(("http://", "https://", "s3://"))
 
 
 def name_of(source: object) -> str:

@@ -129,7 +129,7 @@ class Client:
         """Submit a document (billable) and return its job without waiting.
 
         Args:
-            source: a path, an http(s) URL, bytes, or a binary file. A file that can seek is sent from its start.
+            source: a path, an http(s) or s3 URL, bytes, or a binary file. A seekable file is sent from its start.
             filename: the name to show and to detect the file type from. Default: the source's name.
             idempotency_key: makes repeated calls return the same job. So does a `document_id`; without either,
                 each call gets a new key.

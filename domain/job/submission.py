@@ -136,6 +136,8 @@ class Submission(BaseModel):
         """The filename, or the source's last part, percent-decoded."""
         if self.filename is not None:
             return safe_filename(self.filename)
+        if self.source is not None and self.source.lower().startswith("s3://"):
+            return safe_filename(self.source)  # A key is not encoded, and may contain "?" or "#".
         path = (self.source or "").split("?", 1)[0].split("#", 1)[0]
         return safe_filename(unquote(posixpath.basename(path.rstrip("/"))))
 

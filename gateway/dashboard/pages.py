@@ -81,7 +81,10 @@ class LogIn:
         next_path = safe_next_path(single_param(req, "next"))
         # A link without the path prefix leads here, because the browser sends the cookie only under the prefix.
         session = self._sessions.from_request(req) if path_prefix() else None
-        if session is not None and await run_in(self._pool, lambda: find_bearer_by_id(session.token_id, self._clock())):
+        bearer = None
+        if session is not None:
+            bearer = await run_in(self._pool, lambda: find_bearer_by_id(session.token_id, self._clock()))
+        if bearer is not None:
             redirect(resp, next_path)
         else:
             send_html(resp, _render_login(next_path))

@@ -28,7 +28,7 @@ from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import JSON, Operation, json_response
 from gateway.v1.documents.resource import SubmissionResponse
-from gateway.v1.documents.submission import FIELDS, HttpUrl, JsonOrder, SubmissionValidator, json_fields
+from gateway.v1.documents.submission import FIELDS, JsonOrder, SourceUrl, SubmissionValidator, json_fields
 from gateway.v1.money.quote import Start, check_fits, starts_at
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
@@ -53,7 +53,7 @@ SHARED_FIELDS: Final = FIELDS - {"document_id", "filename", "callback_url"}
 """Fields that may be set once for all documents."""
 _BATCH_FIELDS: Final = frozenset({"documents", "batch_id", "callback_url"})
 
-_Documents = Annotated[list[JsonOrder | HttpUrl], Field(min_length=1, max_length=MAX_DOCUMENTS)]
+_Documents = Annotated[list[JsonOrder | SourceUrl], Field(min_length=1, max_length=MAX_DOCUMENTS)]
 JsonBatch: Final[type[BaseModel]] = create_model(
     "JsonBatch",
     __doc__="Documents to parse, each a URL or a request object. The other fields are defaults for every document.",

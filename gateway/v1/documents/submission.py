@@ -25,12 +25,16 @@ from gateway.openapi.description import documented_arguments
 from gateway.v1.admin.operations import check_mode
 from llamaparse.egress.address_guard import AddressGuard
 from models.admin.tokens import Scope
+from models.storage.source_roots import locate
 
 FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
 """The fields of a submission, besides the file or `source_url`."""
 
 
 HttpUrl = Annotated[UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://"})]
+SourceUrl = Annotated[
+    UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^([Hh][Tt][Tt][Pp][Ss]?|[Ss]3)://"})
+]
 CallbackUrl = Annotated[HttpUrl, Field(max_length=MAX_CALLBACK_BYTES)]
 FILE = Annotated[str, Field(min_length=1, json_schema_extra={"contentMediaType": "application/octet-stream"})]
 _JsonText = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/json"})]
@@ -87,7 +91,7 @@ JsonOrder: Final[type[BaseModel]] = create_model(
     "JsonOrder",
     __doc__="A request to parse the document at a URL.",
     __config__=ConfigDict(extra="forbid"),
-    source_url=(HttpUrl, ...),
+    source_url=(SourceUrl, ...),
     **json_fields(),
 )
 FormOrder: Final[type[BaseModel]] = create_model(
@@ -100,7 +104,7 @@ FormOrder: Final[type[BaseModel]] = create_model(
 
 
 class SubmissionValidator:
-    """Builds submissions. The `private_hosts` setting decides which URLs they may name."""
+    """Builds submissions. The `private_hosts` and `source_roots` settings decide which URLs they may name."""
 
     def __init__(self, settings: Settings) -> None:
         self._guard, self._settings = AddressGuard(settings.private_hosts), settings
@@ -134,13 +138,23 @@ class SubmissionValidator:
             raise Problem(
                 403, "foreign_user", "This token is bound to a user and cannot submit documents for another user."
             )
-        for url in (submission.source, submission.callback_url):
-            if url is not None:
-                self._guard.check_url(url)
+        if submission.source is not None:
+            self._check_source(submission.source)
+        if submission.callback_url is not None:
+            self._guard.check_url(submission.callback_url)
         check_options(submission.tier, submission.options)
         if submission.mode is not None:
             check_mode(submission.mode, self._settings)
         return submission
+
+    def _check_source(self, source: str) -> None:
+        if not source.lower().startswith("s3://"):
+            self._guard.check_url(source)
+            return
+        try:
+            locate(source, self._settings)
+        except OrderRefused as error:
+            raise OrderRefused(str(error)) from None  # the same problem type as for any other refused URL
 
 
 def text_size(fields: Mapping[str, Sequence[str]]) -> int:

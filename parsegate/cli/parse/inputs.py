@@ -23,7 +23,7 @@ from parsegate.cli.parse.manifest import STATE_FOLDER, Manifest
 from parsegate.runtime.data_folder import is_internal
 
 STDIN: Final = "-"
-_URL: Final = re.compile(r"https?://", re.IGNORECASE)
+_URL: Final = re.compile(r"(https?|s3)://", re.IGNORECASE)
 _WILDCARD: Final = re.compile(r"[*?\[]")
 _MAGIC: Final = {b"\x89PNG": "png", b"\xff\xd8\xff": "jpg", b"GIF8": "gif", b"RIFF": "webp", b"{\\rtf": "rtf"}
 _EXTENSIONS: Final = {"text": "txt"} | {kind: kind for kind in ("pdf", "tiff", "html", "docx", "xlsx", "pptx")}
@@ -150,7 +150,8 @@ class Finder:
         except ValueError:
             self._fail(redact_url(url), "Invalid URL.")
             return
-        name = posixpath.basename(unquote(parts.path).rstrip("/")) or parts.hostname or "document"
+        path = url if parts.scheme == "s3" else unquote(parts.path)  # An S3 key is not encoded.
+        name = posixpath.basename(path.rstrip("/")) or parts.hostname or "document"
         yield Input(redact_url(url), f"url:{digest}", name, url)
 
     def _read_stdin(self, name: str | None) -> Input:

@@ -7,6 +7,7 @@ import pytest
 
 from llamaparse.simulator import SimulatorSettings, serve
 from parsegate.demo.documents import SAMPLES, sample_path
+from parsegate_client import Client
 from tests.support.system.object_store import ADMIN_KEY, BUCKET
 from tests.support.waiting import until
 
@@ -20,6 +21,7 @@ def http(s3, start_program, tmp_path):
         settings = {
             "PARSEGATE_DATA_DIR": str(tmp_path / "data"),
             "PARSEGATE_DAILY_BUDGET_USD": "unlimited",
+            "PARSEGATE_SOURCE_ROOTS": s3.url,
             "LLAMA_CLOUD_API_KEY": "llx-test",
             "LLAMA_CLOUD_BASE_URL": simulator.base_url,
         }
@@ -54,6 +56,24 @@ def test_document_takes_at_most_ten_requests_plus_two_per_artifact(http, s3):
         assert all(http.get(f"{url}/artifacts/{each['name']}").raise_for_status().content for each in artifacts)
         assert len(s3.proxy.requests) <= 2 * len(artifacts), s3.proxy.requests
     assert not [path for path in s3.files() if not path.startswith("files/user/")]
+
+
+def test_object_under_a_root_is_submitted_with_the_client_and_the_command(http, s3, start_program, tmp_path):
+    url, token = str(http.base_url), http.headers["Authorization"].removeprefix("Bearer ")
+    s3.write("inbox/Invoice #12?.txt", b"Some text.")
+    source = f"{s3.url}/inbox/Invoice #12?.txt"
+    assert http.post("/v1/documents", json={"source_url": source}).status_code == 202
+    with Client(url, token) as client:
+        assert client.parse(source, timeout=60).job.raw["filename"] == "Invoice #12?.txt"
+    server = {"PARSEGATE_URL": url, "PARSEGATE_TOKEN": token}
+    command = start_program("parse", source, "-o", str(tmp_path / "out"), environment=server)
+    assert command.wait() == 0, command.output
+    assert ["Some text." in path.read_text() for path in (tmp_path / "out").rglob("Invoice*.md")] == [True]
+
+    stored = next(path for path in s3.files() if path.startswith("files/"))
+    for refused in (f"s3://{BUCKET}/ready", f"{s3.url}/{stored}"):
+        response = http.post("/v1/documents", json={"source_url": refused})
+        assert (response.status_code, "PARSEGATE_SOURCE_ROOTS" in response.text) == (422, True)
 
 
 @pytest.mark.parametrize("outage", ["cut", "hang"])

@@ -6,13 +6,13 @@ from uuid import uuid4
 
 import pytest
 
-from actors.steps.s3_source import locate
 from actors.steps.submit import MAX_FETCH_TRIES, fetch_source
 from domain.errors import BadSetting, OrderRefused
 from domain.job.states import JobState
 from domain.job.submission import Submission, raw_path
 from domain.settings import read_settings
 from models.jobs.snapshot import get_snapshot
+from models.storage.source_roots import locate
 from tests.support.system.object_store import BUCKET
 
 ROOTS = {"PARSEGATE_SOURCE_ROOTS": "s3://shared/inbox, s3://ours/", "PARSEGATE_RESULTS_URL": "s3://ours/store/"}
