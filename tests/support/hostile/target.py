@@ -170,7 +170,8 @@ def check_afterwards(target: Target) -> None:
 def check_log(target: Target) -> None:
     """Nothing is in the log that must not be there."""
     log = target.program.log.read_bytes()
-    assert target.find_leak(log) is None
+    token_file = str(target.folder / "data" / "admin-token").encode()  # `up` names it when it says how to log in
+    assert target.find_leak(log.replace(token_file, b"")) is None
     for words in (b"Traceback", b"unexpected error", b"Exception in"):
         assert words not in log, log[max(0, log.index(words) - 2000) :][:6000].decode(errors="replace")
 

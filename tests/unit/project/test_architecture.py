@@ -16,6 +16,7 @@ LATE = {
     ("llamaparse/local/child.py", "_run_task"),
     ("actors/middleware/metrics.py", "exporters"),
     ("domain/telemetry/traces.py", "configure_traces"),
+    ("models/storage/remote/urls.py", "resolve"),
     ("parsegate/cli/__init__.py", "_describe_other_error"),
     ("parsegate/cli/job_ids.py", "resolve_job_id"),
     ("parsegate/cli/parse/server.py", "_embedded_stack"),

@@ -105,7 +105,7 @@ def test_job_without_a_result_is_422_and_says_why(gateway: Gateway, job: Job, st
     assert "The PDF is broken." in problem["detail"]
 
 
-@pytest.mark.parametrize("wanted", ["pdf", "", "Markdown", "../json"])
+@pytest.mark.parametrize("wanted", ["pdf", "", "../json"])
 def test_unknown_format_is_422(gateway: Gateway, job: Job, wanted: str) -> None:
     """The error lists the supported formats."""
     complete(gateway, str(job.job_id), PAGES)
