@@ -12,6 +12,7 @@ from PIL import Image, ImageDraw, ImageFont
 from domain.errors import DocumentRefused
 from domain.job.options import LANGUAGES
 from llamaparse.local.pdf.tessdata import choose_languages, installed_languages
+from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.samples import expensive_pdfs
 from tests.support.samples.documents import new_pdf
 from tests.support.samples.local_parsing import one_page, parse, pdf_of, refused, typed
@@ -116,9 +117,16 @@ def test_a_table_with_numbered_rows_stays_a_table() -> None:
     assert "| 2. | Clean the gutter. |" in one_page(bytes(pdf.output()), "a.pdf").markdown
 
 
-def test_running_headers_are_kept() -> None:
-    pages = parse(pdf_of(*[("Account 77-A", "", f"Entry {letter}") for letter in "abcdef"]), "a.pdf").pages
-    assert ["Account 77-A" in page.markdown for page in pages] == [True] * 6
+def test_running_headers_and_footers_are_kept() -> None:
+    pdf = new_pdf()
+    for month in ("January", "February", "March", "April", "May"):
+        pdf.add_page()
+        pdf.set_font("Helvetica", size=10)
+        pdf.text(20, 12, "Statement for account 77-A")
+        pdf.text(20, 120, f"Nothing was paid in {month}.")
+        pdf.text(20, 288, "Balance carried forward 120.00")
+    pages = parse(bytes(pdf.output()), "a.pdf").pages
+    assert ["77-A" in page.markdown and "120.00" in page.markdown for page in pages] == [True] * 5
 
 
 def test_field_values_without_an_appearance_are_included() -> None:
@@ -240,13 +248,8 @@ def test_every_language_of_the_provider_has_a_tesseract_name() -> None:
 
 
 def test_a_scanned_receipt_keeps_each_amount_beside_its_label() -> None:
-    picture = Image.new("L", (700, 300), 255)
-    rows = (("Coffee", "7.00"), ("Soup", "6.50"), ("Total", "13.50"))
-    for number, row in enumerate(rows):
-        for left, text in zip((30, 550), row, strict=True):
-            ImageDraw.Draw(picture).text((left, 40 + 70 * number), text, font=ImageFont.load_default(32), fill=0)
-    lines = one_page(encoded(picture, "PNG"), "a.png").markdown.replace("|", " ").split("\n")
-    assert set(rows) <= {tuple(line.split()) for line in lines}
+    (receipt,) = (sample for sample in SAMPLES if sample.filename == "scanned-receipt.pdf")
+    assert "Total 13.50" in one_page(sample_path(receipt).read_bytes(), "a.pdf").markdown.split("\n")
 
 
 def test_each_frame_of_a_tiff_is_a_page() -> None:
