@@ -114,7 +114,7 @@ def run(data: Path, folder: Path, rounds: int, seconds: float, say: Callable[[st
         targets=[
             (f"an overall score of at least {MIN_SCORE}", scores["overall"] >= MIN_SCORE),
             (f"at least {MIN_PAGES_PER_CPU_S} pages per CPU second", rate >= MIN_PAGES_PER_CPU_S),
-            (f"{length:,} pages in at most {MAX_MB} MB", read == length and max(child_mb, parent_mb) <= MAX_MB),
+            (f"{length:,} pages in at most {MAX_MB} MB in all", read == length and child_mb + parent_mb <= MAX_MB),
         ],
     )
 

@@ -79,7 +79,7 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
     # This timer counts the CPU time of all threads. Its signal, SIGPROF, ends the process.
     signal.setitimer(signal.ITIMER_PROF, task["limit_s"])
     try:
-        return _run_task(task, content, Steps(begin, task.get("suspects", ()), task.get("skipped", ())))
+        return _run_task(parent, task, content, Steps(begin, task.get("suspects", ()), task.get("skipped", ())))
     except MemoryError:
         error = resource_limit_error()
         return {"refused": [type(error).__name__, str(error), error.reason]}
@@ -91,7 +91,7 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
         signal.setitimer(signal.ITIMER_PROF, 0)
 
 
-def _run_task(task: dict[str, Any], content: BinaryIO, steps: Steps) -> dict[str, Any]:
+def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, steps: Steps) -> dict[str, Any]:
     if task["do"] == "count":
         return {"count": astuple(count_pages(content, task["filename"]))}
     # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
@@ -108,7 +108,9 @@ def _run_task(task: dict[str, Any], content: BinaryIO, steps: Steps) -> dict[str
     from llamaparse.local.parser import parse_locally  # noqa: PLC0415
 
     parsed = parse_locally(content, task["filename"], steps=steps, **task["options"])
-    return {"pages": [astuple(page) for page in parsed.pages], "warnings": parsed.warnings}
+    for page in parsed.pages:  # one message for all would take several times their size in both processes
+        _send(parent, {"page": astuple(page)})
+    return {"warnings": parsed.warnings}
 
 
 def _send(parent: socket.socket, response: dict[str, Any]) -> None:

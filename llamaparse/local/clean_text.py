@@ -32,6 +32,8 @@ _BLOCK_START: Final = re.compile(r" {0,3}(?=#{1,6}(?:\s|$)|>|\+\s|```|~~~|(?:-+|
 
 def clean(text: str) -> str:
     """Remove control characters, colour codes and soft hyphens, expand ligatures and normalize line ends."""
+    if text.isascii() and text.isprintable():
+        return text
     return _UNPRINTABLE.sub("", text.replace("\r\n", "\n").translate(_REPLACEMENTS))
 
 

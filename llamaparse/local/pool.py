@@ -4,8 +4,8 @@ PDFium and the other readers are not safe against hostile files: 2 KB can demand
 contains the damage. Children are reused, so a small document does not pay for a process start.
 
 Over a Unix socket, the parent sends the document's file descriptor and a JSON task, and the child replies with JSON.
-Each message has a four-byte length prefix. Before its reply, a child may announce each step with the pages that it
-reads next. A child exits as soon as the socket closes, however its parent ended.
+Each message has a four-byte length prefix. Before its reply, a parsing child announces each step with the numbers of
+its pages, and sends each parsed page. A child exits as soon as the socket closes, however its parent ended.
 
 Time limits count CPU time, so a busy machine fails no document, and apply to each step, so neither does its length.
 """
@@ -350,20 +350,26 @@ class _Child:
         self.is_usable = False
         body, watch = json.dumps(task).encode(), _Watch(self._process.pid, self._stall_s, deadline, on_wait)
         step: list[int] = []
-        pages: set[int] = set()
+        announced: set[int] = set()
+        pages: list[list[Any]] = []
         try:
             self._socket.settimeout(self._stall_s)
             socket.send_fds(self._socket, [LENGTH_PREFIX.pack(len(body))], [descriptor])
             self._socket.sendall(body)
-            while "step" in (response := self._receive(_max_response_bytes(len(pages)), watch)):
-                step = response["step"]
-                pages.update(step)
+            while True:
+                response = self._receive(_max_response_bytes(len(announced)) - watch.received_bytes, watch)
+                if "page" in response:
+                    pages.append(response["page"])
+                elif "step" in response:
+                    announced.update(step := response["step"])
+                else:
+                    break
         except (OSError, _ChildDied) as error:
             self.kill()
             timed_out = time.monotonic() >= deadline or self._process.returncode == -signal.SIGPROF
             raise _ChildDied(step, timed_out=timed_out) from error
         self.is_usable = not response.get("retires")
-        return response
+        return {"pages": pages, **response}
 
     def kill(self) -> None:
         self._process.kill()
@@ -377,6 +383,7 @@ class _Child:
         (length,) = LENGTH_PREFIX.unpack(self._read(LENGTH_PREFIX.size, watch))
         if length > max_bytes:
             raise resource_limit_error()
+        watch.received_bytes += length
         response: dict[str, Any] = json.loads(self._read(length, watch).decode("utf-8", "surrogatepass"))
         return response
 
@@ -404,6 +411,7 @@ class _Watch:
         )
         self._look_at, self._idle_s = time.monotonic() + _POLL_S, 0.0
         self._cpu_ticks: list[str] = []
+        self.received_bytes = 0
 
     def check(self) -> float:
         """Return the seconds until the next check. Raise `TimeoutError` if the child should be stopped."""

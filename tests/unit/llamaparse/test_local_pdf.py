@@ -126,7 +126,7 @@ def test_running_headers_and_footers_are_kept() -> None:
         pdf.text(20, 120, f"Nothing was paid in {month}.")
         pdf.text(20, 288, "Balance carried forward 120.00")
     pages = parse(bytes(pdf.output()), "a.pdf").pages
-    assert ["77-A" in page.markdown and "120.00" in page.markdown for page in pages] == [True] * 5
+    assert {(page.markdown[:9], page.markdown[-6:]) for page in pages} == {("Statement", "120.00")}
 
 
 def test_field_values_without_an_appearance_are_included() -> None:
