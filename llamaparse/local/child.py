@@ -23,6 +23,7 @@ from dataclasses import astuple
 from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, OrderRefused
+from domain.job.documents import ParsedPage
 from llamaparse.estimates.page_count import count_pages
 from llamaparse.local.pool import LENGTH_PREFIX, resource_limit_error
 from llamaparse.local.steps import Steps
@@ -105,12 +106,22 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
 
         pages, images = json.load(content)
         return {"pages": [render_markdown(markdown, images) for markdown in pages]}
+    if task["do"] == "classify":
+        from llamaparse.local.classifier.pages import classify_pdf  # noqa: PLC0415
+
+        classified = classify_pdf(content, steps=steps, **task["options"])
+        _send_pages(parent, classified.pages)
+        return {"classes": [astuple(page) for page in classified.classes]}
     from llamaparse.local.parser import parse_locally  # noqa: PLC0415
 
     parsed = parse_locally(content, task["filename"], steps=steps, **task["options"])
-    for page in parsed.pages:  # one message for all would take several times their size in both processes
-        _send(parent, {"page": astuple(page)})
+    _send_pages(parent, parsed.pages)
     return {"warnings": parsed.warnings}
+
+
+def _send_pages(parent: socket.socket, pages: Sequence[ParsedPage]) -> None:
+    for page in pages:  # one message for all would take several times their size in both processes
+        _send(parent, {"page": astuple(page)})
 
 
 def _send(parent: socket.socket, response: dict[str, Any]) -> None:

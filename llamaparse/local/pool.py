@@ -15,6 +15,7 @@ from __future__ import annotations
 import base64
 import io
 import json
+import logging
 import math
 import os
 import shutil
@@ -34,7 +35,10 @@ from typing import IO, Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, OrderRefused, ParsegateError, StoreUnavailable, Waiting
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
+from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from llamaparse.estimates.upper_bounds import estimate_unreadable
+
+logger = logging.getLogger(__name__)
 
 LENGTH_PREFIX: Final = struct.Struct(">I")
 MAX_CHILDREN: Final = 2
@@ -160,6 +164,36 @@ class ParserPool:
             response = self._parse_around_bad_pages(task, descriptor, on_wait)
         pages = tuple(ParsedPage(*page) for page in response["pages"])
         return ParsedDocument(pages, warnings=tuple(response["warnings"]))
+
+    def classify(
+        self,
+        content: BinaryIO,
+        *,
+        pages: Sequence[int] | None = None,
+        with_text: bool = True,
+        on_wait: Callable[[], None] = lambda: None,
+    ) -> ClassifiedPages:
+        """Run `classify_pdf` in a child. A document that it cannot read has no classes, and is left to the provider.
+
+        Args:
+            pages: the numbers of the pages to classify, or None for all.
+            with_text: also return the easy pages, parsed.
+
+        Raises:
+            Waiting, StoreUnavailable: as for `parse`.
+        """
+        options = {"pages": None if pages is None else list(pages), "with_text": with_text}
+        task = {"do": "classify", "options": options, "limit_s": self._parse_s}
+        try:
+            with _as_file(content) as descriptor, self._parse_permit():
+                response = self._parse_around_bad_pages(task, descriptor, on_wait)
+        except DocumentRefused:
+            return ClassifiedPages()
+        except ParserInternalError:
+            logger.exception("The page classifier failed, so no page is parsed locally")
+            return ClassifiedPages()
+        classes = tuple(PageClass(number, PageReason(reason)) for number, reason in response["classes"])
+        return ClassifiedPages(classes, tuple(ParsedPage(*page) for page in response["pages"]))
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
         """Run `count_pages` in a child. A document that exceeds the limits is estimated from its size.

@@ -10,14 +10,18 @@ from itertools import pairwise
 from math import isfinite
 from typing import Final
 
-from liteparse.types import LayoutBlock
+from liteparse.types import AnnotationRect, LayoutBlock
 
 from llamaparse.local.clean_text import clean, escape_markdown_line, markdown_table
 from llamaparse.local.pdf.engine import Layout
+from llamaparse.local.pdf.rows import Row, is_contents, page_rows
 
 _CLAUSE_NUMBER: Final = re.compile(r"(?:\d{1,3}\.)+(?:\d{1,3})?|\(?(?:\d{1,3}|[a-z]|[ivx]{1,5})\)|[a-z]\.", re.I)
 _SUBCLAUSE: Final = re.compile(r"(?<=[.:;] )\d{1,3}(?:\.\d{1,3})+\.?(?= \w)")
 _SENTENCE_END: Final = re.compile(r"[.!?:;][\"')*]*$")
+_DIGIT: Final = re.compile(r"\d")
+_LONE_NUMBER: Final = re.compile(r"(?:^|(?<=  ))\d+(?=$|  )", re.M)
+_EMPHASIS: Final = re.compile(r"[\\*_]")
 _MIN_PROSE_WORDS: Final = 8
 _MIN_HEADING_RATIO: Final = 1.35
 _MAX_SHORT_HEADING_CHARACTERS: Final = 20
@@ -27,6 +31,8 @@ _CJK_GAP: Final = re.compile(f"(?<=[{_CJK}]) (?=[{_CJK}])")
 
 def page_blocks(layout: Layout) -> list[LayoutBlock]:
     """Return a page's blocks in reading order, with all of its text."""
+    if is_contents(layout, rows := page_rows(layout)):
+        return _with_dropped_text(layout, _contents_blocks(layout, rows))
     blocks: list[LayoutBlock] = []
     line_starts = set(re.findall(r"^ *(\S+)", layout.text, re.M))
     was_table = False
@@ -44,9 +50,7 @@ def page_blocks(layout: Layout) -> list[LayoutBlock]:
         elif block_markdown(block):
             blocks.append(block)
         was_table = is_false_table
-    if dropped := " ".join(_dropped_text(layout, blocks)):
-        blocks.append(LayoutBlock("paragraph", dropped))
-    return _with_short_headings(layout, blocks)
+    return _with_short_headings(layout, _with_dropped_text(layout, blocks))
 
 
 def to_markdown(blocks: list[LayoutBlock]) -> str:
@@ -93,6 +97,32 @@ def letters(text: str) -> str:
 def _join_lines(text: str) -> str:
     """Remove the spaces with which liteparse joins lines of Chinese or Japanese."""
     return _CJK_GAP.sub("", text)
+
+
+def _contents_blocks(layout: Layout, rows: list[Row]) -> list[LayoutBlock]:
+    """Keep each title beside its page number. liteparse reads the numbers as a second column."""
+    headings = {letters(block.text or ""): block for block in layout.blocks or () if block.kind == "heading"}
+    blocks = []
+    for row in rows:
+        text = _EMPHASIS.sub(r"\\\g<0>", " ".join(cell.text for cell in row))
+        box = AnnotationRect(row[0].left, row[0].top, row[-1].right - row[0].left, row[0].height)
+        blocks.append(headings.get(letters(text)) or LayoutBlock("paragraph", text, bbox=box))
+    return blocks
+
+
+def _with_dropped_text(layout: Layout, blocks: list[LayoutBlock]) -> list[LayoutBlock]:
+    dropped = " ".join(_dropped_text(layout, blocks))
+    return [*blocks, *(LayoutBlock("paragraph", text) for text in (dropped, *_lone_numbers(layout)) if text)]
+
+
+def _lone_numbers(layout: Layout) -> Iterator[str]:
+    """Yield the numbers that liteparse took for page numbers and left only in the text. One may be an amount."""
+    listed = "".join(item.text for item in layout.text_items)
+    missing = Counter(_DIGIT.findall(layout.text)) - Counter(_DIGIT.findall(listed))
+    for number in reversed(_LONE_NUMBER.findall(layout.text)) if missing else ():
+        if Counter(number) <= missing:
+            missing -= Counter(number)
+            yield number
 
 
 def _with_short_headings(layout: Layout, blocks: list[LayoutBlock]) -> list[LayoutBlock]:

@@ -64,6 +64,12 @@ def text_layer(document: pdfium.PdfDocument, number: int) -> str:
         return str(text.get_text_range())
 
 
+def text_within_edges(document: pdfium.PdfDocument, number: int) -> str:
+    """Return a page's text without any that is cropped away, such as a printer's marks."""
+    with PDFIUM_LOCK, closing(document[number - 1]) as page, closing(page.get_textpage()) as text:
+        return str(text.get_text_bounded())
+
+
 def ink_share(document: pdfium.PdfDocument, number: int) -> float:
     """Return the share of a page that differs from its background, or 0 if it has only a few lines and boxes."""
     with PDFIUM_LOCK, closing(document[number - 1]) as page:

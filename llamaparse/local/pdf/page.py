@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from math import isfinite
 from statistics import median
 from typing import Final
@@ -21,6 +22,7 @@ _BROKEN_WORD: Final = re.compile(r"(?:(?<!\w)(\w*+)|)\ufffe(\w*)")
 _RIGHT_TO_LEFT: Final = re.compile(r"[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]")
 _MAX_RIGHT_TO_LEFT_SHARE: Final = 0.02
 _MAX_RECEIPT_LINE_CHARACTERS: Final = 40
+_MAX_TITLE_CHARACTERS: Final = 200
 _PASSWORD_FIELD: Final = 1 << 13
 
 
@@ -30,12 +32,12 @@ def build_page(number: int, layout: Layout, text_layer: str = "") -> ParsedPage:
     Args:
         text_layer: PDFium's text. It keeps columns apart, while liteparse's text shows them side by side.
     """
-    if len(_RIGHT_TO_LEFT.findall(text_layer)) > _MAX_RIGHT_TO_LEFT_SHARE * len(text_layer):
+    if is_right_to_left(text_layer):
         # liteparse misplaces words and punctuation in such lines, and splits their tables at the wrong words.
         text = _plain_text(text_layer, "")
         blocks = [_line_by_line(text)]
     else:
-        blocks = page_blocks(layout)
+        blocks = [_join_split_capitals(block, text_layer) for block in page_blocks(layout)]
         markdown = to_markdown(blocks)
         # The text layer has no field values, nor the letters that liteparse recovers from a font without a mapping.
         is_complete = not layout.form_fields and 2 * len(letters(text_layer)) > len(letters(markdown))
@@ -51,8 +53,30 @@ def build_page(number: int, layout: Layout, text_layer: str = "") -> ParsedPage:
     return ParsedPage(number, markdown=to_markdown(blocks), text=text, items_json=items)
 
 
+def is_right_to_left(text: str) -> bool:
+    """Whether more than a few words are in a script such as Arabic or Hebrew."""
+    return len(_RIGHT_TO_LEFT.findall(text)) > _MAX_RIGHT_TO_LEFT_SHARE * len(text)
+
+
 def _line_by_line(text: str) -> LayoutBlock:
     return LayoutBlock("paragraph", "\n".join(map(escape_markdown_line, text.split("\n"))))
+
+
+def _join_split_capitals(block: LayoutBlock, text_layer: str) -> LayoutBlock:
+    """liteparse breaks up the words of widely spaced capitals. Rejoin those that PDFium has in one piece."""
+    if not block.text or not block.text.isupper() or len(block.text) > _MAX_TITLE_CHARACTERS:
+        return block
+    spellings = (line.strip() for line in clean(text_layer).split("\n"))
+    spelling = next((line for line in spellings if letters(line) == letters(block.text)), "")
+    words = {letters(word) for word in spelling.split()}
+    joined: list[str] = []
+    for piece in block.text.split(" "):
+        begun = letters(joined[-1]) if joined else ""
+        if begun and begun not in words and any(word.startswith(begun + letters(piece)) for word in words):
+            joined[-1] += piece
+        else:
+            joined.append(piece)
+    return replace(block, text=" ".join(joined))
 
 
 def _is_scanned_receipt(layout: Layout, blocks: list[LayoutBlock], text: str) -> bool:

@@ -45,7 +45,7 @@ def read_pdf(
     reader, pages = PageReader(languages, steps), {page.page_number: page for page in steps.skipped_pages()}
     for batch in steps.batches(numbers):
         # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
-        with _open(content) as source:
+        with open_source(content) as source:
             layouts = source.engine.analyze(batch)
             pages |= {number: reader.read(source, number, layouts.get(number)) for number in batch}
     return ParsedDocument(tuple(pages[number] for number in numbers), warnings=reader.warnings())
@@ -67,15 +67,18 @@ def damaged_page(number: int) -> ParsedPage:
 
 
 @dataclass(frozen=True, slots=True)
-class _Source:
+class Source:
+    """One PDF, open in both libraries."""
+
     document: pdfium.PdfDocument
     engine: Engine
 
 
 @contextmanager
-def _open(content: BinaryIO) -> Iterator[_Source]:
+def open_source(content: BinaryIO) -> Iterator[Source]:
+    """Open a PDF for one batch of pages."""
     with open_pdf(content) as document, open_engine(content, has_form=has_form(document)) as engine:
-        yield _Source(document, engine)
+        yield Source(document, engine)
 
 
 @dataclass
@@ -87,7 +90,7 @@ class PageReader:
     _incomplete: list[int] = field(default_factory=list)
     """Pages that have text, but needed a language that is not installed."""
 
-    def read(self, source: _Source, number: int, layout: Layout | None) -> ParsedPage:
+    def read(self, source: Source, number: int, layout: Layout | None) -> ParsedPage:
         """Read a page from its text layer, or with OCR if that is missing or unusable."""
         if layout is None:
             return damaged_page(number)
@@ -105,7 +108,7 @@ class PageReader:
 
     def read_picture(self, content: BinaryIO, number: int) -> ParsedPage:
         """Read a PDF of one scanned page, and give it `number`."""
-        with _open(content) as source:
+        with open_source(content) as source:
             return self._read_scan(source, 1, number)
 
     def warnings(self) -> tuple[str, ...]:
@@ -117,7 +120,7 @@ class PageReader:
         advice = choose_languages(self.language_codes).advice
         return (f"Scanned text may be missing on page {listed}{more}, because an OCR language is missing. {advice}",)
 
-    def _read_scan(self, source: _Source, position: int, number: int) -> ParsedPage:
+    def _read_scan(self, source: Source, position: int, number: int) -> ParsedPage:
         ink = ink_share(source.document, position)
         if ink <= _MAX_BLANK_INK:
             return ParsedPage(number)
@@ -126,7 +129,7 @@ class PageReader:
             return _failed(number, "has no text layer, and OCR found no text on it.")
         return page
 
-    def _read_stamped_scan(self, source: _Source, page: ParsedPage) -> ParsedPage:
+    def _read_stamped_scan(self, source: Source, page: ParsedPage) -> ParsedPage:
         """The picture may also be a mere background, so the page is kept as it is unless OCR finds real words."""
         languages = choose_languages(self.language_codes)
         if languages.missing:
@@ -134,7 +137,7 @@ class PageReader:
         layout = source.engine.recognize(page.page_number, languages)
         return build_page(page.page_number, layout) if layout is not None and is_legible(layout) else page
 
-    def _recognize(self, source: _Source, position: int, number: int, problem: str) -> ParsedPage:
+    def _recognize(self, source: Source, position: int, number: int, problem: str) -> ParsedPage:
         languages = choose_languages(self.language_codes)
         if not languages.available:
             return _failed(number, f"{problem}, and OCR is not available. {languages.advice}")

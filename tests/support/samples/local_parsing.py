@@ -7,11 +7,15 @@ from typing import Any
 
 import pytest
 from fpdf import FPDF
+from PIL import Image, ImageDraw, ImageFont
 
 from domain.errors import PERMANENT_FAILURES, DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
 from llamaparse.local.parser import parse_locally
+from tests.support.samples import expensive_pdfs
 from tests.support.samples.documents import new_pdf
+
+SENTENCE = "The invoice is due on Friday"
 
 
 def parse(content: bytes | str, name: str = "a.txt", **pages: Any) -> ParsedDocument:
@@ -56,3 +60,22 @@ def saved(document: Any) -> bytes:
     output = io.BytesIO()
     document.save(output)
     return output.getvalue()
+
+
+def composed(drawing: bytes, *more: bytes, catalog: bytes = b"", page: bytes = b"", font: bytes = b"") -> bytes:
+    """A page with further entries. `more` are objects from number 5."""
+    font = font or b"/Subtype/Type1/BaseFont/Helvetica"
+    return expensive_pdfs.pdf_of(
+        b"<</Type/Catalog/Pages 2 0 R%b>>" % catalog,
+        b"<</Type/Pages/Count 1/Kids[3 0 R]>>",
+        b"<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Contents 4 0 R/Resources<</Font<</F1<<%b>>>>>>%b>>"
+        % (font, page),
+        expensive_pdfs.stream(b"", drawing),
+        *more,
+    )
+
+
+def scan(text: str = SENTENCE) -> Image.Image:
+    picture = Image.new("L", (700, 200), 255)
+    ImageDraw.Draw(picture).text((30, 70), text, font=ImageFont.load_default(36), fill=0)
+    return picture

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 import pytest
-from PIL import Image, ImageDraw, ImageFont
+from PIL import Image
 
 from domain.errors import DocumentRefused
 from domain.job.options import LANGUAGES
@@ -15,9 +15,7 @@ from llamaparse.local.pdf.tessdata import choose_languages, installed_languages
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.samples import expensive_pdfs
 from tests.support.samples.documents import new_pdf
-from tests.support.samples.local_parsing import one_page, parse, pdf_of, refused, typed
-
-SENTENCE = "The invoice is due on Friday"
+from tests.support.samples.local_parsing import SENTENCE, composed, one_page, parse, pdf_of, refused, scan, typed
 
 
 def bare_pdf(drawing: bytes) -> bytes:
@@ -28,25 +26,6 @@ def bare_pdf(drawing: bytes) -> bytes:
         b"\n4 0 obj<</Length %d>>stream\n%b\nendstream endobj\n"
         b"5 0 obj<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>endobj\ntrailer<</Size 6/Root 1 0 R>>\n"
     ) % (len(drawing), drawing)
-
-
-def composed(drawing: bytes, *more: bytes, catalog: bytes = b"", page: bytes = b"", font: bytes = b"") -> bytes:
-    """A page with further entries. `more` are objects from number 5."""
-    font = font or b"/Subtype/Type1/BaseFont/Helvetica"
-    return expensive_pdfs.pdf_of(
-        b"<</Type/Catalog/Pages 2 0 R%b>>" % catalog,
-        b"<</Type/Pages/Count 1/Kids[3 0 R]>>",
-        b"<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Contents 4 0 R/Resources<</Font<</F1<<%b>>>>>>%b>>"
-        % (font, page),
-        expensive_pdfs.stream(b"", drawing),
-        *more,
-    )
-
-
-def scan(text: str = SENTENCE) -> Image.Image:
-    picture = Image.new("L", (700, 200), 255)
-    ImageDraw.Draw(picture).text((30, 70), text, font=ImageFont.load_default(36), fill=0)
-    return picture
 
 
 def encoded(picture: Image.Image, kind: str, **options: object) -> bytes:

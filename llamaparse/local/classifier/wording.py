@@ -1,0 +1,77 @@
+"""Signs in a page's characters that it is not plain prose."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections import Counter
+from typing import Final
+
+from llamaparse.local.pdf.engine import Layout
+from llamaparse.local.pdf.rows import Row
+
+_UNDECODED: Final = re.compile(r"[\x00-\x08\x0e-\x1f\x80-\x9f\ue000-\uf8ff\ufffd\U000f0000-\U0010ffff]")
+_BULLET: Final = re.compile(r"^ *\S(?=\s)", re.M)
+"""Bullets come from symbol fonts, which have no Unicode values."""
+_MIN_LETTERS_TO_JUDGE: Final = 100
+_VOWEL_SHARES: Final = (0.27, 0.65)
+"""Languages in Latin script lie between about 0.35 and 0.55."""
+_LOWER_CASE_WORD: Final = re.compile(r"\b[a-z]{4,}\b")
+_MAX_VOWELLESS_SHARE: Final = 0.1
+_MAX_VOWELLESS_WORDS: Final = 3
+_MAX_SYMBOLS_PER_LETTER: Final = 0.5
+
+_URL: Final = re.compile(r"(?<!\S)\S*[/?&]\w+=\S*")
+_OPERATOR: Final = re.compile(r"[=±\u2200-\u22ff\u27c0-\u27ef\u2980-\u2aff]")
+_MATH_LETTER: Final = re.compile(r"[\U0001d400-\U0001d7ff]|(?<![\u0370-\u03ff])[\u0391-\u03f5](?![\u0370-\u03ff])")
+_LARGE_SYMBOL_FONT: Final = re.compile(r"CMEX|MathExtension|MTEX|MT-?Extra|txex", re.I)
+_WORD: Final = re.compile(r"[^\W\d_]{4,}")
+_MAX_MATH_SYMBOLS: Final = 4
+_MAX_EQUATION_WORDS: Final = 1
+
+_BLANK: Final = re.compile(r"_{4,}|(?<=:) ?[.…]{6,}")
+_CHECKBOX: Final = re.compile(r"[☐☑☒□❏❑]|\[[ xX]\]")
+
+
+def is_garbled(layout: Layout, text_layer: str, text: str) -> bool:
+    """Whether a font has no Unicode values for some characters, or wrong ones."""
+    if layout.complexity is None or layout.complexity.is_garbled or _UNDECODED.search(_BULLET.sub("", text_layer)):
+        return True
+    counts = Counter(unicodedata.normalize("NFD", text.lower()))
+    letters = sum(count for character, count in counts.items() if character.isalpha())
+    latin = sum(count for character, count in counts.items() if "a" <= character <= "z")
+    if latin >= max(_MIN_LETTERS_TO_JUDGE, letters / 2):
+        low, high = _VOWEL_SHARES
+        if not low < sum(counts[vowel] for vowel in "aeiouy") / latin < high:
+            return True
+        words = _LOWER_CASE_WORD.findall(text)
+        if sum(map(set("aeiouy").isdisjoint, words)) > max(_MAX_VOWELLESS_SHARE * len(words), _MAX_VOWELLESS_WORDS):
+            return True
+    symbols = sum(count for character, count in counts.items() if _is_symbol(character))
+    return symbols >= max(_MAX_SYMBOLS_PER_LETTER * letters, _MIN_LETTERS_TO_JUDGE / 10)
+
+
+def has_formula(layout: Layout, rows: list[Row], text: str) -> bool:
+    """Whether an equation stands on its own line, or the prose has more than a few mathematical symbols."""
+    if any(_LARGE_SYMBOL_FONT.search(item.font_name or "") for item in layout.text_items):
+        return True
+    lines = (_URL.sub("", cell.text) for row in rows for cell in row)
+    if any(_is_equation(line) for line in lines):
+        return True
+    text = _URL.sub("", _BULLET.sub("", text))
+    return len(_OPERATOR.findall(text)) + len(_MATH_LETTER.findall(text)) > _MAX_MATH_SYMBOLS
+
+
+def has_blanks(text: str) -> bool:
+    """Whether the page is a printed form, with several lines to write on or boxes to tick."""
+    return len(_BLANK.findall(text)) + len(_CHECKBOX.findall(text)) > 1
+
+
+def _is_symbol(character: str) -> bool:
+    """Anything but letters, digits, spaces, accents, and the punctuation that forms lines."""
+    return unicodedata.category(character)[0] in "SP" and character not in ".,·…-_"
+
+
+def _is_equation(line: str) -> bool:
+    """An operator at the very start is a bullet or a footnote's mark."""
+    return _OPERATOR.search(line, 1) is not None and len(_WORD.findall(line)) <= _MAX_EQUATION_WORDS
