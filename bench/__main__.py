@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import logging
+import os
 import sys
 import tempfile
 import time
@@ -59,6 +60,11 @@ def say(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
 
 
+def given_path(text: str) -> Path:
+    """Resolve a path against the folder from which `scripts/bench` was called."""
+    return Path(os.environ.get("BENCH_CALLER_FOLDER", ""), text).resolve()
+
+
 def main(arguments: Sequence[str]) -> int:
     """The exit status: 0 if all ran; whether targets were reached stands in the tables."""
     parser = argparse.ArgumentParser(
@@ -67,14 +73,17 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument(
         "names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight, folder, quality"
     )
-    parser.add_argument("--data", type=Path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
+    parser.add_argument("--data", type=given_path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
+    parser.add_argument("--paper", type=given_path, metavar="FILE", help=f"for quality: {quality.PAPER_NAME}")
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
     args = parser.parse_args(arguments)
-    comparisons: Mapping[str, Comparison] = {**COMPARISONS, "quality": partial(quality.run, args.data)}
-    if "quality" in args.names and not (args.data and any(args.data.glob("*.pdf")) and any(args.data.glob("*.md"))):
+    comparisons: Mapping[str, Comparison] = {**COMPARISONS, "quality": partial(quality.run, args.data, args.paper)}
+    if "quality" in args.names and not (args.data and quality.find_sources(args.data)):
         parser.error("quality needs --data DIR, a folder with pairs of NAME.pdf and NAME.md")
+    if args.paper and not args.paper.is_file():
+        parser.error(f"--paper {args.paper} is not a file")
     if unknown := set(args.names) - set(comparisons):
         parser.error(f"there is no {', '.join(sorted(unknown))}: --list names them")
     if args.list:

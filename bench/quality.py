@@ -1,4 +1,4 @@
-"""Measure the local engine: its Markdown against ground truth, its speed, and its memory for a long PDF.
+"""Measure the local engine: its Markdown against ground truth, its speed, its memory, and the page classifier.
 
 The data folder holds pairs of ``NAME.pdf`` and ``NAME.md``. A page's score is the mean of the measures that its truth
 has: the similarity of the word sequences, F1 over pairs of neighbouring table cells, and F1 over heading texts.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import difflib
 import html
+import io
 import os
 import re
 import resource
@@ -24,10 +25,15 @@ import pypdfium2
 
 from bench.kit import Table, is_full
 from domain.errors import DocumentRefused
+from domain.job.documents import ParsedDocument
+from domain.job.page_classes import ClassifiedPages
 from llamaparse.local.pool import ParserPool
 
 MIN_SCORE, MIN_PAGES_PER_CPU_S, MAX_MB = 0.88, 40, 400
 LONG_PAGES, QUICK_PAGES = 2000, 50
+MIN_KEPT_SHARE, MIN_KEPT_SCORE, MAX_HARD_KEPT, MIN_PAPER_KEPT = 0.24, 0.94, 3, 9
+PAPER_NAME = "three_papers_24p.pdf"
+COLUMNS = ("Measure", "Result")
 MEASURES = ("overall", "text", "tables", "headings")
 
 
@@ -87,12 +93,103 @@ def _peak_mb(process: int | str) -> float:
     return int(Path(f"/proc/{process}/status").read_text().partition("VmHWM:")[2].split()[0]) * 1024 / 1e6
 
 
-def run(data: Path, folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
+def find_sources(data: Path) -> list[Path]:
+    """The PDFs in `data` or below it that have a ground truth."""
+    return sorted(path for path in data.rglob("*.pdf") if path.with_suffix(".md").exists())
+
+
+def _find_paper(pages: Path) -> Path | None:
+    folders = [pages, *(parent / "documents" for parent in pages.parents[:2])]
+    return next((path for folder in folders if (path := folder / PAPER_NAME).is_file()), None)
+
+
+def _classify(pool: ParserPool, path: Path) -> ClassifiedPages:
+    with path.open("rb") as content:
+        return pool.classify(content)
+
+
+def _write_scans(sources: list[Path], path: Path) -> int:
+    """Write each first page as a bare image, as an image over its text, and as an image with invisible text."""
+    with closing(pypdfium2.PdfDocument.new()) as scans:
+        for source in sources:
+            with closing(pypdfium2.PdfDocument(source)) as document:
+                jpeg = io.BytesIO()
+                document[0].render(grayscale=True).to_pil().save(jpeg, "JPEG")
+                scans.new_page(*document[0].get_size())
+                scans.import_pages(document, [0])
+                scans.import_pages(document, [0])
+            pages = [scans[index] for index in range(len(scans) - 3, len(scans))]
+            for text in pages[-1].get_objects(filter=[pypdfium2.raw.FPDF_PAGEOBJ_TEXT]):
+                pypdfium2.raw.FPDFTextObj_SetTextRenderMode(text, pypdfium2.raw.FPDF_TEXTRENDERMODE_INVISIBLE)
+            for page in pages:
+                left, bottom, right, top = page.get_bbox()
+                image = pypdfium2.PdfImage.new(scans)
+                image.load_jpeg(io.BytesIO(jpeg.getvalue()), inline=True)
+                image.set_matrix(pypdfium2.PdfMatrix(right - left, 0, 0, top - bottom, left, bottom))
+                page.insert_obj(image)
+                page.gen_content()
+                page.close()
+        scans.save(path)
+        return len(scans)
+
+
+def _measure_routing(pool: ParserPool, sources: list[Path], paper: Path | None, folder: Path) -> Table:
+    labels = sources[0].with_name("hard.txt")
+    kept = {path: result.pages for path in sources if (result := _classify(pool, path)).easy and not result.hard}
+    scores = [
+        score_page(path.with_suffix(".md").read_text(), ParsedDocument(pages).markdown)["overall"]
+        for path, pages in kept.items()
+    ]
+    score = mean(scores or [0.0])
+    hard = len({path.stem for path in kept} & set(labels.read_text().split())) if labels.exists() else None
+    scan_count = _write_scans(sources, folder / "scans.pdf")
+    scans = _classify(pool, folder / "scans.pdf")
+    routed = _classify(pool, paper) if paper else None
+    return Table(
+        "routing",
+        COLUMNS,
+        [
+            ["Routing: pages kept local", f"{len(kept)} of {len(sources)}"],
+            ["Routing: their score", f"{score:.3f}"],
+            ["Routing: hard pages among them", "not measured: no hard.txt" if hard is None else str(hard)],
+            [
+                "Routing: pages of the three papers kept local",
+                f"{len(routed.easy)} of {len(routed.classes)}" if routed else "not measured: pass --paper FILE",
+            ],
+            ["Routing: scanned pages kept local", f"{len(scans.easy)} of {len(scans.classes)}"],
+        ],
+        {
+            "kept": len(kept),
+            "score": score,
+            "hard": hard,
+            "paper": len(routed.easy) if routed else None,
+            "scans": len(scans.easy),
+        },
+        targets=[
+            (
+                f"at least {MIN_KEPT_SHARE:.0%} of the pages kept local, scoring at least {MIN_KEPT_SCORE}, "
+                f"at most {MAX_HARD_KEPT} of them hard",
+                len(kept) / len(sources) >= MIN_KEPT_SHARE
+                and score >= MIN_KEPT_SCORE
+                and (hard is not None and hard <= MAX_HARD_KEPT),
+            ),
+            (
+                f"at least {MIN_PAPER_KEPT} pages of the three papers kept local",
+                routed is not None and len(routed.easy) >= MIN_PAPER_KEPT,
+            ),
+            ("no scanned page kept local", len(scans.hard) == scan_count),
+        ],
+    )
+
+
+def run(data: Path, paper: Path | None, folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
     """One round, whatever `rounds` is: the score does not vary, and the time is CPU time."""
-    sources = sorted(path for path in data.glob("*.pdf") if path.with_suffix(".md").exists())
+    sources = find_sources(data)
     say(f"scoring {len(sources)} documents")
     with closing(ParserPool()) as pool:
         pages = [score_page(path.with_suffix(".md").read_text(), _markdown(pool, path)) for path in sources]
+        say("routing them, and scans of them")
+        routing = _measure_routing(pool, sources, paper or _find_paper(sources[0].parent), folder)
     scores = {name: mean(found) for name in MEASURES if (found := [page[name] for page in pages if name in page])}
     length = LONG_PAGES if is_full(seconds) else QUICK_PAGES
     say(f"parsing {length:,} pages without OCR")
@@ -103,18 +200,27 @@ def run(data: Path, folder: Path, rounds: int, seconds: float, say: Callable[[st
     rate = read / cpu_s
     return Table(
         "quality",
-        ["Measure", "Result"],
+        COLUMNS,
         [
             *([f"{name.capitalize()} score, {len(pages)} pages", f"{score:.3f}"] for name, score in scores.items()),
             ["Pages per CPU second, without OCR", f"{rate:.0f}"],
             [f"Peak memory for {read:,.0f} pages, parsing process", f"{child_mb:.0f} MB"],
             [f"Peak memory for {read:,.0f} pages, receiving process", f"{parent_mb:.0f} MB"],
+            *routing.rows,
         ],
-        {"scores": scores, "pages": read, "cpu_s": cpu_s, "child_mb": child_mb, "parent_mb": parent_mb},
+        {
+            "scores": scores,
+            "pages": read,
+            "cpu_s": cpu_s,
+            "child_mb": child_mb,
+            "parent_mb": parent_mb,
+            "routing": routing.data,
+        },
         targets=[
             (f"an overall score of at least {MIN_SCORE}", scores["overall"] >= MIN_SCORE),
             (f"at least {MIN_PAGES_PER_CPU_S} pages per CPU second", rate >= MIN_PAGES_PER_CPU_S),
             (f"{length:,} pages in at most {MAX_MB} MB in all", read == length and child_mb + parent_mb <= MAX_MB),
+            *routing.targets,
         ],
     )
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import BinaryIO, Final
 
 import pypdfium2 as pdfium
@@ -74,7 +74,7 @@ def _reason(document: pdfium.PdfDocument, layout: Layout, layer: str, page: Pars
         is_blank = all(mark.kind is Kind.RECTANGLE for mark in marks) and is_one_colour(document, number)
         return PageReason.BLANK if is_blank else PageReason.SCAN
     graphics = graphics_reason(area, marks, [cell for row in rows for cell in row])
-    rules = (
+    rules: tuple[tuple[PageReason, Callable[[], bool]], ...] = (
         (PageReason.LAYOUT, lambda: is_right_to_left(layer)),
         (PageReason.TABLE, lambda: has_detected_table(layout)),
         (PageReason.FORM, lambda: graphics is PageReason.FORM or has_blanks(page.text)),

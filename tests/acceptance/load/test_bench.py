@@ -5,12 +5,14 @@ Missing peers are skipped.
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 
 import pytest
 
 from bench.kit import ROOT
+from tests.support.samples.local_parsing import pdf_of
 
 LIMIT_S = 240.0
 EXPECTED_OUTPUT = {
@@ -53,3 +55,21 @@ def test_a_comparison_runs(name: str) -> None:
     )
     assert done.returncode == 0, done.stderr
     assert [words for words in EXPECTED_OUTPUT[name] if words not in done.stdout] == []
+
+
+def test_quality_measures_every_target_from_a_relative_folder(tmp_path) -> None:
+    for folder in ("pages", "documents"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "pages/a.pdf").write_bytes(pdf_of(("The rent is due on Friday.",)))
+    (tmp_path / "pages/a.md").write_text("The rent is due on Friday.")
+    (tmp_path / "pages/hard.txt").write_text("a")
+    (tmp_path / "documents/three_papers_24p.pdf").write_bytes(pdf_of(("Prose",), ("y = 2 x",)))
+    output = subprocess.check_output(
+        [sys.executable, "-m", "bench", "--quick", "quality", "--data", "pages"],
+        cwd=ROOT,
+        env={**os.environ, "BENCH_CALLER_FOLDER": str(tmp_path)},
+        text=True,
+        timeout=LIMIT_S,
+    )
+    results = [line.split(" | ")[1].removesuffix(" |") for line in output.splitlines() if line.startswith("| Routing")]
+    assert results == ["1 of 1", "1.000", "1", "1 of 2", "0 of 3"]
