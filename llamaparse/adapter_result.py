@@ -16,7 +16,7 @@ from domain.job.artifacts import LINK_FIELD, Artifact, describe, find_links, has
 from domain.job.documents import ParsedDocument, ParsedPage
 from llamaparse.downloads import Downloader, media_type
 from llamaparse.expansions import ResultRequest
-from llamaparse.provider import Download, DownloadFailed, ProviderJob
+from llamaparse.provider import Download, DownloadFailed, NoPages, ProviderJob
 from llamaparse.result_body import FullResult
 from llamaparse.schemas import ParseResult
 
@@ -123,7 +123,7 @@ def to_parsed_document(result: ParseResult, tier: str) -> ParsedDocument:
         raise OddAnswer("The provider job completed, but part of its result is missing.")
     texts = {page.page_number: page.text for page in text_pages}
     if not texts and not markdown_pages:
-        raise OddAnswer("The provider job completed, but its result has no pages.")
+        raise NoPages("The provider job completed, but its result has no pages.")
     if markdown_pages is None:
         pages = {number: ParsedPage(number, text=text) for number, text in texts.items()}
     else:

@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import Any, BinaryIO, Protocol
 from uuid import UUID
 
-from domain.errors import CallRefused, ParsegateError
+from domain.errors import CallRefused, OddAnswer, ParsegateError
 from domain.job.artifacts import Artifact
 from domain.job.documents import ParsedDocument
 from domain.money.amounts import Millicredits
@@ -27,6 +27,10 @@ class Forbidden(CallRefused):
 
 class Unsearchable(CallRefused):
     """The provider cannot list an attempt's uploads, so some may remain."""
+
+
+class NoPages(OddAnswer):
+    """A completed job has no pages. That is the expected result of a range that begins after the document's end."""
 
 
 class DownloadFailed(Exception):

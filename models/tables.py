@@ -92,6 +92,11 @@ class Job(Base):
     could not be parsed, and `warnings` the parts of the result that could not be fetched. All three are None for
     results stored before migration 0029.
 
+    A result that is assembled from page ranges is stored as it grows, and the columns above describe it before the job
+    completes. `remaining_pages` is the `PageSet` still to parse; it is None for a job that is parsed whole.
+    `partial_bytes` is the size of the result until it is complete. `paid_pages` counts the pages that came from the
+    provider, and `fallback_pages` is the set of those that the local parser stood in for.
+
     `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader. `message` is for people; `message_code`
     is set for the messages that the program must recognize later.
     """
@@ -143,6 +148,11 @@ class Job(Base):
     reader_format = JSONField(null=True)
     reader_finished = BooleanField(default=False)
     version = BigIntegerField(default=0)
+    split = BooleanField(default=False)
+    remaining_pages = TextField(null=True)
+    fallback_pages = TextField(null=True)
+    paid_pages = IntegerField(default=0)
+    partial_bytes = BigIntegerField(default=0)
 
 
 class Attempt(Base):
@@ -163,6 +173,9 @@ class Attempt(Base):
     was first seen running, `ended_at` when it was seen completed or failed. `deadline_at` is when it counts as stuck,
     if that was extended, and `cancel_requested_at` when it was first cancelled for being stuck. `unreachable_since` is
     set while every request for the job fails.
+
+    `target_pages` is the `PageSet` that the attempt asks for, if that is a range of the job's pages; `page_limit` is
+    then its size. `parsed_pages` is set once the attempt's pages are in the job's result.
     """
 
     job_id: UUID
@@ -196,6 +209,8 @@ class Attempt(Base):
     deadline_at = OptionalUtcField()
     cancel_requested_at = OptionalUtcField()
     unreachable_since = OptionalUtcField()
+    target_pages = TextField(null=True)
+    parsed_pages = IntegerField(null=True)
 
 
 class Result(Base):

@@ -48,6 +48,9 @@ class Job(Record):
     priority: int = field(default=0, repr=False)
     pages: int | None = field(default=None, repr=False)
     parsed_pages: int | None = field(default=None, repr=False)
+    split: bool = field(default=False, repr=False)
+    remaining_pages: str | None = field(default=None, repr=False)
+    fallback_pages: str | None = field(default=None, repr=False)
     estimate_credits: float | None = field(default=None, repr=False)
     credits: float = field(default=0, repr=False)
     usd: float = field(default=0, repr=False)
@@ -77,6 +80,8 @@ class Page(Record):
     page_number: int
     success: bool = True
     error: str | None = None
+    provenance: str | None = field(default=None, repr=False)
+    reason: str | None = field(default=None, repr=False)
     markdown: str = field(default="", repr=False)
     text: str = field(default="", repr=False)
     header: str | None = field(default=None, repr=False)

@@ -14,7 +14,7 @@ from uuid import UUID
 
 from actors.admission.admission_pass import REJECTED_BY_POLICY, AdmissionPass, Shortage, budget_keys
 from actors.admission.budget_alerts import report_exhausted
-from actors.admission.page_plans import min_reservation, plan_of
+from actors.admission.page_plans import free_reservation, min_reservation, plan_of
 from actors.admission.reservations import defer, follow_duplicate, reserve_with_headroom
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
@@ -99,7 +99,7 @@ def admit_job(
         queue.set_estimate(job, min_reservation(context, job))
         outcome = reserve_with_headroom(context, snapshot, event_for, abort=abort)
     else:
-        outcome = apply(context, snapshot, event_for(events.Reservation(plan_of(context, job).wanted)))
+        outcome = apply(context, snapshot, event_for(free_reservation(context, job)))
     if outcome:
         context.enqueue("upload_file", job_id=job.job_id)
     return outcome
@@ -268,7 +268,7 @@ def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit:
     needed, whole = (
         f"{format_credits_with_unit(amount)} ({format_usd(to_usd(amount, price))})" for amount in (plan.estimate, limit)
     )
-    cost, smaller = f"up to {needed}", "request fewer pages"
+    cost, smaller = f"up to {needed}", "request fewer pages, set split"
     if plan.floor:
         cost, smaller = f"an estimated {needed} for its sheets and cells", "use a smaller spreadsheet"
     elif plan.is_estimate:

@@ -2,22 +2,54 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import Final
+
+from actors.admission.admission_pass import budget_keys
 from actors.context import Context
 from domain.errors import OrderRefused
-from domain.job.documents import PageCount
+from domain.job.coverage import is_spreadsheet, needed_pages, runs_in_ranges
 from domain.job.events import Reservation
+from domain.job.page_sets import PageSet
 from domain.money.amounts import Millicredits
-from domain.money.page_limits import PagePlan, replan_pages
+from domain.money.page_limits import PagePlan, plan_range, replan_pages
+from models.jobs import queue
+from models.money.budgets import Balance, find_balances
 from models.tables import Job
+
+MAX_SPANS: Final = 250
+"""The most ranges in one request, which keeps `target_pages` within its length limit."""
 
 
 def plan_of(context: Context, job: Job) -> PagePlan:
-    """A counted job's page plan at today's prices. A job that can no longer be priced keeps its last price."""
+    """The plan for a counted job's next attempt, at today's prices. If it has none, the job keeps its last price."""
     pages, prices = job.pages or 1, context.settings.prices_at(context.clock())
     try:
-        return replan_pages(pages, job.page_count, job.tier, job.options, prices)
+        whole = replan_pages(pages, job.page_count, job.tier, job.options, prices)
     except OrderRefused:
-        return PagePlan(pages, pages, pages, job.estimate or 0, pages)
+        if not runs_in_ranges(job):
+            return PagePlan(pages, pages, pages, job.estimate or 0, pages)
+        whole = PagePlan(pages, pages, pages, max(prices.tiers.values()), is_estimate=job.pages_guessed)
+    if not runs_in_ranges(job):
+        return whole
+    needed, limit = len(PageSet(needed_pages(job).spans[:MAX_SPANS])), None
+    if job.split:
+        limit = min((balance.limit for balance in _balances(context, job) if balance.limit is not None), default=None)
+    return plan_range(whole, needed, job.parsed_pages or 0, split=job.split, limit=limit)
+
+
+def first_choice(context: Context, job: Job, plan: PagePlan) -> int:
+    """The page limit to try first. A split job that cannot finish now leaves half of the budget to waiting jobs."""
+    if not job.split or not runs_in_ranges(job):
+        return plan.wanted
+    free = min((one.remaining for one in _balances(context, job) if one.remaining is not None), default=None)
+    if free is None or plan.amount(plan.wanted) <= free:
+        return plan.wanted
+    return plan.limit_within(free // 2 if queue.has_waiting_besides(job) else free) or plan.minimum
+
+
+def _balances(context: Context, job: Job) -> Sequence[Balance]:
+    return find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone)
 
 
 def min_reservation(context: Context, job: Job) -> Millicredits:
@@ -26,12 +58,14 @@ def min_reservation(context: Context, job: Job) -> Millicredits:
     return plan.amount(plan.minimum)
 
 
-def is_spreadsheet(job: Job) -> bool:
-    """True if a job is priced by sheets and cells."""
-    return job.page_count is not None and PageCount(**job.page_count).sheets > 0
-
-
 def reservation_for(job: Job, plan: PagePlan, pages: int) -> Reservation:
     """The reservation for a page limit. A spreadsheet is not billed by the page, so it has no page price."""
-    amount = plan.amount(pages)
-    return Reservation(pages, amount, None if is_spreadsheet(job) else Millicredits(amount // pages))
+    amount, target = plan.amount(pages), str(needed_pages(job).first(pages)) if runs_in_ranges(job) else None
+    return Reservation(pages, amount, None if is_spreadsheet(job) else Millicredits(amount // pages), target)
+
+
+def free_reservation(context: Context, job: Job) -> Reservation:
+    """The empty reservation of a job that is parsed locally or copied."""
+    if runs_in_ranges(job):
+        return Reservation(job.pages, target_pages="" if job.remaining_pages == "" else None)
+    return Reservation(plan_of(context, job).wanted)

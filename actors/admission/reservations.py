@@ -7,10 +7,11 @@ from datetime import datetime
 from uuid import UUID
 
 from actors.admission.admission_pass import ACCOUNT, Shortage
-from actors.admission.page_plans import min_reservation, plan_of, reservation_for
+from actors.admission.page_plans import first_choice, min_reservation, plan_of, reservation_for
 from actors.context import Context
 from actors.transitions import apply
 from domain.job import events
+from domain.job.coverage import needed_pages, runs_in_ranges
 from domain.job.states import AttemptState
 from models.jobs import records
 from models.jobs.snapshot import Snapshot
@@ -28,7 +29,7 @@ def reserve_with_headroom(
 ) -> Outcome:
     """Apply an event with the highest page limit that every budget has room for. For `abort`, see `apply`."""
     plan = plan_of(context, snapshot.job)
-    pages = plan.wanted
+    pages = first_choice(context, snapshot.job, plan)
     while True:
         outcome = apply(context, snapshot, event_for(reservation_for(snapshot.job, plan, pages)), abort=abort)
         fitting = None if outcome.refusal is None else plan.limit_within(outcome.refusal.free)
@@ -49,7 +50,8 @@ def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key
     reserved = ledger.open_reservations(attempt_id)
     if not reserved:
         return Outcome(apply(context, snapshot, events.ReservationMissing(attempt_id)).snapshot)
-    needed = reservation_for(job, plan_of(context, job), job.pages or 1)
+    pages = attempt.page_limit if attempt.target_pages else job.pages
+    needed = reservation_for(job, plan_of(context, job), pages or 1)
     now, zone = context.clock(), context.settings.budget_timezone
     renewal = None if all(ledger.is_current(entry, needed.amount, now, zone) for entry in reserved) else needed
     event = events.Submitting(attempt_id, attempt.base_url, attempt.file_id, key_id, due_at, renewal)
@@ -64,8 +66,10 @@ def defer(context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: 
     job, until = snapshot.job, shortage.until
     relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
     message = f"{shortage.message} The job is deferred until {until:%Y-%m-%d %H:%M} UTC, or until {relief}."
+    if job.parsed_pages and job.remaining_pages:
+        message = f"Pages {needed_pages(job).describe()} remain. {message}"
     # The job gives up its headroom: it can start again as soon as its lowest page limit fits.
-    estimate = None if job.page_count is None else min_reservation(context, job)
+    estimate = None if job.page_count is None and not runs_in_ranges(job) else min_reservation(context, job)
     return apply(context, snapshot, events.Deferred(message, until, shortage.waits_for, estimate, attempt_id))
 
 

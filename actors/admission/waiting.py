@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -14,7 +14,9 @@ from actors.steps.reuse import find_duplicates
 from actors.transitions import apply
 from domain.errors import OrderRefused
 from domain.job import events
+from domain.job.coverage import runs_in_ranges
 from domain.job.states import WAITING, Provenance
+from domain.money.amounts import Millicredits
 from domain.settings import Mode
 from llamaparse.router import Engine
 from models.jobs import queue, records
@@ -30,6 +32,9 @@ SECONDS_PER_JOB: Final = 0.2
 def admit_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
     """Admit a job whose pages were just counted, or queue it, or reject it if it can never fit in a budget."""
     job = build_row(Job, snapshot.job.__data__ | asdict(pricing), document=snapshot.job.document)
+    if runs_in_ranges(job):
+        job.estimate = min_reservation(context, job)
+        pricing = replace(pricing, estimate=Millicredits(job.estimate))
     snapshot, backlog = Snapshot(job, snapshot.attempts), queue.backlog()
     if not backlog.has_waiting and _skip_queue(context, snapshot, pricing):
         return
@@ -55,12 +60,13 @@ def review(
 
 
 def admit_free(context: Context, job: Job) -> bool:
-    """Admit a queued job out of turn if it costs nothing: its submission chose `mock`, or its result exists."""
-    if job.mode != Mode.MOCK and find_duplicates(context, job).result_id is None:
+    """Admit a queued job out of turn if it costs nothing: it chose `mock`, has all its pages, or its result exists."""
+    is_local = job.mode == Mode.MOCK or job.remaining_pages == ""
+    if not is_local and find_duplicates(context, job).result_id is None:
         return False
     with queue.admission_lock():
         snapshot = get_snapshot(job.job_id)
-        if job.mode == Mode.MOCK:
+        if is_local:
             return bool(admit.admit_job(context, snapshot, Provenance.MOCK))
         source_id = None if context.mode_of(job) is Mode.MOCK else find_duplicates(context, job).result_id
         return bool(source_id and admit.admit_job(context, snapshot, Provenance.CACHED, reused_from=source_id))

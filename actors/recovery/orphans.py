@@ -6,17 +6,19 @@ Orphans appear after a database restore, or when an attempt was wrongly taken as
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from itertools import islice
 from typing import Final
 from uuid import UUID
 
-from actors.admission.page_plans import is_spreadsheet, plan_of, reservation_for
+from actors.admission.page_plans import plan_of, reservation_for
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job, cancel_provider_job, created_event, record_surplus
 from actors.recovery.search import is_in_doubt
 from actors.steps.reuse import work_key_of
 from actors.transitions import apply
 from domain.job import events
+from domain.job.coverage import is_spreadsheet, runs_in_ranges
 from domain.job.duplicates import submission_tag
 from domain.job.states import AttemptState
 from domain.money.amounts import ZERO
@@ -90,9 +92,14 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
         job = snapshot.job
         if tags.fingerprint is not None and job_fingerprint(job) not in {None, tags.fingerprint}:
             return False  # A refetched source may have different content.
+        if job.remaining_pages is not None and job.parsed_path is None:
+            return False  # It must first take over its earlier pages, and adopts the orphan before it pays.
         # The cost arrives with the result. Any excess over the reservation is settled as a drift.
         empty = events.Reservation(job.pages, ZERO, None if is_spreadsheet(job) else ZERO)
         priced = empty if job.pages is None else reservation_for(job, plan_of(context, job), job.pages)
+        if runs_in_ranges(job):
+            # Which pages the lost attempt asked for is unknown until its result arrives.
+            priced, empty = (replace(one, pages=None, target_pages=None) for one in (priced, empty))
         outcome = _adopt(context, snapshot, provider_job, priced)
         if outcome.refusal is not None:
             outcome = _adopt(context, snapshot, provider_job, empty)

@@ -20,11 +20,13 @@ from actors.steps.finish import complete_job
 from actors.transitions import apply
 from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable, Transient
 from domain.job import events
+from domain.job.coverage import is_spreadsheet, needed_pages
 from domain.job.documents import ParsedDocument
+from domain.job.page_sets import PageSet
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
-from llamaparse.provider import JobStatus, Provider, ProviderJob, ProviderResult
+from llamaparse.provider import JobStatus, NoPages, Provider, ProviderJob, ProviderResult
 from models.admin.runtime_settings import read_flags
 from models.jobs import attempts, records
 from models.jobs.snapshot import get_snapshot
@@ -148,7 +150,7 @@ def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: S
 def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
     """Use the result of an attempt that completed after its job had ended, or after it was taken as never created."""
     context, job, provider_job_id = salvage.context, salvage.job, paid.provider_job_id or paid.told_of
-    if paid.base_url != salvage.provider.base_url or provider_job_id is None:
+    if paid.base_url != salvage.provider.base_url or provider_job_id is None or not _may_help(job, paid):
         return False
     try:
         result = _fetch_when_ended(salvage, provider_job_id, since=paid.submitted_at or job.created_at)
@@ -156,15 +158,30 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
             return False
         with collect_result(context, job, salvage.attempt, result) as parsed:
             _settle_surplus(context, paid.job_id, result.job)
-            if is_cut_too_short(job, paid, len(parsed.pages)):
+            if not _helps(job, paid, parsed):
                 return False
             _complete_from(salvage, paid, parsed, why=f"provider job {provider_job_id} was already paid for")
             return True
-    except (CallRefused, NotFound):
-        return False  # deleted at the provider
+    except (CallRefused, NotFound, NoPages):
+        return False  # deleted at the provider, or a range after the document's end
     except (ProviderUnavailable, OddAnswer) as error:
         salvage.errors.append(error)
         return False
+
+
+def _may_help(job: Job, paid: Attempt) -> bool:
+    """False if an attempt certainly has none of the pages that a job needs."""
+    if paid.target_pages is not None:
+        return bool(PageSet.parse(paid.target_pages) & needed_pages(job))
+    return paid.page_limit is None or bool(PageSet.selected_by(job.options).first(paid.page_limit) & needed_pages(job))
+
+
+def _helps(job: Job, paid: Attempt, parsed: ParsedDocument) -> bool:
+    """True if a job should take an earlier result: as a whole, or as one of its ranges."""
+    if is_spreadsheet(job):
+        return not is_cut_too_short(job, paid, len(parsed.pages))
+    needed, failed = needed_pages(job), PageSet.of(job.failed_pages or ())
+    return any(page.page_number in needed and (page.success or page.page_number not in failed) for page in parsed.pages)
 
 
 def _settle_surplus(context: Context, job_id: UUID, provider_job: ProviderJob) -> None:
@@ -192,12 +209,12 @@ def _count_failed_fetch(provider: Provider, attempt: Attempt) -> bool:
 def _complete_from(salvage: _Salvage, paid: Attempt, parsed: ParsedDocument, *, why: str) -> None:
     """Complete the job with an earlier attempt's result, unless another worker has moved it on."""
     context, job, attempt_id = salvage.context, salvage.job, salvage.attempt.attempt_id
-    pages = inherited_page_limit(job, paid)
+    pages = None if paid.target_pages or job.remaining_pages else inherited_page_limit(job, paid)
     # After a crash between these two steps, the next worker finds no source to copy from and starts the job again.
     started = events.IngestStarted(attempt_id, Provenance.CACHED, "reconciler", why, context.clock() + LEASE, pages)
     if outcome := apply(context, job.job_id, started):
         attempt, bill = outcome.snapshot.get(attempt_id), Bill(ZERO, cached=True)
-        complete_job(context, outcome.snapshot, attempt, parsed, provenance=Provenance.CACHED, bill=bill)
+        complete_job(context, outcome.snapshot, attempt, parsed, provenance=Provenance.CACHED, bill=bill, made_by=paid)
 
 
 def _fetch_when_ended(salvage: _Salvage, provider_job_id: str, *, since: datetime) -> ProviderResult:

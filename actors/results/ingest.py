@@ -6,7 +6,13 @@ from actors.admission.admit import admit_after
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job
 from actors.results.fetch import collect_result
-from actors.results.late_events import record_ignored_event, record_rejected_event, was_sent
+from actors.results.late_events import (
+    record_ignored_event,
+    record_late_event,
+    record_rejected_event,
+    was_sent,
+    was_stored,
+)
 from actors.results.no_result import Poll
 from actors.results.ownership import confirm_origin
 from actors.results.settlement import provider_for, read_bill, recheck_drifts, settle_late, with_cache_hit
@@ -55,6 +61,10 @@ def ingest_result(context: Context, event: EventMessage) -> None:
 
 def _poll_provider(poll: Poll, event: EventMessage) -> None:
     context, job, attempt = poll.context, poll.job, poll.attempt
+    if event.provider_job_id != attempt.provider_job_id and was_stored(poll.snapshot, event.provider_job_id):
+        if attempt.state != AttemptState.OPEN:
+            record_late_event(context, event, event.event_type)
+        return  # It is about an earlier range.
     provider_job_id = attempt.provider_job_id or event.provider_job_id
     if event.provider_job_id not in {None, provider_job_id}:
         record_rejected_event(context, event, "other_provider_job")

@@ -8,6 +8,7 @@ from actors.steps.finish import complete_job
 from actors.transitions import apply
 from domain.errors import DocumentRefused, NotFound
 from domain.job import events
+from domain.job.coverage import runs_in_ranges
 from domain.job.results import decode_pages
 from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.settlement import Bill
@@ -46,7 +47,7 @@ def _handle(context: Context, snapshot: Snapshot, event: Event003Message) -> Non
         # The attempt keeps its reservation until the provider reports the cost.
         error = DocumentRefused(event.error or "the parse failed", reason="failed_003")
         apply(context, snapshot, events.GaveUp(attempt.attempt_id, error, "ingest_003", context.clock(), counts=False))
-    elif event.status is Status003.PARSED and event.result_path is not None:
+    elif event.status is Status003.PARSED and event.result_path is not None and not runs_in_ranges(snapshot.job):
         _complete(context, snapshot, attempt, event.result_path)
     else:
         context.enqueue("ingest_result", job_id=event.job_id)

@@ -15,6 +15,12 @@ def was_sent(snapshot: Snapshot, provider_job_id: str | None) -> bool:
     return provider_job_id is not None and any(other.provider_job_id == provider_job_id for other in snapshot.attempts)
 
 
+def was_stored(snapshot: Snapshot, provider_job_id: str | None) -> bool:
+    """True if this provider job's pages are in the job's result."""
+    stored = (other.provider_job_id for other in snapshot.attempts if other.parsed_pages is not None)
+    return provider_job_id is not None and provider_job_id in stored
+
+
 def record_ignored_event(context: Context, snapshot: Snapshot, event: EventMessage) -> None:
     """Record an event that is late or names a provider job that this job never created."""
     if was_sent(snapshot, event.provider_job_id):

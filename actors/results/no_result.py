@@ -9,7 +9,9 @@ from typing import Final
 from actors.context import Context
 from actors.recovery.in_doubt import cancel_at_provider
 from actors.results.deadlines import OPERATOR_WAIT, extend_if_queued, is_overdue, schedule_poll, start_timeout
+from actors.results.merging import NO_PAGES
 from actors.results.settlement import cost_of, read_bill
+from actors.steps.finish import complete_job
 from actors.steps.retry import retry_job
 from actors.transitions import apply
 from domain.errors import (
@@ -22,15 +24,19 @@ from domain.errors import (
     Transient,
 )
 from domain.job import events
-from domain.job.states import FINAL, AttemptState
+from domain.job.coverage import needed_pages
+from domain.job.documents import ParsedDocument, ParsedPage
+from domain.job.page_sets import PageSet
+from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
-from llamaparse.provider import JobStatus, Missing, ProviderJob
+from llamaparse.provider import JobStatus, Missing, NoPages, ProviderJob
 from models.jobs import attempts, records
 from models.jobs.snapshot import Snapshot, locked
 from models.tables import Attempt, Job
 
 WHO: Final = "ingest_result"
+EMPTY: Final = "NO_DATA_FOUND_IN_FILE"
 CANCEL_TIMEOUT_S: Final = 600.0
 """How long the provider has to cancel a stuck job. The document is sent again only after the provider confirms."""
 ABANDON_AFTER_S: Final = 86_400.0
@@ -102,7 +108,9 @@ class Poll:
 
     def handle_unusable_result(self, provider_job: ProviderJob, error: OddAnswer) -> None:
         """Retry until the deadline when a completed job's pages are missing or inconsistent."""
-        if self._is_overdue() and not self.attempt.borrowed:
+        if isinstance(error, NoPages) and self.job.pages_guessed and self.job.paid_pages:
+            self._store(provider_job, NO_PAGES, AttemptState.COMPLETED, "the document has no more pages")
+        elif self._is_overdue() and not self.attempt.borrowed:
             self._close(provider_job, _no_result(error))
         else:
             self.handle_refusal(error)
@@ -171,12 +179,44 @@ class Poll:
 
     def _close(self, provider_job: ProviderJob, error: ParsegateError | None) -> None:
         """End the attempt as the provider did, and settle its cost. `error` is None if the job has already ended."""
+        if error is not None and self._do_without(provider_job, error):
+            return
         why = str(error or f"provider job {provider_job.id} is {provider_job.status.value}")
         ended, cost = (
             ATTEMPT_STATE_FOR[provider_job.status],
             cost_of(self.context, self.attempt, read_bill(provider_job)),
         )
         self._apply(events.AttemptEnded(self.attempt.attempt_id, AttemptState.SENT, ended, why, cost, error, WHO))
+
+    def _do_without(self, provider_job: ProviderJob, error: ParsegateError) -> bool:
+        """Keep a job from failing with one of its ranges, if it can do without that range. Returns True if it can."""
+        job, asked = self.job, PageSet.parse(self.attempt.target_pages)
+        if not asked or (job.parsed_path is None and asked == needed_pages(job)):
+            return False
+        if error.reason == EMPTY and not job.pages_guessed:
+            # Blank pages must not keep a job from the pages after them.
+            failed = tuple(ParsedPage(number, success=False, error=str(error)) for number in asked)
+            self._store(provider_job, ParsedDocument(failed), AttemptState.FAILED, str(error))
+        elif error.reason == EMPTY and job.paid_pages:
+            self._store(provider_job, NO_PAGES, AttemptState.COMPLETED, "the document has no more pages")
+        elif job.pages_guessed and job.paid_pages and not job.split:
+            self._store(provider_job, NO_PAGES, AttemptState.FAILED, str(error))  # It ends truncated.
+        else:
+            return False
+        return True
+
+    def _store(self, provider_job: ProviderJob, parsed: ParsedDocument, ended: AttemptState, why: str) -> None:
+        bill = read_bill(provider_job)
+        complete_job(
+            self.context,
+            self.snapshot,
+            self.attempt,
+            parsed,
+            provenance=Provenance.REAL,
+            bill=bill,
+            why=why,
+            ended=ended,
+        )
 
     def _send_again(self, provider_job: ProviderJob, why: str) -> None:
         ended = ATTEMPT_STATE_FOR[provider_job.status]
@@ -208,11 +248,14 @@ class Poll:
         return self.attempt.state == AttemptState.SENT and is_overdue(self.context, self.attempt, margin_s)
 
     def _may_send_again(self) -> bool:
-        """A document gets at most two provider jobs of its own."""
+        """A document, or each range of it, gets at most two provider jobs of its own."""
         return all(other.state == AttemptState.NEVER_MADE or other.borrowed for other in self._earlier_attempts())
 
     def _earlier_attempts(self) -> list[Attempt]:
-        return [other for other in self.snapshot.attempts if other.number < self.attempt.number]
+        """The earlier attempts for the same pages."""
+        earlier = [other for other in self.snapshot.attempts if other.number < self.attempt.number]
+        stored = max((other.number for other in earlier if other.parsed_pages is not None), default=0)
+        return earlier[stored:]
 
 
 def _no_result(cause: object) -> DocumentRefused:

@@ -12,12 +12,14 @@ from uuid import UUID, uuid5
 from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
 from actors.results.fetch import stage_archive, with_archive
+from actors.results.merging import NO_PAGES, merged, read_stored, with_provenance
 from actors.results.settlement import CACHE_HOURS, provider_for
 from actors.steps.finish import replace_files
 from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
 from domain.job.documents import ParsedDocument
-from domain.job.states import AttemptState, JobState
-from llamaparse.provider import ProviderResult
+from domain.job.page_sets import PageSet
+from domain.job.states import AttemptState, JobState, Provenance
+from llamaparse.provider import Provider, ProviderResult
 from models.jobs import attempts, duplicates, records
 from models.jobs.redo import job_with_result
 from models.storage.result_archive import ResultArchive, open_archive
@@ -43,6 +45,9 @@ def refetch_result(context: Context, job_id: UUID) -> None:
     # Readers of a result that is gone for good must not use up the rate limit.
     take_permit(uuid5(job.job_id, "refetch"), min_interval_s=MIN_INTERVAL_S)
     try:
+        if _original(job).remaining_pages is not None:
+            _refetch_ranges(context, provider, job)
+            return
         result = provider.fetch_result(str(source.provider_job_id), job.tier, job.options)
         parsed = _as_stored(job, result.document())
     except StoreUnavailable:
@@ -68,6 +73,36 @@ def refetch_result(context: Context, job_id: UUID) -> None:
     log.warning("lost result fetched again", job_id=str(job_id))
 
 
+def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
+    """Fetch each range of an assembled result, and merge them again. Locally parsed pages must still be stored."""
+    stored, original = NO_PAGES, _original(job)
+    with suppress(ResultLost):
+        stored = read_stored(context.store, job)
+    local = {Provenance.LOCAL, Provenance.MOCK}
+    parsed = ParsedDocument(tuple(page for page in stored.pages if page.provenance in local))
+    with ExitStack() as stack:
+        for paid in attempts.for_document(original.document_id):
+            if paid.state != AttemptState.COMPLETED or paid.provider_job_id is None or paid.parsed_pages == 0:
+                continue
+            result = provider.fetch_result(paid.provider_job_id, job.tier, job.options)
+            part = result.document()
+            archive = stage_archive(context.store, job, result, allow_missing=True)
+            with with_archive(context, part, archive) as whole:
+                failed = PageSet.of(page.page_number for page in parsed.failed_pages)
+                parsed = stack.enter_context(merged(context.store, job.job_id, parsed, whole, failed))
+        if sha256(parsed.markdown.encode()).hexdigest() != job.parsed_sha256:
+            log.error("lost result not restored, the provider's copy differs", job_id=str(job.job_id))
+        elif not (parsed.warnings and is_intact(context.store, job)):
+            replace_files(
+                context, job, replace(parsed, pages=stored.pages or with_provenance(parsed, Provenance.REAL).pages)
+            )
+            log.warning("lost result fetched again", job_id=str(job.job_id))
+
+
+def _original(job: Job) -> Job:
+    return job if job.reused_from is None else records.get_job(job.reused_from)
+
+
 def _as_stored(job: Job, parsed: ParsedDocument) -> ParsedDocument | None:
     """The pages in the form that has the job's checksum, if any: a `fast` result may have been stored as text alone."""
     text_only = ParsedDocument(tuple(replace(page, markdown="") for page in parsed.pages))
@@ -85,7 +120,7 @@ def _source_attempt(job: Job) -> Attempt | None:
     """The attempt that produced a job's result, or the result that it is a copy of."""
     if job.state != JobState.COMPLETED or job.document.deleted_at is not None:
         return None
-    original = job if job.reused_from is None else records.get_job(job.reused_from)
+    original = _original(job)
     candidates = [
         *attempts.for_job(original.job_id),
         # The job may have salvaged the paid result of a job that ended too soon.

@@ -90,7 +90,9 @@ def settle_late(context: Context, snapshot: Snapshot) -> None:
         if provider_job is None:
             bill = Bill(None, failed_before_parsing=job.reason in FAILURES_BEFORE_PARSING)
         else:
-            pages = job.parsed_pages if attempt.state == AttemptState.COMPLETED else None
+            # Attempts that were stored before migration 0040 have no count of their own.
+            is_whole = attempt.state == AttemptState.COMPLETED and job.remaining_pages is None
+            pages = job.parsed_pages if is_whole else attempt.parsed_pages
             bill = read_bill(provider_job, parsed_pages=pages, price_varies=has_mixed_prices(job.options))
         snapshot = apply(context, snapshot, CostReported(attempt.attempt_id, cost_of(context, attempt, bill))).snapshot
 

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import Any
 
+from actors.results.merging import with_provenance
+from domain.job.coverage import pages_from, provenance_of
 from domain.job.documents import ParsedDocument
 from domain.job.results import page_chunks
 from domain.job.states import Provenance
-from domain.job.submission import archive_path, pages_path
+from domain.job.submission import result_paths
 from models.jobs.records import StoredFile
 from models.storage.placement import placing
 from models.storage.store import Store, staged_path
@@ -23,7 +25,9 @@ class StagedResult:
 
     store: Store
     parsed: ParsedDocument
+    provenance: Provenance
     truncated: bool
+    is_paged: bool
     markdown: StoredFile
     pages: StoredFile
     markdown_staged: str
@@ -31,32 +35,48 @@ class StagedResult:
     in_place: bool = False
 
     @property
-    def archive_columns(self) -> dict[str, Any]:
-        """The job's columns that describe the archive."""
-        archive = self.parsed.archive
-        return {"archive_bytes": None if archive is None else archive.size, "warnings": list(self.parsed.warnings)}
+    def size(self) -> int:
+        """The bytes of all its files."""
+        return self.markdown.size + self.pages.size + (self.parsed.archive.size if self.parsed.archive else 0)
+
+    def job_columns(self, markdown_path: str) -> dict[str, Any]:
+        """The job's columns that describe the result."""
+        parsed, pages = self.parsed, self.parsed.pages
+        return {
+            "provenance": self.provenance,
+            "truncated": self.truncated,
+            "failed_pages": [page.page_number for page in parsed.failed_pages],
+            "parsed_path": markdown_path,
+            "parsed_sha256": self.markdown.sha256,
+            "parsed_pages": len(pages) if self.is_paged else None,
+            "paid_pages": len(pages_from(pages, self.provenance, Provenance.REAL, Provenance.CACHED)),
+            "fallback_pages": str(pages_from(pages, self.provenance, Provenance.MOCK)) or None,
+            "archive_bytes": None if parsed.archive is None else parsed.archive.size,
+            "warnings": list(parsed.warnings),
+        }
 
     def placing(
         self, document: Document, markdown_path: str, is_wanted: Callable[[], bool]
     ) -> AbstractContextManager[None]:
         """Enter this before the transaction that calls `move_into_place`; see `placement.placing`."""
-        return placing(self.store, document.document_id, self._moves(document, markdown_path), is_wanted)
+        return placing(self.store, document.document_id, self._moves(markdown_path), is_wanted)
 
-    def _moves(self, document: Document, markdown_path: str) -> dict[str, str]:
-        ids, archive = (document.user_id, document.document_id), self.parsed.archive
-        moves = {} if archive is None else {archive.path: archive_path(*ids)}
-        return moves | {self.pages_staged: pages_path(*ids), self.markdown_staged: markdown_path}
+    def _moves(self, markdown_path: str) -> dict[str, str]:
+        paths, archive = result_paths(markdown_path), self.parsed.archive
+        moves = {} if archive is None else {archive.path: paths.archive}
+        return moves | {self.pages_staged: paths.pages, self.markdown_staged: markdown_path}
 
-    def move_into_place(self, document: Document, markdown_path: str) -> dict[str, Any]:
+    def move_into_place(self, markdown_path: str) -> dict[str, Any]:
         """Move the files, and the archive if there is one, to their paths. Returns the columns of the result's row."""
-        self.store.move_all(self._moves(document, markdown_path))
+        self.store.move_all(self._moves(markdown_path))
         self.in_place = True
         return {
+            "provenance": self.provenance,
             "markdown_path": markdown_path,
             "markdown_sha256": self.markdown.sha256,
             "markdown_bytes": self.markdown.size,
-            "stored_bytes": self.markdown.size + self.pages.size + (self.archive_columns["archive_bytes"] or 0),
-            "pages_path": pages_path(document.user_id, document.document_id),
+            "stored_bytes": self.size,
+            "pages_path": result_paths(markdown_path).pages,
             "pages": len(self.parsed.pages),
             "failed_pages": len(self.parsed.failed_pages),
             "truncated": self.truncated,
@@ -65,15 +85,29 @@ class StagedResult:
 
 @contextmanager
 def stage_result(
-    store: Store, job: Job, parsed: ParsedDocument, provenance: Provenance, *, truncated: bool, is_paged: bool
+    store: Store,
+    job: Job,
+    parsed: ParsedDocument,
+    provenance: Provenance,
+    *,
+    truncated: bool,
+    is_paged: bool = True,
+    reasons: Mapping[int, str] | None = None,
 ) -> Iterator[StagedResult]:
-    """Write a result's Markdown and pages, a page at a time. They are deleted unless the block puts them in place."""
+    """Write a result's Markdown and pages, a page at a time. They are deleted unless the block puts them in place.
+
+    `provenance` is that of the pages without their own. For `reasons`, see `page_chunks`.
+    """
     markdown_staged, pages_staged = staged_path(job.job_id), staged_path(job.job_id)
-    staged = None
+    staged, overall = None, provenance_of(parsed.pages, provenance)
+    if overall is Provenance.MIXED:
+        parsed = with_provenance(parsed, provenance)
     try:
-        pages = _write(store, pages_staged, page_chunks(parsed, provenance, truncated))
+        pages = _write(store, pages_staged, page_chunks(parsed, overall, truncated, reasons))
         markdown = _write(store, markdown_staged, markdown_chunks(parsed, is_paged=is_paged))
-        staged = StagedResult(store, parsed, truncated, markdown, pages, markdown_staged, pages_staged)
+        staged = StagedResult(
+            store, parsed, overall, truncated, is_paged, markdown, pages, markdown_staged, pages_staged
+        )
         yield staged
     finally:
         if staged is None or not staged.in_place:

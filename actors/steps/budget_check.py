@@ -9,6 +9,7 @@ from actors.admission.admit import admit_waiting
 from actors.admission.waiting import admit_priced, review
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
+from actors.results.parts import carry_over
 from actors.steps.reuse import work_key_of
 from actors.transitions import apply
 from domain.errors import NotFound, OrderRefused, Permanent, Waiting
@@ -44,8 +45,9 @@ def check_budget(context: Context, snapshot: Snapshot) -> None:
     if job.turn is not None:
         review(context, job)
         return
+    snapshot = carry_over(context, snapshot)
     try:
-        pricing = _price(context, job)
+        pricing = _price(context, snapshot.job)
     except Waiting as error:
         records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
     except Permanent as error:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from actors.context import Context
 from actors.results.fetch import with_archive
+from actors.results.merging import NO_PAGES
 from actors.steps.finish import complete_job
 from actors.transitions import apply
 from domain.errors import Permanent, StoreUnavailable, Waiting
@@ -69,6 +70,11 @@ def _parse(context: Context, job: Job) -> ParsedDocument:
     ranges: dict[str, Any] = job.options.get("page_ranges") or {}
     target = ranges.get("target_pages")
     ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
+    if job.remaining_pages is not None:
+        # Only a counted document has the same page numbers here as at the provider.
+        if job.pages_guessed or not job.remaining_pages:
+            return NO_PAGES
+        target = job.remaining_pages
     with context.parser_bulkhead.permit(job.tenant), context.store.open(job.document.raw_path) as content:
         return context.parsers.parse(
             content,

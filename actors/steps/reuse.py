@@ -46,6 +46,8 @@ def work_key_of(context: Context, job: Job) -> str | None:
 
 def find_duplicates(context: Context, job: Job, *, lock_leader: bool = False) -> Duplicates:
     """Find the other jobs that have done or are doing the same work, in one statement."""
+    if job.paid_pages:
+        return Duplicates()  # It leads. A retry must not copy the result whose gaps it fills, either.
     return duplicates.find_duplicates(job.work_key, context.settings, context.clock(), job=job, lock_leader=lock_leader)
 
 
@@ -116,7 +118,9 @@ def _read_pages(context: Context, source: Job) -> ParsedDocument:
         digest.update(chunk)
     if digest.hexdigest() != source.parsed_sha256:
         raise ValueError("The stored result does not match its checksum.")
-    return parsed
+    # Pages that routing kept local were never the provider's.
+    pages = (page if page.provenance is Provenance.LOCAL else replace(page, provenance=None) for page in parsed.pages)
+    return ParsedDocument(tuple(pages))
 
 
 def _copy_archive(context: Context, source: Job, job: Job) -> StagedArchive:

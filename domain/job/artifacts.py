@@ -96,7 +96,7 @@ def describe(pointer: Pointer, entry: Mapping[str, Any], used_names: set[str]) -
     if isinstance(entry.get("filename"), str):
         name = entry["filename"]
     attributes = {field_name: value for field_name, value in entry.items() if field_name != LINK_FIELD}
-    return Artifact(_unique(safe_name(name), used_names), kind, pointer, content_type, attributes)
+    return Artifact(unique_name(safe_name(name), used_names), kind, pointer, content_type, attributes)
 
 
 def safe_name(name: str) -> str:
@@ -108,7 +108,8 @@ def safe_name(name: str) -> str:
     return stem.encode()[:room].decode(errors="ignore") + suffix
 
 
-def _unique(name: str, used_names: set[str]) -> str:
+def unique_name(name: str, used_names: set[str]) -> str:
+    """`name`, numbered if it is in use. The result is added to `used_names`."""
     # Compared without case, since users save artifacts on file systems that ignore it.
     stem, suffix = posixpath.splitext(name)
     number = len(used_names)

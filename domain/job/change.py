@@ -103,7 +103,8 @@ class Change:
     @property
     def wakes_duplicates(self) -> bool:
         """True if the job stops doing its work, so that duplicates can copy its result or take over."""
-        return self.snapshot.job.state not in WAITING and self.job.get("state") in FINAL | WAITING
+        job = self.snapshot.job
+        return (job.state not in WAITING or bool(job.paid_pages)) and self.job.get("state") in FINAL | WAITING
 
     def attempt(self, attempt_id: UUID, *states: AttemptState) -> Row:
         """The snapshot's attempt. Raises `Stale` unless it exists and is in one of `states`, if any are given."""

@@ -7,6 +7,8 @@ from typing import Final
 
 from typing_extensions import TypedDict
 
+from domain.job.page_sets import PageSet
+
 MAX_LISTED_RANGES: Final = 20
 """Page ranges named in a warning. `failed_pages` always has every number."""
 
@@ -25,15 +27,26 @@ class Completeness(TypedDict):
 
 
 def completeness(
-    *, truncated: bool, parsed_pages: int | None, failed_pages: Sequence[int] | int, stored_warnings: Sequence[str] = ()
+    *,
+    truncated: bool,
+    parsed_pages: int | None,
+    failed_pages: Sequence[int] | int,
+    stored_warnings: Sequence[str] = (),
+    remaining: PageSet | None = None,
 ) -> Completeness:
     """What a result lacks, in numbers and in words.
 
     Args:
         failed_pages: their numbers, or their count if the numbers are unknown.
         stored_warnings: those recorded with the result, about parts that could not be fetched.
+        remaining: the pages that a job which runs in ranges has not parsed.
     """
     warnings = [_truncation_warning(parsed_pages)] if truncated else []
+    if truncated and remaining:
+        warnings = [
+            f"The result is truncated: pages {remaining.describe()} are not parsed. If the job has ended, retry it to "
+            "pay for only these."
+        ]
     if failed_pages:
         warnings.append(_failed_pages_warning(failed_pages))
     numbers = None if failed_pages else list[int]()
@@ -71,8 +84,8 @@ def _failed_pages_warning(failed_pages: Sequence[int] | int) -> str:
     else:
         target = "the pages that the result marks as failed"
     return (
-        f"{_pages(count)} failed to parse. To get the missing content, submit the document again with "
-        f"page_ranges.target_pages set to {target}, if necessary on a higher tier."
+        f"{_pages(count)} failed to parse. Retry the job to pay for only these. For a higher tier, submit the "
+        f"document again with page_ranges.target_pages set to {target}."
     )
 
 

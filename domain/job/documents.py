@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from domain.job.states import Provenance
+
 
 @dataclass(frozen=True, slots=True)
 class ParsedPage:
@@ -17,6 +19,8 @@ class ParsedPage:
         success: False for a page that could not be read; then `error` says why and there is no text.
         error: one sentence, or None.
         items_json: the page's entry in the part ``items``, if the local parser found its layout.
+        provenance: None if it is that of the whole result.
+        reason: why the page was parsed where it was.
     """
 
     page_number: int
@@ -25,6 +29,8 @@ class ParsedPage:
     success: bool = True
     error: str | None = None
     items_json: str = ""
+    provenance: Provenance | None = None
+    reason: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

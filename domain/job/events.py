@@ -27,11 +27,15 @@ class Pricing:
 
 @dataclass(frozen=True)
 class Reservation:
-    """A page limit and its price. `page_price` is None if the document is not billed by the page."""
+    """A page limit and its price. `page_price` is None if the document is not billed by the page.
+
+    `target_pages` names the pages if they are only a range of the job's. If it is empty, the job needs no more pages.
+    """
 
     pages: int | None
     amount: Millicredits = ZERO
     page_price: Millicredits | None = None
+    target_pages: str | None = None
 
 
 @dataclass(frozen=True)
@@ -77,6 +81,16 @@ class SourceFailed(Event):
     """The document's source cannot be fetched."""
 
     error: ParsegateError
+
+
+class PagesKept(Event):
+    """The job has pages in the store that it need not pay for. `job_columns` describe them and those that remain."""
+
+    job_columns: Mapping[str, Any]
+
+
+class PagesLost(Event):
+    """The earlier pages that a retry or redo was to take over are gone, so it needs every page."""
 
 
 class Priced(Event):
@@ -230,7 +244,10 @@ class CopyFailed(Event):
 
 
 class ResultStored(Event):
-    """The attempt's result is in the store. `why` says how a provider job's completion became known."""
+    """The attempt's result is in the store. `why` says how a provider job's completion became known.
+
+    `pages` counts the attempt's own pages. Unless `is_final`, the next range is decided in the same transaction.
+    """
 
     attempt_id: UUID
     why: str
@@ -238,6 +255,16 @@ class ResultStored(Event):
     job_columns: Mapping[str, Any]
     result_columns: Mapping[str, Any]
     is_003: bool = False
+    pages: int | None = None
+    is_final: bool = True
+    ended: AttemptState = AttemptState.COMPLETED
+
+
+class Paused(Event):
+    """A split job has stored a range, and queues for its next one. `estimate` is the smallest that it can reserve."""
+
+    why: str
+    estimate: Millicredits
 
 
 class AttemptEnded(Event):
@@ -260,6 +287,7 @@ class Retried(Event):
 
     why: str
     reservation: Reservation | None
+    provenance: Provenance = Provenance.REAL
     new_attempt_id: UUID = field(default_factory=uuid4)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from domain.job.documents import ParsedDocument, ParsedPage
@@ -14,19 +14,29 @@ def encode_pages(parsed: ParsedDocument, provenance: Provenance, truncated: bool
     return b"".join(page_chunks(parsed, provenance, truncated))
 
 
-def page_chunks(parsed: ParsedDocument, provenance: Provenance, truncated: bool) -> Iterator[bytes]:
-    """`encode_pages`, one page at a time."""
-    yield f'{{"provenance":"{provenance.value}","truncated":{json.dumps(truncated)},"pages":['.encode()
+def page_chunks(
+    parsed: ParsedDocument, provenance: Provenance, truncated: bool, reasons: Mapping[int, str] | None = None
+) -> Iterator[bytes]:
+    """`encode_pages`, one page at a time. A partial result also keeps the `reasons` of the pages that are to come."""
+    pending = f'"reasons":{json.dumps(reasons, sort_keys=True)},' if reasons else ""
+    yield f'{{"provenance":"{provenance.value}","truncated":{json.dumps(truncated)},{pending}"pages":['.encode()
     for index, page in enumerate(parsed.pages):
-        fields = {
-            "page_number": page.page_number,
-            "markdown": page.markdown,
-            "text": page.text,
-            "success": page.success,
-            "error": page.error,
-        }
+        fields = page_fields(page)
         yield (("," if index else "") + json.dumps(fields, ensure_ascii=False, separators=(",", ":"))).encode()
     yield b"]}"
+
+
+def page_fields(page: ParsedPage) -> dict[str, Any]:
+    """A page as it is stored."""
+    origin = {"provenance": page.provenance, "reason": page.reason}
+    return {
+        "page_number": page.page_number,
+        "markdown": page.markdown,
+        "text": page.text,
+        "success": page.success,
+        "error": page.error,
+        **{name: value for name, value in origin.items() if value is not None},
+    }
 
 
 def decode_pages(stored: bytes) -> ParsedDocument:
@@ -39,7 +49,15 @@ def pages_of(stored: dict[str, Any]) -> ParsedDocument:
     try:
         return ParsedDocument(
             tuple(
-                ParsedPage(page["page_number"], page["markdown"], page["text"], page["success"], page["error"])
+                ParsedPage(
+                    page["page_number"],
+                    page["markdown"],
+                    page["text"],
+                    page["success"],
+                    page["error"],
+                    provenance=Provenance(page["provenance"]) if "provenance" in page else None,
+                    reason=page.get("reason"),
+                )
                 for page in stored["pages"]
             )
         )

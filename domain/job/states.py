@@ -96,11 +96,13 @@ ATTEMPT_FINAL = frozenset(state for state, following in ATTEMPT_TRANSITIONS.item
 
 
 class Provenance(StrEnum):
-    """Where a result came from."""
+    """Where a result or page came from. `mock` is a fallback, `local` was chosen by routing, and `mixed` is several."""
 
     REAL = "real"
     CACHED = "cached"
     MOCK = "mock"
+    LOCAL = "local"
+    MIXED = "mixed"
 
 
 def can_transition(before: JobState, after: JobState) -> bool:

@@ -7,7 +7,7 @@ import posixpath
 import re
 import unicodedata
 from hashlib import sha256
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, NamedTuple
 from urllib.parse import unquote
 from uuid import UUID
 
@@ -79,6 +79,7 @@ class Submission(BaseModel):
         tags: labels of your choice for the usage report.
         metadata: up to 50 string pairs of your own, returned on the job and its events. In a form, JSON text.
         correlation_id: an id that is included in the job's log lines and events.
+        split: parse the document in page ranges as the budget allows, if it does not fit at once.
         callback_url: the URL that receives this document's events.
     """
 
@@ -100,6 +101,7 @@ class Submission(BaseModel):
     correlation_id: UUID | None = None
     callback_url: CallbackText | None = None
     metadata: Metadata = Field(default_factory=dict)
+    split: bool = Field(default=False, strict=True)
 
     @property
     def document_uuid(self) -> UUID:
@@ -118,7 +120,7 @@ class Submission(BaseModel):
             content_sha256: the file's hash, for an upload, which has no `source`.
         """
         # Fields added in later releases are omitted when unset, so that stored fingerprints stay valid.
-        unset = {name for name in ("mode", "metadata") if not getattr(self, name)}
+        unset = {name for name in ("mode", "metadata", "split") if not getattr(self, name)}
         fields = self.model_dump(mode="json", exclude={"document_id", "correlation_id"} | unset)
         fields["content_sha256"] = content_sha256
         return sha256(json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
@@ -184,3 +186,27 @@ def pages_path(user_id: UUID, document_id: UUID) -> str:
 def archive_path(user_id: UUID, document_id: UUID) -> str:
     """The store path of the archive with the provider's full result."""
     return f"files/user/{user_id}/parsed/{document_id}.zip"
+
+
+def partial_folder(user_id: UUID, document_id: UUID) -> str:
+    """The store folder for the pages of a document's jobs that have not completed."""
+    return f"files/user/{user_id}/parts/{document_id}"
+
+
+def partial_path(user_id: UUID, document_id: UUID, writer_id: UUID) -> str:
+    """The store path of a partial result's Markdown. Each attempt writes its own, so none replaces what it reads."""
+    return f"{partial_folder(user_id, document_id)}/{writer_id}.md"
+
+
+class ResultPaths(NamedTuple):
+    """The store paths of a result's files."""
+
+    markdown: str
+    pages: str
+    archive: str
+
+
+def result_paths(markdown_path: str) -> ResultPaths:
+    """The files of the complete or partial result whose Markdown is at this path."""
+    stem = markdown_path.removesuffix(".md")
+    return ResultPaths(markdown_path, f"{stem}.json", f"{stem}.zip")

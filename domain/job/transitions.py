@@ -15,6 +15,7 @@ from uuid import UUID
 from domain.errors import ParsegateError
 from domain.job import events
 from domain.job.change import Change, Drift, HistoryEntry, Posting, PostingKind, Row, Snapshot, Stale
+from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, FINAL, WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.settlement import DriftKind
@@ -68,6 +69,20 @@ def _source_failed(event: events.SourceFailed, change: Change) -> None:
 
 
 @_rule.register
+def _pages_kept(event: events.PagesKept, change: Change) -> None:
+    _require_waiting(change, is_queued=False)
+    _require(change.snapshot.job.parsed_path is None)
+    change.job |= event.job_columns
+
+
+@_rule.register
+def _pages_lost(event: events.PagesLost, change: Change) -> None:
+    _require_waiting(change, is_queued=False)
+    _require(change.snapshot.job.parsed_path is None)
+    change.job["remaining_pages"] = None
+
+
+@_rule.register
 def _priced(event: events.Priced, change: Change) -> None:
     _require_waiting(change, is_queued=False)
     change.job |= asdict(event.pricing) | {"twin_of": None, "due_at": change.now + RECHECK_AFTER}
@@ -94,6 +109,8 @@ def _admitted(event: events.Admitted, change: Change) -> None:
     if event.reused_from is not None:
         change.job["reused_from"] = event.reused_from
     why = _WHY_FREE.get(event.provenance) or f"{format_credits_with_unit(event.reservation.amount)} reserved"
+    if pages := PageSet.parse(event.reservation.target_pages):
+        why = f"{why} for pages {pages.describe()}"
     _reserve(change, event.new_attempt_id, event.provenance, event.reservation, "admission", why)
 
 
@@ -235,14 +252,26 @@ def _result_stored(event: events.ResultStored, change: Change) -> None:
     _require(attempt.state == AttemptState.SENT or change.state is JobState.INGESTING)
     if event.is_003 and change.state is JobState.PARSING:  # Its history shows this before the attempt's end.
         change.move_job(JobState.INGESTING, "ingest_003", event.why, change.now)
-    change.move_attempt(event.attempt_id, AttemptState.COMPLETED, "result stored")
+    change.move_attempt(event.attempt_id, event.ended, "result stored")
     _settle(change, attempt, event.cost)
     if change.state is JobState.PARSING:
         change.move_job(JobState.INGESTING, "ingest_result", event.why, change.now)
-    if change.state is JobState.INGESTING:  # Otherwise it has ended, and only the cost is recorded.
-        change.move_job(JobState.COMPLETED, "ingest_result", "result stored", None, message=None, **event.job_columns)
+    if change.state is not JobState.INGESTING:
+        return  # It has ended, and only the cost is recorded.
+    change.set_attempt(event.attempt_id, parsed_pages=event.pages)
+    change.job |= event.job_columns
+    if event.is_final:
+        change.move_job(JobState.COMPLETED, "ingest_result", "result stored", None, message=None)
         change.result = {**event.result_columns, "attempt": event.attempt_id, "created_at": change.now}
         change.publishes = EventType.PARSED
+
+
+@_rule.register
+def _paused(event: events.Paused, change: Change) -> None:
+    _require(change.state is JobState.INGESTING and change.active is None)
+    message = f"Waiting for budget: {event.why}."
+    change.move_job(JobState.DEFERRED, "admission", event.why, change.now, message=message, estimate=event.estimate)
+    change.queue, change.publishes = "back", EventType.DEFERRED
 
 
 @_rule.register
@@ -265,7 +294,7 @@ def _retried(event: events.Retried, change: Change) -> None:
         # A restored database adopted the attempt before the file was fetched. The job now goes the way of a new one.
         change.move_job(JobState.DEFERRED, "parsegate", event.why, change.now)
     else:
-        _reserve(change, event.new_attempt_id, Provenance.REAL, event.reservation, "parsegate", event.why)
+        _reserve(change, event.new_attempt_id, event.provenance, event.reservation, "parsegate", event.why)
 
 
 @_rule.register
@@ -353,7 +382,8 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
     }
     change.add_attempt(event.new_attempt_id, AttemptState.CANCELLED, why, columns)
     # An empty reservation always fits, and gives the coming bill its place in the ledger.
-    _reserve_for(change, event.new_attempt_id, events.Reservation(change.snapshot.job.pages))
+    pages = attempt.page_limit if attempt.target_pages else change.snapshot.job.pages
+    _reserve_for(change, event.new_attempt_id, events.Reservation(pages, target_pages=attempt.target_pages))
 
 
 # At any time
@@ -426,7 +456,12 @@ def _fail(change: Change, error: ParsegateError, who: str, state: JobState = Job
 def _reserve(
     change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation, who: str, why: str
 ) -> None:
-    change.move_job(JobState.RESERVED, who, why, change.now + RECHECK_AFTER, message=None, pages=reservation.pages)
+    job = change.snapshot.job
+    change.move_job(JobState.RESERVED, who, why, change.now + RECHECK_AFTER, message=None)
+    if reservation.target_pages is None:
+        change.job["pages"] = reservation.pages
+    elif job.pages_guessed and reservation.target_pages:
+        change.job["pages"] = (job.parsed_pages or 0) + (reservation.pages or 0)
     if provenance is Provenance.REAL:
         change.job["estimate"] = reservation.amount
     _open_attempt(change, attempt_id, provenance, reservation)
@@ -439,11 +474,16 @@ def _open_attempt(change: Change, attempt_id: UUID, provenance: Provenance, rese
     change.add_attempt(attempt_id, AttemptState.OPEN, "opened", {"provenance": provenance, "estimate": ZERO, **upload})
     if provenance is Provenance.REAL:
         _reserve_for(change, attempt_id, reservation)
+    elif reservation.target_pages == "":
+        change.set_attempt(attempt_id, target_pages="")
 
 
 def _reserve_for(change: Change, attempt_id: UUID, reservation: events.Reservation) -> None:
     job = change.snapshot.job
     page_limit = None if change.job.get("page_count", job.page_count) is None else reservation.pages
+    if reservation.target_pages is not None:
+        page_limit = reservation.pages
+        change.set_attempt(attempt_id, target_pages=reservation.target_pages)
     change.set_attempt(
         attempt_id, estimate=reservation.amount, page_price=reservation.page_price, page_limit=page_limit
     )

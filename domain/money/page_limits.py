@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from domain.errors import OrderRefused
+from domain.job.change import Row
 from domain.job.documents import PageCount
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
+from domain.job.page_sets import PageSet
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
+
+MIN_SPLIT_PAGES: Final = 10
+"""A split job waits until this many pages fit, unless its budget is too small for that."""
 
 
 @dataclass(frozen=True)
@@ -72,6 +77,28 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
     return PagePlan(max(1, estimated), minimum, wanted, total, count.pages, floor=Millicredits(total), is_estimate=True)
 
 
+def plan_range(whole: PagePlan, needed: int, parsed: int = 0, *, split: bool, limit: int | None = None) -> PagePlan:
+    """Plan the next range of a document that is billed by the page.
+
+    Args:
+        whole: the plan for all of its pages.
+        needed: the most pages that the range can have.
+        parsed: the pages that it has. Each range of an estimated document may double them.
+        limit: the lowest limit of the budgets that apply, in millicredits.
+    """
+    wanted = min(needed, PROVIDER_MAX_PAGES, max(whole.wanted, parsed) if whole.is_estimate else needed)
+    minimum = 1 if whole.is_estimate else wanted
+    if split:
+        minimum = MIN_SPLIT_PAGES
+        if limit is not None and whole.price:
+            in_a_window = limit // whole.price
+            minimum = max(1, min(minimum, in_a_window, max(2, in_a_window // 4)))
+        if not parsed:
+            minimum = min(minimum, whole.minimum)
+    minimum = min(minimum, wanted)
+    return PagePlan(minimum, minimum, wanted, whole.price, is_estimate=whole.is_estimate)
+
+
 def replan_pages(
     pages: int, page_count: Mapping[str, Any] | None, tier: str, options: Mapping[str, Any], prices: Prices
 ) -> PagePlan:
@@ -84,3 +111,12 @@ def replan_pages(
     if page_count is None:
         return PagePlan(pages, pages, pages, terms.page_price)
     return plan_pages(PageCount(**page_count), terms)
+
+
+def replan_again(job: Row, pages: PageSet, prices: Prices) -> PagePlan:
+    """The plan of a retry or redo of a stored job: for `pages`, or for the whole document if there are none."""
+    whole = replan_pages(job.pages or 1, job.page_count, job.tier, job.options, prices)
+    if not pages:
+        return whole
+    count = min(len(pages), whole.wanted)
+    return PagePlan(count, count, count, whole.price, is_estimate=whole.is_estimate)

@@ -126,6 +126,8 @@ def was_sent_before(attempt: Attempt, within: timedelta) -> bool:
                 Attempt.state.not_in([AttemptState.OPEN, AttemptState.NEVER_MADE]),
                 Attempt.provenance == Provenance.REAL,
                 Document.raw_sha256 == job.document.raw_sha256,
+                # The job's earlier ranges are other pages.
+                (Attempt.job != attempt.job_id) | Attempt.parsed_pages.is_null(),
             )
         )
         return bool(earlier.exists())

@@ -71,7 +71,8 @@ def _duplicates(work_key: Any, job_id: Any, document_id: Any, finished_since: An
     others = Job.select(Job.job_id).where(Job.work_key == work_key, Job.job_id != job_id).limit(1)
     result = others.join(Document).where(
         Job.state == JobState.COMPLETED,
-        Job.provenance.in_([Provenance.REAL, Provenance.CACHED]),
+        Job.provenance.in_([Provenance.REAL, Provenance.CACHED, Provenance.MIXED]),
+        Job.fallback_pages.is_null(),
         # Only originals count, so that copying does not extend the reuse period.
         Job.reused_from.is_null(),
         Job.finished_at >= finished_since,
@@ -82,7 +83,7 @@ def _duplicates(work_key: Any, job_id: Any, document_id: Any, finished_since: An
         Attempt.job == Job.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)), Attempt.provenance == Provenance.MOCK
     )
     leader = others.where(
-        Job.state.in_(LEADING),
+        _leads(),
         # A job that may be paid for leads until it ends. An unsent job leads only while it makes progress.
         (Job.state != JobState.RESERVED) | (Job.updated_at >= active_since),
         # A local result is of no use to a job that wants the provider's.
@@ -93,8 +94,13 @@ def _duplicates(work_key: Any, job_id: Any, document_id: Any, finished_since: An
     return Select(columns=columns).bind(database).tuples()
 
 
+def _leads() -> Any:
+    """A job that waits for budget between two ranges is still doing the work."""
+    return Job.state.in_(LEADING) | ((Job.state == JobState.DEFERRED) & (Job.paid_pages > 0))
+
+
 def _lock_leader(job_id: Any) -> Any:
-    query: Any = Job.select(Job.job_id).where(Job.job_id == job_id, Job.state.in_(LEADING)).tuples()
+    query: Any = Job.select(Job.job_id).where(Job.job_id == job_id, _leads()).tuples()
     return query.for_update("FOR SHARE") if is_postgres() else query
 
 

@@ -292,6 +292,12 @@ def has_waiting() -> bool:
         return _FIRST_WAITING.first() is not None
 
 
+def has_waiting_besides(job: Job) -> bool:
+    """True if another job is in the queue."""
+    with reading():
+        return _first_waiting().where(Job.job_id != job.job_id).first() is not None
+
+
 def clear_waits_for(job: Job) -> None:
     """Record that a job now waits only for sending capacity. Call it under the admission lock."""
     if job.waits_for is not None:

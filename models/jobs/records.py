@@ -94,6 +94,7 @@ def accept_submission(
             "tags": list(submission.tags),
             "priority": submission.priority,
             "mode": submission.mode,
+            "split": submission.split,
             "correlation_id": submission.correlation_id or document_id,
             "callback_url": submission.callback_url,
             "user_metadata": None if user_metadata is None else dict(user_metadata),

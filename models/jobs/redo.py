@@ -1,4 +1,4 @@
-"""Creates a new job for a document: a re-parse of a fallback result, or a retry of a job that ended without one."""
+"""Creates a new job for a document: a re-parse of a fallback result, or a retry of the pages that a job lacks."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from uuid import UUID
 from peewee import fn
 
 from domain.errors import OrderConflict
+from domain.job.coverage import retryable_pages
+from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
 from domain.settings import Mode
 from domain.wire.dead_letters import MALFORMED_SUBMISSION
@@ -31,13 +33,14 @@ _INHERITED: Final = (
     "callback_url",
     "user_metadata",
     "reader_format",
+    "split",
 )
 WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""
 
 
 def find_fallback_jobs(limit: int) -> Sequence[Job]:
-    """Completed jobs with a local result that have not been re-parsed, oldest first."""
+    """Completed jobs with fallback pages that have not been re-parsed, oldest first."""
     later: Any = Job.alias()
     may_be_paid = Attempt.select().where(Attempt.job == later.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)))
     redone = later.select().where(
@@ -50,7 +53,7 @@ def find_fallback_jobs(limit: int) -> Sequence[Job]:
         .join(Document)
         .where(
             Job.state == JobState.COMPLETED,
-            Job.provenance == Provenance.MOCK,
+            (Job.provenance == Provenance.MOCK) | Job.fallback_pages.is_null(False),
             Document.deleted_at.is_null(),
             ~fn.EXISTS(redone),
         )
@@ -71,7 +74,16 @@ def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID 
         last = latest_job(job.document_id) or job
         if last.job_id != job.job_id and (last.state not in WITHOUT_RESULT or active_attempt(last.job_id)):
             return None
-        return _resubmit(job, Mode.REAL, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at).job_id
+        pages = redoable_pages(last if last.remaining_pages and last.paid_pages else job)
+        redo = _resubmit(job, Mode.REAL, pages, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at)
+        return redo.job_id
+
+
+def redoable_pages(job: Job) -> PageSet:
+    """The pages that a redo pays for; none stands for the whole document."""
+    if job.provenance == Provenance.MOCK:
+        return PageSet()
+    return PageSet.parse(job.fallback_pages) | PageSet.parse(job.remaining_pages)
 
 
 def create_retry(
@@ -84,7 +96,7 @@ def create_retry(
         only_once: return the later job even if it has ended without a result too.
 
     Raises:
-        OrderConflict: the job is running, has a result or was malformed, its document was deleted, or its last
+        OrderConflict: the job is running, has every page or was malformed, its document was deleted, or its last
             attempt is still open at the provider, so that a retry could be billed twice.
     """
     check_retryable(job)
@@ -94,19 +106,21 @@ def create_retry(
                 "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
             )
         last = latest_job(job.document_id) or job
-        if last.state not in WITHOUT_RESULT or (only_once and last.job_id != job.job_id):
+        if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):
             return get_job(last.job_id)
         _check_no_open_attempt(last)
         mode = None if job.mode is None else Mode(job.mode)
         why = f"retry of job {last.job_id}"
-        retry = _resubmit(last, mode, last=last, who=who, token=token, why=why, now=now, due_at=due_at)
+        retry = _resubmit(
+            last, mode, retryable_pages(last), last=last, who=who, token=token, why=why, now=now, due_at=due_at
+        )
         add_webhooks(retry, webhooks_of(last.job_id), now)
         return get_job(retry.job_id)
 
 
 def check_retryable(job: Job) -> None:
-    """Raise `OrderConflict` if the job is running, has a result or was malformed."""
-    if job.state not in WITHOUT_RESULT:
+    """Raise `OrderConflict` if the job is running, has every page or was malformed."""
+    if job.state not in WITHOUT_RESULT and not (job.state == JobState.COMPLETED and retryable_pages(job)):
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
         raise OrderConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
     if job.reason == MALFORMED_SUBMISSION:
@@ -125,9 +139,20 @@ def _check_no_open_attempt(job: Job) -> None:
 
 
 def _resubmit(
-    job: Job, mode: Mode | None, *, last: Job, who: str, token: str | None, why: str, now: datetime, due_at: datetime
+    job: Job,
+    mode: Mode | None,
+    pages: PageSet,
+    *,
+    last: Job,
+    who: str,
+    token: str | None,
+    why: str,
+    now: datetime,
+    due_at: datetime,
 ) -> Job:
+    """Create the job. With `pages`, it parses only those, and takes the others over from `last_job_with_pages`."""
     columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
+    columns["remaining_pages"] = str(pages) or None
     # The latest job is identified by this time, and the clock may go backwards.
     columns["created_at"] = max(now, last.created_at + timedelta(microseconds=1))
     return create_job(job.document, columns, who=who, why=why, now=now, due_at=due_at)
@@ -135,8 +160,16 @@ def _resubmit(
 
 def job_with_result(job: Job) -> Job:
     """The job whose result is stored for this document: `job`, or the later job that replaced it."""
-    is_replaced = job.provenance == Provenance.MOCK or job.state in WITHOUT_RESULT
-    return (find_replacement(job) or job) if is_replaced else job
+    has_gaps = job.provenance == Provenance.MOCK or job.fallback_pages or job.failed_pages or job.remaining_pages
+    return (find_replacement(job) or job) if has_gaps or job.state in WITHOUT_RESULT else job
+
+
+def last_job_with_pages(job: Job) -> Job | None:
+    """The latest of a document's earlier jobs that stored a complete or partial result."""
+    is_earlier = Job.document == job.document_id, Job.created_at < job.created_at, Job.parsed_path.is_null(False)
+    with reading():
+        found: Job | None = Job.select(Job, Document).join(Document).where(*is_earlier).order_by(*_NEWEST).first()
+    return found
 
 
 def find_replacement(job: Job) -> Job | None:
@@ -148,7 +181,7 @@ def find_replacement(job: Job) -> Job | None:
             .where(
                 Job.document == job.document_id,
                 Job.redoes.is_null(False),
-                Job.job_id != job.job_id,
+                Job.created_at > job.created_at,
                 Job.state == JobState.COMPLETED,
             )
             .order_by(*_NEWEST)

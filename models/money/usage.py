@@ -153,6 +153,8 @@ class _Buckets:
 _WAS_CACHED: Final = (
     (Attempt.provenance == Provenance.REAL) & (Attempt.billed == 0) & (Job.provenance == Provenance.CACHED)
 )
+# The free attempt that completes a job with the pages that it already has.
+_ONLY_ENDS: Final = (Attempt.provenance == Provenance.MOCK) & (Attempt.parsed_pages == 0)
 # The SQL expression for each grouping. For tags, it is the job's whole tag list.
 _KEYS: Final[Mapping[GroupBy, Any]] = {
     GroupBy.TENANT: Job.tenant,
@@ -163,7 +165,9 @@ _KEYS: Final[Mapping[GroupBy, Any]] = {
     GroupBy.TOKEN: fn.coalesce(Job.token, NO_TOKEN),
     GroupBy.TAG: Job.tags.cast("TEXT"),
     GroupBy.TIER: Job.tier,
-    GroupBy.PROVENANCE: Case(None, [(_WAS_CACHED, Provenance.CACHED.value)], Attempt.provenance),
+    GroupBy.PROVENANCE: Case(
+        None, [(_WAS_CACHED, Provenance.CACHED.value), (_ONLY_ENDS, Job.provenance)], Attempt.provenance
+    ),
 }
 _PAGES: Final = Case(
     None,
@@ -179,7 +183,8 @@ _SAVED: Final = Case(
             (Job.provenance == Provenance.CACHED) & (Attempt.state == AttemptState.COMPLETED) & (Attempt.billed == 0),
             fn.coalesce(
                 _ORIGINAL.select(fn.nullif(_ORIGINAL.cost, 0)).where(_ORIGINAL.job_id == Job.reused_from),
-                _PAGES * fn.coalesce(Attempt.page_price, Job.estimate / fn.nullif(Job.pages, 0)),
+                fn.coalesce(Attempt.parsed_pages, _PAGES)
+                * fn.coalesce(Attempt.page_price, Job.estimate / fn.nullif(Job.pages, 0)),
                 0,
             ),
         )

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from uuid import UUID
 
 from domain.job.completeness import Completeness, completeness
+from domain.job.page_sets import PageSet
 from domain.job.states import JobState
 from models.db.database import reading
 from models.tables import Job, Result
@@ -31,6 +32,7 @@ def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
             parsed_pages=job.parsed_pages,
             failed_pages=job.failed_pages or counts.get(job.job_id, 0),
             stored_warnings=job.warnings or (),
+            remaining=PageSet.parse(job.remaining_pages),
         )
         for job in jobs
     }

@@ -24,6 +24,7 @@ from models.jobs.cancel import cancel_job
 from models.jobs.records import lock_document, message_columns
 from models.outbox.deliveries import EVENTS
 from models.recovery.orphans import find_orphans
+from models.storage import partial_results
 from models.storage.store import Store
 from models.tables import Delivery, Document, ErasedThing, Erasure, History, Job, JobWebhook
 
@@ -112,9 +113,9 @@ def _blank(document_id: UUID, now: datetime) -> None:
     Document.update(deleted_at=now, filename=DELETED_FILENAME, source=None, metadata=None).where(
         Document.document_id == document_id
     ).execute()
-    Job.update(erased_at=now, user_metadata=None, reader_format=None, callback_url=None, work_key=None).where(
-        Job.document == document_id
-    ).execute()
+    Job.update(
+        erased_at=now, user_metadata=None, reader_format=None, callback_url=None, work_key=None, partial_bytes=0
+    ).where(Job.document == document_id).execute()
     _blank_texts(document_id)
 
 
@@ -173,6 +174,7 @@ def remove_stored(store: Store, document: Document, now: datetime) -> None:
     for job_id in _job_ids(document_id):
         # Files left by interrupted writes.
         store.delete_staged(f"{job_id}.")
+    partial_results.delete_all(store, document)
     places = {
         document.raw_path: ResourceKind.RAW_FILE,
         parsed_path(user_id, document_id): ResourceKind.RESULT,

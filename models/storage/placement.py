@@ -24,6 +24,7 @@ from domain.clock import boot_seconds
 from domain.errors import StoreUnavailable
 from domain.job.submission import archive_path, pages_path, parsed_path
 from models.db.database import database, reading, server_now, writing
+from models.storage.partial_results import referenced_paths
 from models.storage.remote.files import RemoteFiles
 from models.storage.remote.network_wait import network_wait
 from models.storage.store import Store
@@ -202,4 +203,4 @@ def _is_referenced(owner_id: UUID, path: str) -> bool:
             return False
         if path in {place(document.user_id, owner_id) for place in (parsed_path, pages_path, archive_path)}:
             return bool(Result.select().join(Job).where(Job.document == owner_id).exists())
-        return bool(path == document.raw_path)
+        return bool(path == document.raw_path) or path in referenced_paths(owner_id)

@@ -19,7 +19,7 @@ from uuid import UUID
 
 from domain.errors import NotFound, ResultLost
 from domain.job.artifacts import LINK_FIELD, Artifact
-from domain.job.submission import archive_path
+from domain.job.submission import result_paths
 from models.storage.errors import store_errors
 from models.storage.store import CHUNK_BYTES, Store, Writer
 from models.tables import Job
@@ -121,12 +121,19 @@ def open_archive(store: Store, job: Job) -> Iterator[ResultArchive | None]:
     if job.archive_bytes is None:
         yield None
         return
+    with open_archive_at(store, result_paths(str(job.parsed_path)).archive, job.job_id) as archive:
+        yield archive
+
+
+@contextmanager
+def open_archive_at(store: Store, path: str, job_id: UUID) -> Iterator[ResultArchive]:
+    """The archive at a path, which may be a staged one. Raises like `open_archive`."""
     with ExitStack() as stack:
         try:
-            file = stack.enter_context(store.open_lazily(archive_path(job.document.user_id, job.document_id)))
+            file = stack.enter_context(store.open_lazily(path))
         except NotFound:
-            raise _lost(job.job_id) from None
-        yield ResultArchive(file, job.job_id)
+            raise _lost(job_id) from None
+        yield ResultArchive(file, job_id)
 
 
 def _lost(job_id: UUID) -> ResultLost:

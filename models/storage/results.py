@@ -12,7 +12,7 @@ from uuid import UUID
 from domain.errors import NotFound, ResultLost
 from domain.job.results import pages_of
 from domain.job.states import Provenance
-from domain.job.submission import pages_path
+from domain.job.submission import result_paths
 from models.storage.result_archive import open_archive
 from models.storage.store import Store
 from models.tables import Job
@@ -29,11 +29,16 @@ def read_markdown(store: Store, job: Job) -> bytes:
 def read_pages(store: Store, job: Job) -> dict[str, Any]:
     """Read the result's pages as `encode_pages` wrote them. Raises `ResultLost` if they are missing or damaged."""
     with _as_result_lost(job.job_id):
-        stored: dict[str, Any] = json.loads(store.read(pages_path(job.document.user_id, job.document_id)))
+        stored: dict[str, Any] = json.loads(store.read(result_paths(str(job.parsed_path)).pages))
         parsed = pages_of(stored)
         if job.parsed_pages is not None:  # the checksum of an unpaged result is that of the original text
             _verify_checksum(job, parsed.markdown.encode())
         return stored
+
+
+def read_reasons(store: Store, job: Job) -> dict[int, str]:
+    """Why each page that a partial result still lacks goes to the provider, if routing recorded that."""
+    return {int(number): reason for number, reason in read_pages(store, job).get("reasons", {}).items()}
 
 
 def is_intact(store: Store, job: Job) -> bool:

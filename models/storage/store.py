@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import glob
 import os
+import shutil
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from datetime import datetime, timedelta
 from hashlib import sha256
 from pathlib import Path
@@ -130,6 +131,15 @@ class Store:
         for path in found:
             self.delete(path)
 
+    def delete_folder(self, folder: str) -> None:
+        """Delete a folder that has only files, if it exists."""
+        if self.remote:
+            for path, _ in self.remote.list_files(folder):
+                self.delete(path)
+            return
+        with _disk_errors("written"), suppress(FileNotFoundError):
+            shutil.rmtree(f"{self._root}/{folder}")
+
     @contextmanager
     def open(self, path: str) -> Iterator[BinaryIO]:
         """Open a seekable file for reading; an object is downloaded first. Raises `NotFound` if it is missing."""
@@ -140,6 +150,8 @@ class Store:
 
     def open_lazily(self, path: str) -> AbstractContextManager[IO[bytes]]:
         """Like `open`, but an object is downloaded as it is read, so reading may raise `StoreUnavailable`."""
+        if self.remote and path in self.remote.staged:
+            return nullcontext(self.remote.staged[path].content)
         return self.remote.open_ranged(path) if self.remote else self.open(path)
 
     def read(self, path: str) -> bytes:

@@ -75,6 +75,7 @@ _OPTIONS: Final = (
         help="Parse only these pages, counted from 1, such as 2,5-7.",
     ),
     click.option("--max-pages", type=click.IntRange(min=1), help="The page limit. Raise it if a result was truncated."),
+    click.option("--split", is_flag=True, help="Parse a document that exceeds the budget in ranges, as budget allows."),
     click.option("--options", type=ParseOptions(), help="LlamaParse options: a JSON object, or a file with one."),
     click.option("--tag", "tags", multiple=True, type=_TEXT, help="A label for the usage report. Can be repeated."),
     click.option("--document-id", metavar="ID", type=_TEXT, help="Your id for the document. For one file only."),
@@ -108,6 +109,7 @@ def request_fields(
     tier: str | None,
     pages: str | None,
     max_pages: int | None,
+    split: bool = False,
     options: Mapping[str, Any] | None,
     tags: Sequence[str],
     document_id: str | None,
@@ -132,6 +134,7 @@ def request_fields(
     fields = {
         "tier": tier,
         "options": options,
+        "split": split,
         "tags": list(dict.fromkeys(tag.strip() for text in tags for tag in text.split(",") if tag.strip())),
         "document_id": document_id,
         "user_id": user_id,

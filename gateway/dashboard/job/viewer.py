@@ -10,13 +10,13 @@ from typing import Final
 from domain.errors import DocumentRefused, NotFound, ResultLost, StoreUnavailable, Waiting
 from domain.job.artifacts import IMAGE, Artifact
 from domain.job.documents import ParsedPage
+from domain.job.rebuilt_parts import PART_BUILDERS
 from domain.job.results import pages_of
 from domain.job.states import JobState
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
 from gateway.http.urls import url
 from gateway.v1.results.parts import ResultParts, is_missing_on_fast_tier, open_parts
-from gateway.v1.results.rebuilt_parts import PART_BUILDERS
 from llamaparse.local.file_kind import HEAD_BYTES, preview_kind
 from llamaparse.local.pool import ParserInternalError
 from models.tables import Job

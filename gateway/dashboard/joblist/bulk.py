@@ -12,8 +12,9 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.errors import OrderConflict, OrderRefused
+from domain.job.coverage import retryable_pages
 from domain.job.states import FINAL, JobState
-from domain.money.page_limits import replan_pages
+from domain.money.page_limits import replan_again
 from domain.money.prices import Prices
 from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page
@@ -149,7 +150,7 @@ def _retry_cost(job: Job, prices: Prices) -> int | None:
     if job.pages is None:
         return None
     try:
-        plan = replan_pages(job.pages, job.page_count, job.tier, job.options, prices)
+        plan = replan_again(job, retryable_pages(job), prices)
     except OrderRefused:
         return None
     return plan.amount(plan.wanted)

@@ -75,8 +75,8 @@ class JobRetry:
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Retry a job (billable).
 
-        Creates a new job for a document whose job ended without a result. Repeating the request returns the same new
-        job.
+        Creates a new job for a document whose job ended without a result, or with failed or missing pages. It pays only
+        for the pages that the document lacks. Repeating the request returns the same new job.
 
         Raises:
             NotFound: the token cannot see such a job.

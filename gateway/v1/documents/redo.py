@@ -15,7 +15,7 @@ from domain.errors import OrderRefused
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, applicable_budgets
-from domain.money.page_limits import PagePlan, replan_pages
+from domain.money.page_limits import PagePlan, replan_again
 from domain.money.prices import Prices
 from domain.settings import Mode
 from gateway.dependencies import Dependencies
@@ -28,7 +28,7 @@ from gateway.v1.admin.operations import check_mode
 from gateway.v1.documents.actions import RetryResponse
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from models.admin.tokens import Bearer, Scope
-from models.jobs.redo import create_redo, find_fallback_jobs
+from models.jobs.redo import create_redo, find_fallback_jobs, redoable_pages
 from models.money.budgets import find_balances
 from models.tables import Job
 
@@ -138,7 +138,7 @@ class Redo:
 def _plan(job: Job, prices: Prices) -> PagePlan | None:
     """Price a job at current rates. Return None if that is impossible: the new job then fails at no cost."""
     try:
-        return replan_pages(job.pages or 1, job.page_count, job.tier, job.options, prices)
+        return replan_again(job, redoable_pages(job), prices)
     except OrderRefused:
         return None
 

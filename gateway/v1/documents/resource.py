@@ -76,6 +76,8 @@ class JobResponse(TypedDict):
 
     `truncated` is true if pages may be missing at the end of the result. `failed_pages` lists the pages that failed to
     parse (null if release 0.1 stored only their count). `warnings` says what is missing and how to get it.
+    `remaining_pages` names the pages that a job which runs in ranges has not parsed yet, such as `21-50`, and
+    `fallback_pages` those that the local parser stood in for.
     """
 
     job_id: Id
@@ -89,6 +91,9 @@ class JobResponse(TypedDict):
     pages: int | None
     pages_guessed: bool
     parsed_pages: int | None
+    split: bool
+    remaining_pages: str | None
+    fallback_pages: str | None
     estimate_credits: float | None
     credits: float
     usd: float
@@ -346,6 +351,9 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobRes
         "pages": job.pages,
         "pages_guessed": job.pages_guessed,
         "parsed_pages": job.parsed_pages,
+        "split": job.split,
+        "remaining_pages": job.remaining_pages or None,
+        "fallback_pages": job.fallback_pages,
         "estimate_credits": None if job.estimate is None else credits_number(job.estimate),
         "credits": credits_number(job.cost),
         "usd": usd_number(job.cost, prices.usd_per_credit),

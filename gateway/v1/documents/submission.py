@@ -29,7 +29,8 @@ from models.storage.source_roots import locate
 
 FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
 """The fields of a submission, besides the file or `source_url`."""
-
+_BOOLEANS: Final = {"true": True, "false": False, "null": None}
+"""Matched without case, because Python's HTTP clients send `True`."""
 
 HttpUrl = Annotated[UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://"})]
 SourceUrl = Annotated[
@@ -58,6 +59,7 @@ def form_fields() -> dict[str, Any]:
             "metadata": _JsonText,
             "priority": _Priority,
             "tags": _Tags,
+            "split": Literal["true", "false", "null"],
         },
     )
 
@@ -163,7 +165,7 @@ def text_size(fields: Mapping[str, Sequence[str]]) -> int:
 
 
 def form_values(fields: Mapping[str, Sequence[str]]) -> dict[str, Any]:
-    """Convert form fields to JSON values: `options`, `metadata` and `priority` are JSON, and `tags` is a list.
+    """Convert form fields to JSON values: `tags` is a list, and the other fields that are not text are JSON.
 
     Empty fields count as omitted, because browsers send them. Raise `OrderRefused` for a repeated or invalid field.
     """
@@ -195,6 +197,8 @@ def _form_value(name: str, texts: Sequence[str]) -> Any:
     try:
         for text in texts:
             check_text(text)
+        if name == "split":
+            return _BOOLEANS.get(texts[0].strip().lower(), texts[0])
         if name in {"options", "metadata", "priority"}:
             return parse_json(texts[0])
     except ValueError as error:

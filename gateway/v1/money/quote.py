@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import Final, Literal, NotRequired
 
@@ -14,7 +15,7 @@ from domain.job.submission import Submission
 from domain.money.amounts import Millicredits
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
 from domain.money.budgets import BudgetKey, applicable_budgets
-from domain.money.page_limits import PagePlan, plan_pages
+from domain.money.page_limits import PagePlan, plan_pages, plan_range
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
 from domain.settings import Mode, OnExhausted, Settings
@@ -52,7 +53,7 @@ class FileQuote(TypedDict):
 
     If the page count is estimated, `pages` is the page limit including the headroom that the budgets allow, and the
     document fits if `estimated_pages` plus one page fits. A spreadsheet has `sheets`. A file that cannot be priced has
-    a reason code in `error` and no pages.
+    a reason code in `error` and no pages. With `split`, a document fits if its first range does.
     """
 
     filename: str
@@ -153,6 +154,8 @@ class Quotes:
         capacities = _capacities(self._settings, applicable_budgets(submission.tenant, submission.user_id, token), now)
         priced = [plan for plan in plans if isinstance(plan, PagePlan)]
         fits = _check_capacities(self._settings, capacities, [plan.amount(plan.minimum) for plan in priced], now)
+        if submission.split and not all(fit.fits for fit in fits):
+            fits = _fits_in_ranges(self._settings, capacities, priced, fits, now)
         files, total, next_fits = list[FileQuote](), 0, iter(fits)
         for document, plan in zip(documents, plans, strict=True):
             if isinstance(plan, OrderRefused):
@@ -160,7 +163,7 @@ class Quotes:
                 continue
             assert isinstance(document, Counted)
             fit = next(next_fits)
-            pages = _page_limit(plan, fit, capacities, now)
+            pages = plan.wanted if submission.split and not plan.floor else _page_limit(plan, fit, capacities, now)
             files.append(_file_view(document, submission.tier, plan, pages, fit, prices))
             total += plan.amount(pages)
         return {
@@ -205,6 +208,26 @@ def _check_capacities(
     fits = fit_all(amounts, capacities, now=now, zone=zone, usd_per_credit=settings.prices_at(now).usd_per_credit)
     account = read_exhausted()
     return fits if account is None or account.until <= now else [_delay_until_refill(account, fit) for fit in fits]
+
+
+def _fits_in_ranges(
+    settings: Settings,
+    capacities: Sequence[BudgetCapacity],
+    plans: Sequence[PagePlan],
+    whole: Sequence[Fit],
+    now: datetime,
+) -> list[Fit]:
+    """With `split`, a document that does not fit as a whole starts as soon as its smallest range does."""
+    limit, amounts = min((capacity.limit_at(now) for capacity in capacities), default=None), []
+    for plan, fit in zip(plans, whole, strict=True):
+        first = plan if fit.fits or plan.floor else plan_range(plan, plan.wanted, split=True, limit=limit)
+        amounts.append(first.amount(first.minimum))
+    return [
+        replace(fit, reason=f"it is parsed in page ranges, because {as_a_whole.reason}")
+        if fit.fits and not as_a_whole.fits
+        else fit
+        for fit, as_a_whole in zip(_check_capacities(settings, capacities, amounts, now), whole, strict=True)
+    ]
 
 
 def _delay_until_refill(account: Exhausted, fit: Fit) -> Fit:

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
+from domain.job.rebuilt_parts import PART_BUILDERS
 from domain.job.states import Provenance
-from gateway.v1.results.rebuilt_parts import PART_BUILDERS
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import read_pages
 from models.storage.store import Store

@@ -76,6 +76,8 @@ class PageResponse(TypedDict):
     text: str
     success: bool
     error: str | None
+    provenance: Provenance
+    reason: str | None
     header: NotRequired[str]
     footer: NotRequired[str]
 
@@ -175,7 +177,9 @@ def _send(req: falcon.asgi.Request, resp: falcon.asgi.Response, content: bytes, 
 
 
 def get_completed_job(job_id: UUID, bearer: Bearer) -> Job:
-    """Return the completed job that holds the result for `job_id`, if the token may see it.
+    """Return the job that holds the result for `job_id`, if the token may see it.
+
+    The result is partial if the job is split and unfinished, or ended after it had paid for some pages.
 
     Raises:
         NotFound: there is no such job.
@@ -215,7 +219,10 @@ def _render_pages(parts: ResultParts, job_fields: Mapping[str, Any]) -> bytes:
     failed = [page["page_number"] for page in stored["pages"] if not page["success"]]
     markdown = None if parts.archive is None else parts.archive.load_part("markdown")
     provided = {page["page_number"]: page for page in (markdown or {}).get("pages") or ()}
+    stored.pop("reasons", None)
     for page in stored["pages"]:
+        page.setdefault("provenance", stored.get("provenance", parts.job.provenance))
+        page.setdefault("reason", None)
         original = provided.get(page["page_number"], {})
         page.update({name: original[name] for name in ("header", "footer") if original.get(name) is not None})
     body = json.dumps({**job_fields, **stored, "failed_pages": failed}, ensure_ascii=False)
@@ -240,7 +247,7 @@ def _etag(job: Job, format_name: str, completeness: Completeness) -> str:
 
 
 def _check_finished(job: Job) -> None:
-    if job.state == JobState.COMPLETED:
+    if job.state == JobState.COMPLETED or (job.paid_pages and (job.split or job.state in FINAL)):
         return
     if job.state not in FINAL:
         raise Problem(

@@ -76,7 +76,7 @@ class Jobs:
             entry.outputs = {}
         entry.job_id, entry.document_id = job["job_id"], job["document_id"]
         entry.state, entry.reason = job["state"], job["reason"]
-        if job["provenance"] == Provenance.MOCK and job["state"] in FINAL:
+        if (job["provenance"] == Provenance.MOCK or job.get("fallback_pages")) and job["state"] in FINAL:
             entry.origin = Origin.LOCAL_PARSER
         self._manifest.save(entry)
 

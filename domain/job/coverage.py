@@ -1,0 +1,81 @@
+"""Which pages a job still needs, and how a newly parsed part joins the pages that it has."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from domain.job.change import Row
+from domain.job.documents import ParsedPage
+from domain.job.page_sets import PageSet
+from domain.job.states import Provenance
+
+
+def is_spreadsheet(job: Row) -> bool:
+    """True if a job is priced by sheets and cells. A page limit cannot cap its bill, so it never runs in ranges."""
+    return bool(job.page_count and job.page_count.get("sheets"))
+
+
+def runs_in_ranges(job: Row) -> bool:
+    """True if each of a job's attempts names its pages, instead of sending the request's own `page_ranges`."""
+    return job.remaining_pages is not None or (job.split and not is_spreadsheet(job))
+
+
+def needed_pages(job: Row) -> PageSet:
+    """The pages that a job has yet to parse. If its page count is an estimate, they may not all exist."""
+    if job.remaining_pages is not None:
+        return PageSet.parse(job.remaining_pages)
+    selected = PageSet.selected_by(job.options)
+    return selected if job.pages_guessed or job.pages is None else selected.first(job.pages)
+
+
+def retryable_pages(job: Row) -> PageSet:
+    """The pages that a retry would add to a job's stored result: those that failed or were never reached."""
+    if is_spreadsheet(job) or (job.pages_guessed and job.provenance == Provenance.MOCK):
+        return PageSet()  # The local parser numbers such a document's pages in its own way.
+    return PageSet.parse(job.remaining_pages) | PageSet.of(job.failed_pages or ())
+
+
+def requested_pages_of(job: Row, attempt: Row, received: PageSet) -> PageSet | None:
+    """The pages that an attempt asked the provider for. None for one that a restored database knows too little of."""
+    if attempt.target_pages is not None:
+        return PageSet.parse(attempt.target_pages)
+    if attempt.page_limit is None and runs_in_ranges(job):
+        return None
+    asked = PageSet.selected_by(job.options).first(attempt.page_limit or job.pages or len(received))
+    return asked if asked.first(1) & received else None
+
+
+def remaining_after(job: Row, asked: PageSet | None, received: PageSet) -> PageSet:
+    """The pages that a job needs after a part. A page that was asked for is never asked for again."""
+    remaining = needed_pages(job) - received
+    if asked is None:
+        return remaining
+    if job.pages_guessed and received != asked:
+        # The document ended before the limit, or the provider did not apply it.
+        remaining = remaining.up_to((received or asked).spans[-1][1])
+    return remaining - asked
+
+
+def join_pages(
+    stored: Sequence[ParsedPage], new: Sequence[ParsedPage], needed: PageSet
+) -> tuple[tuple[ParsedPage, ...], PageSet]:
+    """All pages in order, each once, and which of them are new. A failed page never replaces a readable one."""
+    pages, taken = {page.page_number: page for page in stored}, []
+    for page in new:
+        old = pages.get(page.page_number)
+        if old is None or (page.page_number in needed and (page.success or not old.success)):
+            pages[page.page_number] = replace(page, reason=page.reason or (old and old.reason))
+            taken.append(page.page_number)
+    return tuple(pages[number] for number in sorted(pages)), PageSet.of(taken)
+
+
+def provenance_of(pages: Sequence[ParsedPage], default: Provenance) -> Provenance:
+    """The provenance that all pages share, or `mixed`. `default` is that of pages without their own."""
+    kinds = {page.provenance or default for page in pages} or {default}
+    return kinds.pop() if len(kinds) == 1 else Provenance.MIXED
+
+
+def pages_from(pages: Sequence[ParsedPage], default: Provenance, *kinds: Provenance) -> PageSet:
+    """The pages whose provenance is one of `kinds`."""
+    return PageSet.of(page.page_number for page in pages if (page.provenance or default) in kinds)
