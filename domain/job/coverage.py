@@ -65,7 +65,7 @@ def join_pages(
     for page in new:
         old = pages.get(page.page_number)
         if old is None or (page.page_number in needed and (page.success or not old.success)):
-            pages[page.page_number] = replace(page, reason=page.reason or (old and old.reason))
+            pages[page.page_number] = replace(page, reason=page.reason or (old.reason if old else None))
             taken.append(page.page_number)
     return tuple(pages[number] for number in sorted(pages)), PageSet.of(taken)
 

@@ -36,7 +36,7 @@ def referenced_paths(document_id: UUID) -> Sequence[str]:
     """The files of the partial results that a document's jobs have, or had when the document was deleted."""
     query = Job.select(Job.parsed_path).where(Job.document == document_id, Job.parsed_path.contains("/parts/"))
     with reading():
-        return [path for job in query for path in result_paths(job.parsed_path)]
+        return [path for job in query for path in result_paths(str(job.parsed_path))]
 
 
 def delete_all(store: Store, document: Document) -> None:

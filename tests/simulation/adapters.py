@@ -12,13 +12,14 @@ from typing import Any, BinaryIO, Final
 from peewee import OperationalError, SqliteDatabase
 
 from domain.errors import StoreUnavailable
-from domain.job.documents import PageCount, ParsedDocument
+from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.wire.messages import Message
 from llamaparse.estimates.page_count import count_pages
 from llamaparse.local.parser import parse_locally
 from models.db.database import database
 from models.db.engines import COMPILED_STATEMENTS
 from models.storage.store import Store
+from tests.simulation.documents import is_counted, length_of, page_text, selected_pages
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
 
@@ -185,16 +186,25 @@ class SimStore(Store):
             raise StoreUnavailable("the store is away")
 
 
+def _peek(content: BinaryIO) -> str:
+    text = content.read().decode()
+    content.seek(0)
+    return text
+
+
 class Parsers:
     """Runs the local parser in process, without child processes."""
 
     def parse(self, content: BinaryIO, filename: str, *, on_wait: object, **kwargs: Any) -> ParsedDocument:
         """See `llamaparse.local.pool.ParserPool.parse`."""
+        if length_of(text := _peek(content)) > 1:
+            return ParsedDocument(tuple(ParsedPage(n, page_text(text, n)) for n in selected_pages(text, kwargs)))
         return parse_locally(content, filename, **kwargs)
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
         """See `llamaparse.local.pool.ParserPool.count`."""
-        return count_pages(content, filename)
+        text = _peek(content)
+        return PageCount(length_of(text), False, "pdf") if is_counted(text) else count_pages(content, filename)
 
     def warm_up(self) -> None:
         """There is nothing to load."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -17,8 +18,10 @@ from domain.settings import OnExhausted
 from domain.wire.events import EventType
 from models.db.compiled_queries import Prepared
 from models.db.database import database
+from models.jobs.redo import job_with_result
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.tables import Attempt, BudgetWindow, Delivery, Erasure, History, Job, Result
+from tests.simulation.documents import is_counted, length_of, page_text
 from tests.simulation.people import People
 from tests.simulation.profile import Profile
 from tests.simulation.provider import Provider, ProviderJob
@@ -48,7 +51,9 @@ class Invariants:
         """Check a new provider job: it must be its document's only billable one, and within the budget."""
         mine = [job for job in self.provider.jobs.values() if job.parsegate_job == made.parsegate_job]
         paying = [job for job in mine if job.outcome == "COMPLETED" and job.cancelled_at is None]
-        if len(paying) > 1:
+        if length_of(made.text) > 1:
+            self._check_pages_paid_once(made)
+        elif len(paying) > 1:
             raise InvariantViolation(
                 f"paid twice: {' and '.join(job.job_id for job in paying)} for job {made.parsegate_job}"
             )
@@ -68,6 +73,15 @@ class Invariants:
                 days[attempt.submitted_at.date()] += job.credits
             if max(days.values(), default=0) > self.profile.daily_credits:
                 raise InvariantViolation(f"{max(days.values())} credits on a day of {self.profile.daily_credits}")
+
+    def _check_pages_paid_once(self, made: ProviderJob) -> None:
+        """No job of a document pays for a page that it asked for before, or that an earlier job got."""
+        document = made.user_metadata["parsegate_document"]
+        for other in self.provider.billed():
+            if other is not made and other.user_metadata["parsegate_document"] == document:
+                paid = set(other.pages) if other.parsegate_job == made.parsegate_job else other.read_pages
+                if twice := sorted(paid & set(made.pages)):
+                    raise InvariantViolation(f"pages {twice} paid twice: {other.job_id} and {made.job_id}")
 
     def after_commit(self) -> None:
         """Check state transitions, budget windows and the ledger."""
@@ -154,7 +168,9 @@ class Invariants:
             works[job.tenant, job.tier, self.people.texts[job.document_id]].append(job)
         billed = {job.parsegate_job for job in self.provider.billed()}
         for mine in works.values():
-            paid = [str(job.job_id) for job in mine if str(job.job_id) in billed]
+            # A retry of failed or missing pages is not the same work, and a truncated result is not reused.
+            whole = [job for job in mine if not (job.redoes and job.remaining_pages is not None) and not job.truncated]
+            paid = [str(job.job_id) for job in whole if str(job.job_id) in billed]
             came_to_nothing = any(
                 job.state != JobState.COMPLETED or job.document_id in self.people.deleted for job in mine
             )
@@ -181,6 +197,9 @@ class Invariants:
             yield f"job {job.job_id} is {job.state}, and nobody was told"
         if job.document_id in self.people.deleted:
             return
+        text = self.people.texts[job.document_id]
+        if length_of(text) > 1 and job_with_result(job).job_id == job.job_id:
+            yield from self._pages_of(job, text, store)
         if job.state != JobState.COMPLETED:
             if not self._has_cause(job):
                 yield f"job {job.job_id} is {job.state}, for which there was no cause: {job.reason}, {job.message}"
@@ -189,6 +208,8 @@ class Invariants:
         if row is None:
             yield f"job {job.job_id} is completed without a result"
             return
+        if length_of(text) > 1:
+            return
         path = store / job.parsed_path
         if not path.exists():
             yield f"the result of job {job.job_id} is not in the store"
@@ -196,6 +217,28 @@ class Invariants:
             yield f"the result of job {job.job_id} is not the one that it tells of"
         elif path.read_text().strip() != self.people.texts[job.document_id]:
             yield f"job {job.job_id} has another document's result: {path.read_text()[:50]!r}"
+
+    def _pages_of(self, job: Any, text: str, store: Path) -> Iterator[str]:
+        """Every page is in the result exactly once and in order, unless the job says that it lacks pages."""
+        if job.parsed_path is None:
+            return
+        path = store / job.parsed_path
+        if not path.exists() or sha256(path.read_bytes()).hexdigest() != job.parsed_sha256:
+            yield f"the result of job {job.job_id} is not the one that it tells of"
+            return
+        pages = json.loads(path.with_suffix(".json").read_text())["pages"]
+        numbers = [page["page_number"] for page in pages]
+        expected = sorted(set(numbers)) if job.truncated else list(range(1, length_of(text) + 1))
+        if numbers != expected:
+            yield f"job {job.job_id} has the pages {numbers} instead of {expected}"
+        if job.truncated and job.state == JobState.COMPLETED and is_counted(text):
+            yield f"job {job.job_id} has counted pages, and completed with only {numbers}"
+        if path.read_text() != "\n\n".join(page_text(text, page["page_number"]) for page in pages if page["success"]):
+            yield f"the Markdown of job {job.job_id} is not that of its pages"
+        stored = {row.provider_job_id for row in Attempt.select().where(Attempt.job == job.job_id) if row.parsed_pages}
+        for made in self.provider.jobs.values():
+            if made.job_id in stored and not set(made.pages) <= set(numbers):
+                yield f"job {job.job_id} has dropped pages of {made.job_id}"
 
     def _has_cause(self, job: Any) -> bool:
         """Whether a user or the provider caused the job to end without a result."""

@@ -21,6 +21,7 @@ from models.storage.erasures import get_erasure, open_erasure, remove_stored
 from models.storage.store import Store
 from models.tables import Job
 from tests.simulation.adapters import Network
+from tests.simulation.documents import has_long_documents, long_document
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
 
@@ -65,6 +66,9 @@ class People:
             if not text or random.random() >= self._profile.same_again:
                 text = f"Document {number} of seed {seed}."
                 work = {"tenant": f"t{random.randrange(self._profile.tenants)}", "tier": random.choice(TIERS)}
+                if has_long_documents(seed):
+                    text, fields = long_document(random, text)
+                    work |= fields
             self.texts[document_id] = text
             source.write_text(text)
             submission = {

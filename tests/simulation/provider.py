@@ -19,12 +19,15 @@ from uuid import uuid4
 import httpx
 
 from domain.clock import format_utc
+from tests.simulation.documents import length_of, page_text, selected_pages
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
 
 BASE_URL: Final = "https://provider.example"
 PROJECT: Final = "project-1"
 PAGE_CREDITS: Final = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 45}
+PAGE_FAILS: Final = 0.05
+"""The share of a long document's pages that fail."""
 CREATED_PAGE: Final = 5
 """The page size of the job list, small enough to force pagination."""
 
@@ -47,6 +50,8 @@ class ProviderJob:
     from_cache: bool = False
     cancelled_at: datetime | None = None
     is_deleted: bool = False
+    pages: tuple[int, ...] = (1,)
+    failed_pages: tuple[int, ...] = ()
 
     @property
     def parsegate_job(self) -> str:
@@ -60,8 +65,13 @@ class ProviderJob:
 
     @property
     def credits(self) -> int:
-        """What it is billed, if it completes: it has one page."""
-        return 0 if self.from_cache else PAGE_CREDITS[self.tier]
+        """What it is billed, if it completes."""
+        return 0 if self.from_cache else PAGE_CREDITS[self.tier] * len(self.pages)
+
+    @property
+    def read_pages(self) -> set[int]:
+        """The pages that it delivers, if it completes."""
+        return set(self.pages) - set(self.failed_pages)
 
 
 @dataclass
@@ -179,13 +189,16 @@ class Provider(httpx.BaseTransport):
         """The running or completed job for the same text and tier, if the cache answers with that."""
         if not self.profile.returns_earlier_jobs or said.get("disable_cache"):
             return None
-        wanted = (self.files[said["file_id"]], said["tier"])
-        same = (job for job in self.jobs.values() if (job.text, job.tier) == wanted and not job.is_deleted)
+        text = self.files[said["file_id"]]
+        wanted = (text, said["tier"], selected_pages(text, said["page_ranges"]))
+        same = (job for job in self.jobs.values() if (job.text, job.tier, job.pages) == wanted and not job.is_deleted)
         return next((job for job in same if job.status(self.fibers.now) in {"RUNNING", "COMPLETED"}), None)
 
     def _make(self, said: dict[str, Any]) -> ProviderJob:
         random, now, profile = self.random, self.fibers.now, self.profile
-        outcome = "COMPLETED"
+        text = self.files[said["file_id"]]
+        pages = selected_pages(text, said["page_ranges"])
+        outcome = "COMPLETED" if pages else "FAILED"
         if self._happens(profile.fails):
             outcome = "FAILED"
         ends_at = now + timedelta(seconds=random.uniform(0.5, profile.longest_parse_s))
@@ -202,9 +215,11 @@ class Provider(httpx.BaseTransport):
             outcome=outcome,
             told_at=ends_at + timedelta(seconds=random.uniform(0, profile.usage_late_s)),
             listed_at=now + timedelta(seconds=random.uniform(0, profile.list_lag_s)),
-            text=self.files[said["file_id"]],
+            text=text,
             webhook="webhook_configurations" in said and not never_ends,
             from_cache=self._happens(profile.from_cache),
+            pages=pages,
+            failed_pages=tuple(page for page in pages if length_of(text) > 1 and self._happens(PAGE_FAILS)),
         )
         self.jobs[made.job_id] = made
         self.on_made(made)
@@ -285,9 +300,13 @@ class Provider(httpx.BaseTransport):
             return self._answer(200, {"id": job.job_id, "project_id": PROJECT})
         answer: dict[str, Any] = {"job": self._row(job)}
         if job.status(now) == "COMPLETED":
-            pages = [{"page_number": 1, "success": True, "markdown": job.text}]
+            texts = {page: page_text(job.text, page) if page in job.read_pages else "" for page in job.pages}
+            pages = [
+                {"page_number": page, "success": bool(text), **({"markdown": text} if text else {"error": "Failed."})}
+                for page, text in texts.items()
+            ]
             answer["markdown"] = {"pages": pages}
-            answer["text"] = {"pages": [{"page_number": 1, "text": job.text}]}
+            answer["text"] = {"pages": [{"page_number": page, "text": text} for page, text in texts.items()]}
         if now >= job.told_at:
             billed = job.credits if job.status(now) == "COMPLETED" else 0
             answer["job"]["usage"] = {"credits": billed}
@@ -297,7 +316,7 @@ class Provider(httpx.BaseTransport):
         return reply
 
     def _row(self, job: ProviderJob) -> dict[str, Any]:
-        status = job.status(self.fibers.now)
+        status, failure = job.status(self.fibers.now), self.profile.failure if job.pages else "NO_DATA_FOUND_IN_FILE"
         return {
             "id": job.job_id,
             "project_id": PROJECT,
@@ -305,7 +324,7 @@ class Provider(httpx.BaseTransport):
             "tier": job.tier,
             "created_at": format_utc(job.created_at),
             "user_metadata": job.user_metadata,
-            "error_message": self.profile.failure if status == "FAILED" else None,
+            "error_message": failure if status == "FAILED" else None,
         }
 
     def _answer(self, status: int, body: dict[str, Any] | None) -> httpx.Response:

@@ -69,8 +69,8 @@ def test_request_is_limited_to_the_reserved_pages(
     assert (request.max_pages, request.target_pages) == (most, target)
 
 
-def test_undercounted_document_is_truncated_and_costs_no_more_than_reserved(world: World) -> None:
-    """Two of five pages are reserved, so two are parsed and billed."""
+def test_undercounted_document_pays_for_each_range_within_its_reservation(world: World) -> None:
+    """Two of five pages are reserved, so two are parsed and billed before the rest is reserved."""
     pdf = new_pdf()
     for number in range(5):
         pdf.add_page()
@@ -86,4 +86,5 @@ def test_undercounted_document_is_truncated_and_costs_no_more_than_reserved(worl
     assert attempt is not None
     arrange.set_attempt(attempt, estimate=Millicredits(6000))
     ended = world.run_until(job)
-    assert (ended.parsed_pages, ended.truncated, ended.cost) == (2, True, 6000)
+    assert (ended.parsed_pages, ended.truncated, ended.cost) == (5, False, 15000)
+    assert [each.billed for each in attempts.for_job(job.job_id)] == [6000, 9000]

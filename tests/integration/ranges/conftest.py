@@ -1,0 +1,27 @@
+"""A gateway with hand-driven workers, and a record of the page ranges that the provider is asked for."""
+
+import pytest
+
+from models.money import ledger_check
+from tests.support.provider.proxy import PARSE, provider_proxy
+from tests.support.serving_site import site_of
+
+
+@pytest.fixture
+def asked():
+    """The `page_ranges` of each create call."""
+    return []
+
+
+@pytest.fixture
+def site(simulator, hands, asked, tmp_path):
+    def before(exchange):
+        if (exchange.method, exchange.path) == ("POST", PARSE):
+            ranges = exchange.asked["page_ranges"]
+            asked.append(ranges.get("target_pages") or ranges["max_pages"])
+        hands.before(exchange)
+
+    with provider_proxy(simulator.base_url, before, hands.after) as url, site_of(simulator, tmp_path, url) as built:
+        yield built
+        assert ledger_check.find_ledger_inconsistencies() == []
+    assert hands.failed == []
