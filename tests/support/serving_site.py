@@ -14,7 +14,7 @@ from tests.support.gateway_harness import Gateway, RecordingPublisher, running_g
 from tests.support.provider.complete_results import RICH
 from tests.support.provider.proxy import PARSE
 from tests.support.provider.simulator_control import Provider, make_pdf
-from tests.support.world import World, world_of
+from tests.support.world import KEY, World, world_of
 
 
 @dataclass
@@ -47,7 +47,9 @@ class Site:
 def site_of(simulator, folder, provider_url=None):
     """`provider_url` names a stand-in in front of the simulator."""
     address = {"LLAMA_CLOUD_BASE_URL": provider_url or simulator.base_url, "PARSEGATE_PRIVATE_HOSTS": "127.0.0.1"}
-    settings = settings_of(PARSEGATE_MODE="real", PARSEGATE_DAILY_BUDGET_USD="unlimited", **address)
+    settings = settings_of(
+        PARSEGATE_MODE="real", LLAMA_CLOUD_API_KEY=KEY, PARSEGATE_DAILY_BUDGET_USD="unlimited", **address
+    )
     with state_of("sqlite", folder), world_of(simulator, folder, **address) as world:
         publisher = RecordingPublisher(nudged=world.queue)
         with running_gateway(

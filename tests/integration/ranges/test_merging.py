@@ -33,7 +33,7 @@ def test_the_sdk_sees_the_same_result_as_for_a_document_parsed_whole(site):
     half = run(site, whole_id)["estimate_credits"] // 2
     next_day(site)
     merged_id = in_two_ranges(site, content, half)
-    whole, merged = (snapshot(site.sdk, f"pjb-{job_id}")["every expansion"] for job_id in (whole_id, merged_id))
+    whole, merged = (snapshot(site.sdk, job_id)["every expansion"] for job_id in (whole_id, merged_id))
     for name in ("markdown", "text", "items", "forms", "markdown_full", "text_full", "images_content_metadata"):
         assert merged[name] == whole[name], name
     assert merged["metadata"]["pages"] == whole["metadata"]["pages"]

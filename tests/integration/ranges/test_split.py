@@ -8,6 +8,7 @@ from models.storage.usage import used_bytes
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, partial_files, result, retry, run, submit
+from tests.support.provider.proxy import PARSE
 from tests.support.provider.simulator_control import make_pdf
 
 
@@ -71,7 +72,7 @@ def test_a_failed_range_leaves_the_earlier_ones_readable(site, asked):
     site.world.faults(job_fails=1)
     next_day(site)
     assert (run(site, job_id)["state"], page_numbers(site, job_id)) == ("failed", [1, 2, 3, 4])
-    site.world.faults()
+    site.world.faults(job_fails=0)
     assert run(site, retry(site, job_id))["state"] == "completed"
     assert asked == ["1-4", "5-7", "5-7"]
 
@@ -112,17 +113,19 @@ def test_a_duplicate_of_a_cancelled_job_pays_only_for_the_rest(site, asked):
     assert (job["credits"], job["parsed_pages"], job["provenance"], asked) == (3, 7, "mixed", ["1-4", "5-7"])
 
 
-def test_deletion_removes_every_range_here_and_at_the_provider(site):
+def test_deletion_removes_every_range_here_and_at_the_provider(site, hands):
     daily_budget(site, 2)
     job_id = submit(site, 7, split="true")
     run(site, job_id)
     next_day(site)
     run(site, job_id)
     assert len(partial_files(site)) == 3
+    deleted = []
+    hands.ask = lambda exchange: deleted.append(exchange.path) if exchange.method == "DELETE" else None
     site.http.delete(f"/v1/documents/{job_id}").raise_for_status()
     site.world.drain()
     assert (partial_files(site), used_bytes("default")) == ([], 0)
-    assert sum(site.world.stats()["jobs"].values()) == 0
+    assert len({path for path in deleted if path.startswith(PARSE)}) == 2
 
 
 def test_redo_pays_only_for_the_fallback_pages(site, asked):
@@ -136,7 +139,7 @@ def test_redo_pays_only_for_the_fallback_pages(site, asked):
     assert [page["provenance"] for page in result(site, job_id)["pages"]] == ["real"] * 4 + ["mock"] * 3
     assert page_numbers(site, job_id, "items") == [*range(1, 8)]
     admin = {"Authorization": f"Bearer {site.gateway.token(Scope.ADMIN)}"}
-    redo = site.http.post("/v1/redo", json={"provenance": "mock"}, headers=admin).json()
+    redo = site.http.post("/v1/redo", json={"provenance": "mock"}, headers=admin).raise_for_status().json()
     assert (redo["pages"], redo["credits"]) == (3, 9)
     assert run(site, redo["jobs"][0]["job_id"])["provenance"] == "real"
     assert (asked, result(site, job_id)["provenance"]) == (["1-4", "5-7"], "real")
