@@ -19,12 +19,14 @@ from domain.errors import (
     DocumentRefused,
     NotFound,
     OddAnswer,
+    OrderRefused,
     ParsegateError,
     ProviderUnavailable,
     Transient,
     failure_reason,
 )
 from domain.job.page_ranges import take_target_pages
+from domain.job.page_sets import PageSet
 from domain.ratelimit.policy import Route
 from llamaparse.adapter_result import LlamaParseResult
 from llamaparse.client import LlamaParseClient, follow_pages
@@ -41,7 +43,10 @@ TAG_KEYS: Final = {
     "document_id": "parsegate_document",
     "fingerprint": "parsegate_order",
 }
-"""The `user_metadata` key for each field of `Tags`."""
+"""The `user_metadata` key for each id in `Tags`."""
+PAGES_KEY: Final = "parsegate_pages"
+MAX_TAG_CHARS: Final = 64
+"""The provider's limit for a value is not documented."""
 WEBHOOK_EVENTS: Final = ("parse.success", "parse.error", "parse.partial_success", "parse.cancelled")
 MAX_DELETE_ROUNDS: Final = 20
 MAX_FAILURE_CHARS: Final = 290
@@ -239,7 +244,10 @@ def to_provider_job(job: Job, *, server_date: datetime | None = None, cached: bo
 
 def encode_tags(tags: Tags) -> dict[str, str]:
     """The `user_metadata` for a create call."""
-    return {key: str(getattr(tags, name) or "") for name, key in TAG_KEYS.items()}
+    metadata = {key: str(getattr(tags, name) or "") for name, key in TAG_KEYS.items()}
+    if tags.pages:
+        metadata[PAGES_KEY] = f"{tags.pages},"[:MAX_TAG_CHARS].rpartition(",")[0]
+    return metadata
 
 
 def decode_tags(metadata: Mapping[str, str]) -> Tags:
@@ -254,7 +262,15 @@ def decode_tags(metadata: Mapping[str, str]) -> Tags:
         document_id=_parse_uuid(values["document_id"]),
         fingerprint=values["fingerprint"] or None,
         foreign=has_only_other_keys or (attempt_id is None and values["attempt_id"] is not None),
+        pages=_parse_pages(metadata.get(PAGES_KEY)),
     )
+
+
+def _parse_pages(text: str | None) -> PageSet | None:
+    try:
+        return PageSet.parse(text) or None
+    except OrderRefused:
+        return None
 
 
 def _failure(error_message: str) -> ParsegateError:

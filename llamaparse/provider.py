@@ -13,6 +13,7 @@ from uuid import UUID
 from domain.errors import CallRefused, OddAnswer, ParsegateError
 from domain.job.artifacts import Artifact
 from domain.job.documents import ParsedDocument
+from domain.job.page_sets import PageSet
 from domain.money.amounts import Millicredits
 from domain.ratelimit.policy import Route
 
@@ -72,6 +73,7 @@ class Tags:
         instance: the installation's id.
         fingerprint: identifies the submission under any document id.
         foreign: the job has metadata that Parsegate cannot have written.
+        pages: the range that the attempt asked for, or its beginning if it is long. None for a whole document.
     """
 
     instance: str | None = None
@@ -80,6 +82,7 @@ class Tags:
     document_id: UUID | None = None
     fingerprint: str | None = None
     foreign: bool = False
+    pages: PageSet | None = None
 
     def match(self, instance: str, attempt_id: UUID) -> bool:
         """True if the tags prove that this attempt created the job."""

@@ -92,14 +92,16 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
         job = snapshot.job
         if tags.fingerprint is not None and job_fingerprint(job) not in {None, tags.fingerprint}:
             return False  # A refetched source may have different content.
-        if job.remaining_pages is not None and job.parsed_path is None:
-            return False  # It must first take over its earlier pages, and adopts the orphan before it pays.
+        if (job.remaining_pages is not None and job.parsed_path is None) or (tags.pages and job.pages is None):
+            return False  # It must first take over or count its pages, and adopts the orphan before it pays.
         # The cost arrives with the result. Any excess over the reservation is settled as a drift.
         empty = events.Reservation(job.pages, ZERO, None if is_spreadsheet(job) else ZERO)
-        priced = empty if job.pages is None else reservation_for(job, plan_of(context, job), job.pages)
-        if runs_in_ranges(job):
-            # Which pages the lost attempt asked for is unknown until its result arrives.
-            priced, empty = (replace(one, pages=None, target_pages=None) for one in (priced, empty))
+        count = len(tags.pages) if tags.pages else job.pages
+        priced = empty if count is None else reservation_for(job, plan_of(context, job), count)
+        if tags.pages or runs_in_ranges(job):
+            # Without the tag, the lost attempt asked for the whole document, up to an unknown limit.
+            limit, target = (count, str(tags.pages)) if tags.pages else (None, None)
+            priced, empty = (replace(one, pages=limit, target_pages=target) for one in (priced, empty))
         outcome = _adopt(context, snapshot, provider_job, priced)
         if outcome.refusal is not None:
             outcome = _adopt(context, snapshot, provider_job, empty)

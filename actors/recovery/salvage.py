@@ -20,7 +20,7 @@ from actors.steps.finish import complete_job
 from actors.transitions import apply
 from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable, Transient
 from domain.job import events
-from domain.job.coverage import is_spreadsheet, needed_pages
+from domain.job.coverage import document_numbers, is_spreadsheet, needed_pages
 from domain.job.documents import ParsedDocument
 from domain.job.page_sets import PageSet
 from domain.job.states import AttemptState, JobState, Provenance
@@ -181,7 +181,9 @@ def _helps(job: Job, paid: Attempt, parsed: ParsedDocument) -> bool:
     if is_spreadsheet(job):
         return not is_cut_too_short(job, paid, len(parsed.pages))
     needed, failed = needed_pages(job), PageSet.of(job.failed_pages or ())
-    return any(page.page_number in needed and (page.success or page.page_number not in failed) for page in parsed.pages)
+    numbering = document_numbers(paid, parsed.pages)
+    pages = ((numbering.get(page.page_number, page.page_number), page.success) for page in parsed.pages)
+    return any(number in needed and (success or number not in failed) for number, success in pages)
 
 
 def _settle_surplus(context: Context, job_id: UUID, provider_job: ProviderJob) -> None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from typing import Final
 from uuid import UUID
 
-from domain.job.coverage import join_pages
+from domain.errors import ResultLost
+from domain.job.coverage import document_numbers, join_pages
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.page_sets import PageSet
 from domain.job.results import pages_of
@@ -18,7 +19,7 @@ from models.storage.archive_merge import Side, merge_archives, relink, rename_cl
 from models.storage.result_archive import ResultArchive, open_archive_at, write_archive
 from models.storage.results import read_pages
 from models.storage.store import Store, staged_path
-from models.tables import Job
+from models.tables import Attempt, Job
 
 NO_PAGES: Final = ParsedDocument(())
 
@@ -38,25 +39,52 @@ def read_stored(store: Store, job: Job) -> ParsedDocument:
     return replace(parsed, archive=archive, warnings=warnings)
 
 
+def with_document_numbers(
+    store: Store, job: Job, attempt: Attempt, parsed: ParsedDocument
+) -> AbstractContextManager[ParsedDocument]:
+    """An attempt's result with the page numbers of the document, in its archive too."""
+    numbering = document_numbers(attempt, parsed.pages)
+    if numbering and job.pages_guessed and job.parsed_path is not None:
+        with suppress(ResultLost):
+            if [page.text for page in parsed.pages] == [page.text for page in read_stored(store, job).pages]:
+                numbering = {}  # The range began after the document's end, and the provider ignored it.
+    return merged(store, job.job_id, NO_PAGES, parsed, PageSet(), numbering) if numbering else nullcontext(parsed)
+
+
 @contextmanager
 def merged(
-    store: Store, job_id: UUID, stored: ParsedDocument, new: ParsedDocument, needed: PageSet
+    store: Store,
+    job_id: UUID,
+    stored: ParsedDocument,
+    new: ParsedDocument,
+    needed: PageSet,
+    numbering: Mapping[int, int] | None = None,
 ) -> Iterator[ParsedDocument]:
     """Yield both results as one, with a staged archive of its own. Only `needed` pages may replace stored ones.
+
+    Args:
+        numbering: other numbers for the new pages.
 
     Raises:
         ResultLost: an archive is missing or damaged.
     """
-    path, archive = staged_path(job_id), None
+    path, archive, numbering = staged_path(job_id), None, numbering or {}
     try:
         with ExitStack() as stack:
             old_archive, new_archive = (_open(stack, store, job_id, parsed) for parsed in (stored, new))
             renamed = rename_clashes(old_archive, new_archive)
-            relinked = [replace(page, markdown=relink(page.markdown, renamed)) for page in new.pages]
+            relinked = [
+                replace(
+                    page,
+                    page_number=numbering.get(page.page_number, page.page_number),
+                    markdown=relink(page.markdown, renamed),
+                )
+                for page in new.pages
+            ]
             pages, taken = join_pages(stored.pages, relinked, needed)
             if old_archive is not None or new_archive is not None:
                 old_side = Side(old_archive, [page for page in pages if page.page_number not in taken])
-                new_side = Side(new_archive, [page for page in pages if page.page_number in taken], renamed)
+                new_side = Side(new_archive, [page for page in pages if page.page_number in taken], renamed, numbering)
                 with store.writing(path) as writer, write_archive(writer) as archive_writer:
                     merge_archives(archive_writer, old_side, new_side)
                 archive = StagedArchive(path, writer.content.size)

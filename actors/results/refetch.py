@@ -12,7 +12,7 @@ from uuid import UUID, uuid5
 from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
 from actors.results.fetch import stage_archive, with_archive
-from actors.results.merging import NO_PAGES, merged, read_stored, with_provenance
+from actors.results.merging import NO_PAGES, merged, read_stored, with_document_numbers, with_provenance
 from actors.results.settlement import CACHE_HOURS, provider_for
 from actors.steps.finish import replace_files
 from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
@@ -87,7 +87,10 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
             result = provider.fetch_result(paid.provider_job_id, job.tier, job.options)
             part = result.document()
             archive = stage_archive(context.store, job, result, allow_missing=True)
-            with with_archive(context, part, archive) as whole:
+            with (
+                with_archive(context, part, archive) as staged,
+                with_document_numbers(context.store, job, paid, staged) as whole,
+            ):
                 failed = PageSet.of(page.page_number for page in parsed.failed_pages)
                 parsed = stack.enter_context(merged(context.store, job.job_id, parsed, whole, failed))
         if sha256(parsed.markdown.encode()).hexdigest() != job.parsed_sha256:

@@ -18,17 +18,17 @@ def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache:
     if settings.public_url is not None and settings.secret_key:
         url = f"{settings.public_url}{EVENT_ROUTE.format(job_id=job.job_id)}"
         secret = job_secret(settings.secret_key_bytes[0], str(job.job_id))
-    options = job.options
-    if attempt.target_pages:
+    options, pages = job.options, PageSet.parse(attempt.target_pages) or None
+    if pages:
         options = {**options, "page_ranges": {"target_pages": attempt.target_pages}}
         # The provider's cache would return a page that failed before as failed again.
-        bypass_cache = bypass_cache or bool(PageSet.parse(attempt.target_pages) & PageSet.of(job.failed_pages or ()))
+        bypass_cache = bypass_cache or bool(pages & PageSet.of(job.failed_pages or ()))
     return JobRequest(
         file_id=attempt.file_id,
         tier=job.tier,
         options=options,
         page_limit=attempt.page_limit or job.pages,
-        tags=Tags(context.instance, job.job_id, attempt.attempt_id, job.document_id, job_fingerprint(job)),
+        tags=Tags(context.instance, job.job_id, attempt.attempt_id, job.document_id, job_fingerprint(job), pages=pages),
         webhook_url=url,
         webhook_secret=secret,
         bypass_cache=bypass_cache,

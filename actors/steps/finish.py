@@ -8,7 +8,7 @@ from typing import Final
 
 from actors.admission.next_range import start_next_range
 from actors.context import Context, log
-from actors.results.merging import merged, read_stored, with_provenance
+from actors.results.merging import merged, read_stored, with_document_numbers, with_provenance
 from actors.results.settlement import cost_of
 from actors.results.staging import stage_result
 from actors.results.truncation import is_truncated
@@ -74,7 +74,8 @@ def complete_job(
     why = why or f"provider job {attempt.provider_job_id} completed, {how}"
     cost, ids = cost_of(context, attempt, bill), (job.document.user_id, job.document_id)
     with ExitStack() as stack:
-        if is_003 or not is_paged or job.reused_from is not None:
+        # After a restore, a job may adopt a result before its own pages are counted.
+        if is_003 or not is_paged or job.reused_from is not None or job.pages is None:
             progress = _Progress(parsed, is_paged and is_truncated(job, pages))
         else:
             progress = _add_part(context, stack, job, made_by or attempt, parsed, provenance, ended)
@@ -125,12 +126,13 @@ def _add_part(
     ended: AttemptState,
 ) -> _Progress:
     """Work out what a job has and lacks with an attempt's pages. `stack` keeps the merged archive."""
+    parsed = stack.enter_context(with_document_numbers(context.store, job, attempt, parsed))
     received, is_local = PageSet.of(page.page_number for page in parsed.pages), provenance is Provenance.MOCK
     if is_local or (not received and ended is AttemptState.FAILED):
         # No later range can follow. What the provider did not deliver is left for a retry.
         remaining, is_final = needed_pages(job) - received, True
     else:
-        remaining = remaining_after(job, requested_pages_of(job, attempt, received), received)
+        remaining = remaining_after(job, requested_pages_of(job, attempt), received)
         is_final = not remaining
     if job.parsed_path is None and (is_final or is_spreadsheet(job)):
         is_short = not job.pages_guessed and len(parsed.pages) < (job.pages or 0)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from domain.job.change import Row
 from domain.job.documents import ParsedPage
 from domain.job.page_sets import PageSet
-from domain.job.states import Provenance
+from domain.job.states import FINAL, JobState, Provenance
 
 
 def is_spreadsheet(job: Row) -> bool:
@@ -36,14 +36,25 @@ def retryable_pages(job: Row) -> PageSet:
     return PageSet.parse(job.remaining_pages) | PageSet.of(job.failed_pages or ())
 
 
-def requested_pages_of(job: Row, attempt: Row, received: PageSet) -> PageSet | None:
-    """The pages that an attempt asked the provider for. None for one that a restored database knows too little of."""
+def has_readable_result(job: Row) -> bool:
+    """True if a job has completed, or has paid for some pages and is split or has ended."""
+    return job.state == JobState.COMPLETED or bool(job.paid_pages and (job.split or job.state in FINAL))
+
+
+def requested_pages_of(job: Row, attempt: Row) -> PageSet | None:
+    """The pages that an attempt asked the provider for. None if its page limit is unknown, as after a restore."""
     if attempt.target_pages is not None:
         return PageSet.parse(attempt.target_pages)
     if attempt.page_limit is None and runs_in_ranges(job):
         return None
-    asked = PageSet.selected_by(job.options).first(attempt.page_limit or job.pages or len(received))
-    return asked if asked.first(1) & received else None
+    return PageSet.selected_by(job.options).first(attempt.page_limit or job.pages)
+
+
+def document_numbers(attempt: Row, pages: Sequence[ParsedPage]) -> dict[int, int]:
+    """Each page's number in the document if the provider numbered a range from 1, which its docs do not rule out."""
+    asked, numbers = PageSet.parse(attempt.target_pages), [page.page_number for page in pages]
+    is_from_one = numbers == [*range(1, len(numbers) + 1)] and len(numbers) <= len(asked)
+    return dict(zip(numbers, asked, strict=False)) if is_from_one and PageSet.of(numbers) - asked else {}
 
 
 def remaining_after(job: Row, asked: PageSet | None, received: PageSet) -> PageSet:
@@ -51,9 +62,9 @@ def remaining_after(job: Row, asked: PageSet | None, received: PageSet) -> PageS
     remaining = needed_pages(job) - received
     if asked is None:
         return remaining
-    if job.pages_guessed and received != asked:
+    if job.pages_guessed and received.last != asked.last:
         # The document ended before the limit, or the provider did not apply it.
-        remaining = remaining.up_to((received or asked).spans[-1][1])
+        remaining = remaining.up_to((received or asked).last)
     return remaining - asked
 
 

@@ -58,6 +58,11 @@ class PageSet:
             count -= last - first + 1
         return PageSet(tuple(kept))
 
+    @property
+    def last(self) -> int:
+        """The highest page; 0 if there is none."""
+        return self.spans[-1][1] if self.spans else 0
+
     def up_to(self, last: int) -> PageSet:
         """The pages that are not after `last`."""
         return self - PageSet(((last + 1, LAST_PAGE),))

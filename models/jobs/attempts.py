@@ -207,7 +207,10 @@ _TRANSITIONS_TO: Final[Prepared[History]] = Prepared(
 
 
 def never_made_at(job_id: UUID) -> Sequence[datetime]:
-    """When those attempts of a job were sent that went in doubt and turned out to have created no provider job."""
+    """When those attempts of a job were sent that went in doubt and turned out to have created no provider job.
+
+    Attempts before the job's last stored range do not count.
+    """
     with reading():
         return [moment for (moment,) in _NEVER_MADE.rows(job_id)]
 
@@ -215,7 +218,9 @@ def never_made_at(job_id: UUID) -> Sequence[datetime]:
 def _never_made(job_id: Any) -> Any:
     step = History.before == AttemptState.IN_DOUBT, History.after == AttemptState.NEVER_MADE
     proved = History.select(History.attempt_id).where(History.job_id == job_id, *step)
-    return Attempt.select(Attempt.submitted_at).where(Attempt.attempt_id.in_(proved)).tuples()
+    later: Any = Attempt.alias()
+    stored = later.select().where(later.job == job_id, later.number > Attempt.number, later.parsed_pages.is_null(False))
+    return Attempt.select(Attempt.submitted_at).where(Attempt.attempt_id.in_(proved), ~fn.EXISTS(stored)).tuples()
 
 
 _NEVER_MADE: Final[Prepared[tuple[datetime]]] = Prepared(_never_made, History.job_id)

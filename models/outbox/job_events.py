@@ -46,8 +46,9 @@ def _event_data(snapshot: Snapshot) -> DocumentData:
         **completeness_of(job),
         "credits": float(to_credits(job.cost)),
         "settled": all(attempt.settled_at is not None for attempt in snapshot.attempts),
-        "parsed_path": job.parsed_path,
-        "parsed_sha256": job.parsed_sha256,
+        # A partial result's files are replaced as it grows, so their path is not published.
+        "parsed_path": job.parsed_path if job.state == JobState.COMPLETED else None,
+        "parsed_sha256": job.parsed_sha256 if job.state == JobState.COMPLETED else None,
         "reason": job.reason,
         "message": job.message,
     }

@@ -29,11 +29,17 @@ _TEXT_SEPARATOR: Final = b"\n\n---\n\n"
 
 @dataclass
 class Side:
-    """One of the two results, with the pages that it contributes. `renamed` has its images' new names."""
+    """One of the two results, with the pages that it contributes.
+
+    Args:
+        renamed: its images' new names.
+        numbering: the numbers in `pages`, by those in the archive, if they differ.
+    """
 
     archive: ResultArchive | None
     pages: Sequence[ParsedPage]
     renamed: Mapping[str, str] = field(default_factory=dict)
+    numbering: Mapping[int, int] = field(default_factory=dict)
 
     @property
     def artifacts(self) -> Mapping[str, Artifact]:
@@ -50,7 +56,16 @@ class Side:
         encoded = None if self.archive is None else self.archive.read_part(name)
         if encoded is None:
             return _rebuild(name, self.pages) if name in PART_BUILDERS else None
-        return json.loads(encoded if has_links(name) or not self.renamed else relink(encoded.decode(), self.renamed))
+        return json.loads(encoded) if has_links(name) else self.decode(encoded)
+
+    def decode(self, encoded: bytes) -> Any:
+        """Decode a part, a file or one page's line, with the new image names and page numbers."""
+        value = json.loads(relink(encoded.decode(), self.renamed) if self.renamed else encoded)
+        pages = value.get("pages") if isinstance(value, dict) else None
+        for entry in pages if isinstance(pages, list) else [value]:
+            if _number(entry) in self.numbering:
+                entry["page_number"] = self.numbering[_number(entry)]
+        return value
 
     def chunks(self, artifact: Artifact) -> Iterator[bytes]:
         """The bytes of one of its files."""
@@ -181,7 +196,7 @@ def _joined(
     """The content of one file for all pages; None if its format does not allow that."""
     if artifact.kind in _WHOLE_TEXTS:
         return [_rebuild(_WHOLE_TEXTS[artifact.kind], pages).encode()]
-    if len(files) < 2 or not all(file.is_stored for _, file in files):
+    if (len(files) < 2 and not files[0][0].numbering) or not all(file.is_stored for _, file in files):
         return None
     files = sorted(files, key=lambda found: found[0].numbers.spans)
     if artifact.name.endswith(".jsonl") or artifact.content_type.endswith("ndjson"):
@@ -190,14 +205,10 @@ def _joined(
         return (chunk for at, (side, file) in enumerate(files) for chunk in _prefixed(at > 0, side.chunks(file)))
     if artifact.content_type.endswith("json"):
         with suppress(ValueError):
-            values = [(side, _decode(side, b"".join(side.chunks(file)))) for side, file in files]
+            values = [(side, side.decode(b"".join(side.chunks(file)))) for side, file in files]
             if all(isinstance(value, dict) and "pages" in value for _, value in values):
                 return [json.dumps(_merge_json(values)).encode()]
     return None
-
-
-def _decode(side: Side, encoded: bytes) -> Any:
-    return json.loads(relink(encoded.decode(), side.renamed))
 
 
 def _prefixed(separated: bool, chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -211,9 +222,10 @@ def _lines(side: Side, file: Artifact) -> Iterator[tuple[int, bytes]]:
     for line in _split_lines(side.chunks(file)):
         entry = None
         with suppress(ValueError):
-            entry = json.loads(line)
+            entry = side.decode(line)
         if line and _owns(side, entry):
-            yield _number(entry), line + b"\n"
+            is_changed = entry is not None and (side.renamed or side.numbering)
+            yield _number(entry), (json.dumps(entry).encode() if is_changed else line) + b"\n"
 
 
 def _split_lines(chunks: Iterable[bytes]) -> Iterator[bytes]:

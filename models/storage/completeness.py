@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from uuid import UUID
 
 from domain.job.completeness import Completeness, completeness
+from domain.job.coverage import has_readable_result
 from domain.job.page_sets import PageSet
 from domain.job.states import JobState
 from models.db.database import reading
@@ -34,5 +35,7 @@ def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
             stored_warnings=job.warnings or (),
             remaining=PageSet.parse(job.remaining_pages),
         )
+        if has_readable_result(job)
+        else completeness(truncated=False, parsed_pages=None, failed_pages=0)
         for job in jobs
     }

@@ -171,7 +171,8 @@ def _state_cell(job: Job) -> Text:
 
 def _pages_cell(job: Job) -> Text:
     if job.get("parsed_pages") is not None:
-        return Text(str(job["parsed_pages"]))
+        is_partial = job.get("remaining_pages") and job["pages"] and not job.get("pages_guessed")
+        return Text(f"{job['parsed_pages']} of {job['pages']}" if is_partial else str(job["parsed_pages"]))
     if job["pages"] is None:
         return Text("-")
     return Text(f"<= {job['pages']}" if job.get("pages_guessed") else str(job["pages"]))

@@ -44,13 +44,13 @@ class Site:
 
 
 @contextmanager
-def site_of(simulator, folder, provider_url=None):
+def site_of(simulator, folder, provider_url=None, kind="sqlite"):
     """`provider_url` names a stand-in in front of the simulator."""
     address = {"LLAMA_CLOUD_BASE_URL": provider_url or simulator.base_url, "PARSEGATE_PRIVATE_HOSTS": "127.0.0.1"}
     settings = settings_of(
         PARSEGATE_MODE="real", LLAMA_CLOUD_API_KEY=KEY, PARSEGATE_DAILY_BUDGET_USD="unlimited", **address
     )
-    with state_of("sqlite", folder), world_of(simulator, folder, **address) as world:
+    with state_of(kind, folder), world_of(simulator, folder, **address) as world:
         publisher = RecordingPublisher(nudged=world.queue)
         with running_gateway(
             folder / "store", settings=settings, publisher=lambda _: publisher, clock=world.now

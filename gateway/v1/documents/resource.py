@@ -369,8 +369,9 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobRes
         "created_at": time_text(job.created_at),
         "updated_at": time_text(job.updated_at),
         "finished_at": time_text(job.finished_at),
-        "parsed_path": job.parsed_path,
-        "parsed_sha256": job.parsed_sha256,
+        # A partial result's files are replaced as it grows, so their path is not published.
+        "parsed_path": job.parsed_path if job.state == JobState.COMPLETED else None,
+        "parsed_sha256": job.parsed_sha256 if job.state == JobState.COMPLETED else None,
         "mode": None if job.mode is None else Mode(job.mode),
         "reused_from": None if job.reused_from is None else str(job.reused_from),
         "redoes": None if job.redoes is None else str(job.redoes),

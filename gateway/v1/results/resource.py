@@ -13,8 +13,9 @@ import falcon.asgi
 from typing_extensions import TypedDict
 
 from domain.job.completeness import Completeness
+from domain.job.coverage import has_readable_result
 from domain.job.results import pages_of
-from domain.job.states import FINAL, JobState, Provenance
+from domain.job.states import FINAL, Provenance
 from domain.spelling import canonical_name
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -247,7 +248,7 @@ def _etag(job: Job, format_name: str, completeness: Completeness) -> str:
 
 
 def _check_finished(job: Job) -> None:
-    if job.state == JobState.COMPLETED or (job.paid_pages and (job.split or job.state in FINAL)):
+    if has_readable_result(job):
         return
     if job.state not in FINAL:
         raise Problem(

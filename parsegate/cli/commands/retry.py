@@ -43,10 +43,10 @@ def retry_jobs(
     yes: bool,
     as_json: bool,
 ) -> None:
-    """Retry failed, rejected or cancelled jobs.
+    """Retry failed, rejected or cancelled jobs, or the missing pages of completed ones.
 
-    Each retry is a new, billable job, and its id is printed. A job that cannot be retried is reported, the others
-    continue, and the exit status is 1.
+    Each retry is a new job that pays only for the pages that the document lacks, and its id is printed. A job that
+    cannot be retried is reported, the others continue, and the exit status is 1.
 
     Example: parsegate jobs retry --state failed --since 7d
     """
@@ -76,7 +76,9 @@ def _find_unretried(
 ) -> dict[str, float | None]:
     """Return the estimated credits by job id, oldest first. The list is complete before any retry can join it."""
     jobs = client.jobs(state=states, latest=True, since=since, tenant=tenant, limit=PAGE_SIZE)
-    return dict(reversed([(job.job_id, job.estimate_credits) for job in jobs]))
+    # The estimate of a job that runs in ranges is that of one range.
+    estimates = [(job.job_id, None if job.split or job.remaining_pages else job.estimate_credits) for job in jobs]
+    return dict(reversed(estimates))
 
 
 def _describe_cost(client: Client, estimates: Sequence[float | None]) -> str:

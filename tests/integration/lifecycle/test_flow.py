@@ -275,7 +275,7 @@ def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world:
     )
 
 
-@pytest.mark.parametrize("provenance", Provenance)
+@pytest.mark.parametrize("provenance", [Provenance.REAL, Provenance.CACHED, Provenance.MOCK])
 def test_event_for_unsent_attempt_is_logged_and_changes_nothing(world: World, provenance: Provenance) -> None:
     world.run_until(world.submit_file(copy_sample(world)))
     world.mode = Mode.MOCK if provenance is Provenance.MOCK else Mode.REAL

@@ -3,6 +3,7 @@
 import pytest
 
 from models.money import ledger_check
+from tests.support.database import KINDS
 from tests.support.provider.proxy import PARSE, provider_proxy
 from tests.support.serving_site import site_of
 
@@ -13,15 +14,18 @@ def asked():
     return []
 
 
-@pytest.fixture
-def site(simulator, hands, asked, tmp_path):
+@pytest.fixture(params=KINDS)
+def site(request, simulator, hands, asked, tmp_path):
     def before(exchange):
         if (exchange.method, exchange.path) == ("POST", PARSE):
             ranges = exchange.asked["page_ranges"]
             asked.append(ranges.get("target_pages") or ranges["max_pages"])
         hands.before(exchange)
 
-    with provider_proxy(simulator.base_url, before, hands.after) as url, site_of(simulator, tmp_path, url) as built:
+    with (
+        provider_proxy(simulator.base_url, before, hands.after) as url,
+        site_of(simulator, tmp_path, url, request.param) as built,
+    ):
         yield built
         assert ledger_check.find_ledger_inconsistencies() == []
     assert hands.failed == []

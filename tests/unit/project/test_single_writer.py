@@ -18,7 +18,7 @@ SHARED_COLUMNS = {
     "Job": {
         *("due_at", "tries", "message", "message_code", "waits_for", "estimate"),  # scheduling
         *("has_webhooks", "reader_format", "reader_finished", "archive_bytes", "warnings", "work_key"),
-        *("erased_at", "user_metadata", "callback_url", "options"),  # erasure
+        *("erased_at", "user_metadata", "callback_url", "options", "partial_bytes"),  # erasure
     },
     "Attempt": {
         *("due_at", "tries", "asked_in_vain", "download_failures", "unreachable_since"),  # scheduling

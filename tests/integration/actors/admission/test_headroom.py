@@ -123,15 +123,15 @@ def test_a_copy_of_a_complete_result_is_complete(world):
     assert (copy.provenance, copy.parsed_pages, copy.truncated) == ("cached", 20, False)
 
 
-@pytest.mark.parametrize(("credits", "expected"), [(1000, ("real", 20, False)), (26, ("cached", 13, True))])
-def test_cancelled_jobs_truncated_result_is_adopted_only_if_no_more_pages_fit(world, credits, expected):
+@pytest.mark.parametrize("credits", [1000, 26])
+def test_cancelled_jobs_truncated_result_is_adopted_and_continued(world, credits):
     limit(GLOBAL_DAY, 13)
     first = world.run_until(long_text(world), JobState.PARSING)
     world.wait_for_provider_completion()
     world.cancel(first)
     limit(GLOBAL_DAY, credits)
     job = world.run_until(long_text(world))
-    assert (job.provenance, job.parsed_pages, job.truncated) == expected
+    assert (job.provenance, job.parsed_pages, job.truncated, job.cost) == ("mixed", 20, False, 7000)
 
 
 def test_a_retry_takes_the_headroom_that_is_left(world):

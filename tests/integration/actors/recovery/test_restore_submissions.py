@@ -13,11 +13,13 @@ from uuid import uuid4
 import pytest
 
 from actors.recovery.dead_letters import fail_dead_submission
+from actors.scheduler.loop import sweep
 from actors.steps.erase import erase_document
 from actors.steps.submit import fetch_source
 from domain.errors import OrderConflict
 from domain.job.states import JobState, Provenance
 from domain.job.submission import Submission
+from domain.money.budgets import GLOBAL_DAY
 from domain.wire.dead_letters import REASON_HEADER, read_dead_letter
 from domain.wire.messages import Message
 from llamaparse.simulator import RunningSimulator
@@ -35,10 +37,11 @@ from tests.integration.actors.recovery.test_restore import (
     restore_backup,
     retry,
     run_to_completion,
+    run_up_to,
     submit,
 )
 from tests.support.database import KINDS, state_of
-from tests.support.money import pdf
+from tests.support.money import limit, pdf
 from tests.support.orphan_jobs import request_scan
 from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, nothing, provider_proxy
 from tests.support.world import World, world_of
@@ -84,6 +87,29 @@ def run_reconciliation(world: World, after: timedelta = HOUR) -> None:
     world.drain()
     assert read_restored() is None
     world.services.flags.invalidate()
+
+
+@pytest.mark.parametrize("is_priced", [True, False])
+def test_a_restored_split_job_adopts_its_ranges_and_pays_for_the_rest(copies: Backups, is_priced: bool) -> None:
+    world, path = copies.world, copies.world.folder / "seven.pdf"
+    path.write_bytes(pdf(7))
+    limit(GLOBAL_DAY, 3)
+    job = world.submit_file(path, tier="fast", split=True)
+    if is_priced:
+        run_up_to(world, "upload_file")
+    with copies.of_now() as copy:
+        for pages in (3, 6):
+            while records.get_job(job.job_id).parsed_pages != pages:
+                world.ahead += timedelta(minutes=2) if pages == 3 else timedelta(hours=6)
+                sweep(world.services)
+                world.run_until(job, JobState.DEFERRED)
+        restore_backup(world, copy)
+        run_reconciliation(world)
+        world.ahead += timedelta(days=1)
+        limit(GLOBAL_DAY, 100)
+        run_to_completion(world)
+        ended = records.get_job(job.job_id)
+        assert (ended.parsed_pages, ended.truncated, world.stats()["credits_billed"]) == (7, False, 7)
 
 
 @pytest.mark.parametrize("is_fetched", [True, False])

@@ -72,7 +72,8 @@ def test_json_goes_page_by_page(gateway: Gateway, job: Job) -> None:
     assert (body["job_id"], body["document_id"]) == (str(job.job_id), str(job.document_id))
     assert (body["provenance"], body["truncated"]) == ("mock", False)
     assert body["pages"][1] == {
-        "page_number": 2, "markdown": "", "text": "", "success": False, "error": "nothing to read"
+        "page_number": 2, "markdown": "", "text": "", "success": False, "error": "nothing to read",
+        "provenance": "mock", "reason": None,
     }  # fmt: skip
     assert [page["text"] for page in body["pages"]] == ["Übersicht\n\neins", "", "日本語"]
 

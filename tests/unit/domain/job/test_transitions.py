@@ -43,6 +43,9 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
         pages=3,
         page_count=None,
         cost=0,
+        parsed_path=None,
+        pages_guessed=False,
+        paid_pages=0,
         document=SimpleNamespace(raw_sha256=raw_sha256),
     )
     attempt = {
@@ -55,6 +58,7 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
         "provider_job_id": "pjb-1" if attempt_state in {"sent", "completed", "failed"} else None,
         **dict.fromkeys(("billed", "settled_at", "told_of", "base_url", "file_id", "project_id", "provider_date")),
         **dict.fromkeys(("assumed", "borrowed"), False),
+        "target_pages": None,
     }
     return SimpleNamespace(job=job, attempts=[] if attempt_state is None else [SimpleNamespace(**attempt | columns)])
 
@@ -69,6 +73,7 @@ SITUATIONS = {
     "parsing": snapshot("parsing", "sent"),
     "copying": snapshot("ingesting", "open", provenance="cached", estimate=0),
     "between": snapshot("parsing", "failed"),
+    "between_ranges": snapshot("ingesting", "completed", billed=3000, settled_at=NOW),
     "unsettled": snapshot("completed", "completed"),
     "assumed": snapshot("completed", "completed", billed=3000, settled_at=NOW, assumed=True),
     "settled": snapshot("completed", "completed", billed=3000, settled_at=NOW),
@@ -77,6 +82,7 @@ SITUATIONS = {
     "cancelled_in_doubt": snapshot("cancelled", "in_doubt"),
     "cancelled_sent": snapshot("cancelled", "sent"),
 }
+BETWEEN = ("between", "between_ranges")
 WITH_ATTEMPT = [name for name, situation in SITUATIONS.items() if situation.attempts]
 UNFINISHED = [name for name, situation in SITUATIONS.items() if situation.job.state not in FINAL]
 
@@ -84,6 +90,7 @@ UNFINISHED = [name for name, situation in SITUATIONS.items() if situation.job.st
 def stopped(state):
     return {
         **dict.fromkeys(("new", "queued", "deferred", "submitting", "in_doubt", "parsing", "between"), state),
+        "between_ranges": state,
         "reserved": f"{state} :never_made $release",
         "copying": f"{state} :never_made",
     }
@@ -94,6 +101,8 @@ def stopped(state):
 TABLE = [
     (e.FileStored("sha", 1), {"new": ""}),
     (e.SourceFailed(ERROR), {"new": "failed"}),
+    (e.PagesKept({}), {"new": ""}),
+    (e.PagesLost(), {"new": ""}),
     (e.Priced(PRICING), {"new": ""}),
     (e.PricingFailed(ERROR), {"new": "failed"}),
     (e.PricingFailed(OrderRefused("No.", reason="over_a_whole_window")), {"new": "rejected"}),
@@ -102,7 +111,7 @@ TABLE = [
     (e.Admitted(Provenance.MOCK, e.Reservation(3)), dict.fromkeys(("queued", "deferred"), "reserved :open")),
     (
         e.Deferred("Wait.", LATER, "global/day"),
-        {"new": "deferred", "queued": "deferred", "deferred": "", "between": "deferred"},
+        {"new": "deferred", "queued": "deferred", "deferred": "", **dict.fromkeys(BETWEEN, "deferred")},
     ),
     (e.Deferred("Wait.", LATER, "global/day", attempt_id=A), {"reserved": "deferred :never_made $release"}),
     (e.Rejected(ERROR), {"new": "rejected", "queued": "rejected"}),
@@ -139,6 +148,10 @@ TABLE = [
         },
     ),
     (
+        e.ResultStored(A, "why", COST, {}, {}, is_final=False),
+        {"parsing": "ingesting :completed $settle", "copying": ":completed", "cancelled_sent": ":completed $settle"},
+    ),
+    (
         e.AttemptEnded(A, S.SENT, S.FAILED, "why", COST, ERROR),
         {"parsing": "failed :failed $settle", "cancelled_sent": ":failed $settle"},
     ),
@@ -150,8 +163,9 @@ TABLE = [
         e.AttemptEnded(A, S.IN_DOUBT, S.NEVER_MADE, "why", None),
         dict.fromkeys(("in_doubt", "cancelled_in_doubt"), ":never_made $release"),
     ),
-    (e.Retried("why", RESERVATION), {"between": "reserved :open $reserve"}),
-    (e.Retried("why", None), {"between": "deferred"}),
+    (e.Retried("why", RESERVATION), dict.fromkeys(BETWEEN, "reserved :open $reserve")),
+    (e.Retried("why", None), dict.fromkeys(BETWEEN, "deferred")),
+    (e.Paused("why", 1000), {"between_ranges": "deferred"}),
     (e.GaveUp(A, ERROR, "who", LATER), {"parsing": "failed", "cancelled_sent": ""}),
     (e.CostReported(A, COST), {"between": "$settle", "unsettled": "$settle"}),
     (e.CostReported(A, e.CostPending(LATER)), {"between": "", "unsettled": ""}),

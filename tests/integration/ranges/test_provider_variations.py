@@ -1,0 +1,71 @@
+"""What the provider's documentation leaves open about page ranges never costs a page or a second payment."""
+
+from domain.job.documents import PageCount
+from llamaparse.local.pool import ParserPool
+from tests.support.page_ranges import daily_budget, next_day, page_numbers, result, run, submit
+from tests.support.provider.proxy import PARSE
+from tests.support.serving_site import changing_results
+
+
+def page_lists(response):
+    return [response[name]["pages"] for name in ("markdown", "text", "items", "metadata") if response.get(name)]
+
+
+def number_from_one(response):
+    for pages in page_lists(response):
+        for number, page in enumerate(pages, 1):
+            page["page_number"] = number
+
+
+def omitting(number):
+    def omit(response):
+        for pages in page_lists(response):
+            pages[:] = [page for page in pages if page["page_number"] != number]
+
+    return changing_results(omit)
+
+
+def underestimate(monkeypatch):
+    monkeypatch.setattr(ParserPool, "count", lambda *_: PageCount(1, True, "office", headroom=2))
+
+
+def test_ranges_numbered_from_one_get_the_documents_numbers(site, hands):
+    hands.tell = changing_results(number_from_one)
+    daily_budget(site, 6)
+    job_id = submit(site, 4, tier="cost_effective", split="true")
+    run(site, job_id)
+    next_day(site)
+    assert run(site, job_id)["truncated"] is False
+    for name in ("json", "items"):
+        pages = result(site, job_id, name)["pages"]
+        assert [(page["page_number"], f"This is page {page['page_number']}." in str(page)) for page in pages] == [
+            (number, True) for number in range(1, 5)
+        ]
+
+
+def test_a_continuation_numbered_from_one_goes_on(site, hands, monkeypatch):
+    underestimate(monkeypatch)
+    hands.tell = changing_results(number_from_one)
+    job_id = submit(site, 8)
+    assert (run(site, job_id)["credits"], page_numbers(site, job_id)) == (8, [*range(1, 9)])
+
+
+def test_an_ignored_range_after_the_end_adds_no_pages(site, hands, monkeypatch):
+    underestimate(monkeypatch)
+    hands.ask = lambda call: call.asked.pop("page_ranges") if (call.method, call.path) == ("POST", PARSE) else None
+    job_id = submit(site, 3)
+    assert (run(site, job_id)["state"], page_numbers(site, job_id)) == ("completed", [1, 2, 3])
+
+
+def test_an_omitted_first_page_is_not_asked_for_again(site, hands, asked):
+    hands.tell = omitting(1)
+    job = run(site, submit(site, 3))
+    assert (job["parsed_pages"], job["truncated"], asked) == (2, True, [3])
+
+
+def test_an_omitted_page_does_not_end_a_continuation(site, hands, monkeypatch):
+    underestimate(monkeypatch)
+    hands.tell = omitting(2)
+    job_id = submit(site, 5)
+    run(site, job_id)
+    assert page_numbers(site, job_id) == [1, 3, 4, 5]
