@@ -33,6 +33,7 @@ nav:
   - Control spending:
       - budgets.md
       - money.md
+      - page-ranges.md
       - rate-limits.md
       - modes.md
       - local-parser.md
