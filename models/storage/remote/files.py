@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, Final, TypeVar
+from uuid import uuid4
 
 import structlog
 
@@ -46,7 +47,7 @@ class RemoteFiles:
 
     def __init__(self, backend: Backend, patience_s: float, spool: Path | None = None) -> None:
         self._backend, self._spool = backend, spool
-        self._watchdog = Watchdog(backend.probe, patience_s)
+        self._watchdog = Watchdog(backend.probe, self._probe_writing, patience_s)
         self.staged: dict[str, StagedFile] = {}
 
     def check(self) -> None:
@@ -60,10 +61,21 @@ class RemoteFiles:
 
     def put(self, path: str, content: IO[bytes], on_wait: Callable[[], None] = lambda: None) -> None:
         """Upload a file. The caller closes it afterwards, which also ends an abandoned request."""
+
+        def progress() -> int:
+            on_wait()
+            return content.tell()
+
         with store_errors("written", is_local=False):
             size = content.seek(0, os.SEEK_END)
             content.seek(0)
-            self._watchdog.run(partial(self._backend.put, path, content), size, on_wait)
+            self._watchdog.upload(partial(self._backend.put, path, content), size, progress)
+
+    def _probe_writing(self) -> None:
+        path = f"staging/{uuid4().hex}.probe"  # The scheduler removes it if the deletion fails.
+        with suppress(PermissionError):
+            self._backend.put(path, io.BytesIO())
+            in_thread(partial(self._backend.delete, path))
 
     def move_all(self, targets: Mapping[str, str]) -> None:
         """Finish the moves of staged files, uploading those that `placement.placing` has not."""

@@ -23,7 +23,8 @@ from models.storage.remote.backend import Download
 SOCKET_TIMEOUT_S: Final = 25
 """For one silent connection to a store that answers others. Two attempts must fit in `placement.LEASE`."""
 MAX_IDLE_CONNECTIONS: Final = 32
-_BUCKET: Final = re.compile(r"[A-Za-z0-9._-]{1,255}")
+_BUCKET: Final = re.compile(r"[A-Za-z0-9._-]{1,255}|arn:.+")
+_S3FS_TRANSPORT_OPTIONS: Final = {"connector_args", "http_session_cls", "warm_up_loader_caches"}
 
 
 class NoSuchBucket(Exception):
@@ -142,10 +143,15 @@ def _connect(options: dict[str, Any]) -> Any:
         # Several compatible stores reject botocore's default, a checksum that follows the body.
         "request_checksum_calculation": os.environ.get("AWS_REQUEST_CHECKSUM_CALCULATION", "when_required"),
         **({"signature_version": botocore.UNSIGNED} if _is_true(options.get("anon")) else {}),
-        **options.get("config_kwargs", {}),
+        **{
+            name: value
+            for name, value in options.get("config_kwargs", {}).items()
+            if name not in _S3FS_TRANSPORT_OPTIONS
+        },
     }
     arguments = {
         "endpoint_url": options.get("endpoint_url"),
+        "use_ssl": _is_true(options.get("use_ssl", True)),
         "aws_access_key_id": options.get("key") or options.get("username"),
         "aws_secret_access_key": options.get("secret") or options.get("password"),
         "aws_session_token": options.get("token"),

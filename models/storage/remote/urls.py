@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Final
 
@@ -13,17 +14,20 @@ from models.storage.remote.backend import Backend, FsspecBackend
 
 EXTRAS: Final = {"s3": "s3", "s3a": "s3", "gs": "gcs", "gcs": "gcs", "az": "azure", "abfs": "azure", "abfss": "azure"}
 """The extra that installs each scheme's client."""
+_S3_URL: Final = re.compile(r"(?i:s3a?)://(arn:[^/]+:accesspoint/[^/]*|[^/]*)/?(.*)", re.DOTALL)
+_CACHES: Final = re.compile(r"\A((simple|file|block)cache::)+")
+"""fsspec's local caches. They are dropped, because they keep serving files that were replaced or deleted."""
 
 
 def split_s3_url(url: str) -> tuple[str, str] | None:
     """The bucket and key of an S3 URL, or None for any other URL. As in the AWS CLI, the key is not percent-encoded."""
-    scheme, separator, rest = url.partition("://")
-    bucket, _, key = rest.partition("/")
-    return (bucket, key) if separator and EXTRAS.get(scheme.lower()) == "s3" else None
+    match = _S3_URL.fullmatch(url)
+    return None if match is None else (match[1], match[2])
 
 
 def resolve(url: str, setting: str) -> Backend | Path:
     """The backend for a URL, or its folder if it is local. Raises `BadSetting`, which names `setting`."""
+    url = _CACHES.sub("", url)
     try:
         if (location := split_s3_url(url)) is not None:
             from models.storage.remote.s3 import S3Backend  # noqa: PLC0415 - botocore is optional and slow to import

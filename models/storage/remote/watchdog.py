@@ -17,60 +17,87 @@ from models.storage.remote.network_wait import network_wait
 
 SILENCE_S: Final = 1.0
 MIN_BYTES_PER_S: Final = 10 * 1024
-GRACE_S: Final = 20.0
-"""Added to a request's transfer time at that rate. A healthy SeaweedFS holds writes for up to 15 s after its start."""
+UPLOAD_GRACE_S: Final = 20.0
+"""Added to an upload's time at that rate. After its start, SeaweedFS holds all but empty writes for up to 15 s."""
 
 T = TypeVar("T")
 
 
 class Watchdog:
-    """Runs requests to one store. Methods raise the probe's error, or `TimeoutError` if it exceeds `patience_s`."""
+    """Runs requests to one store. Methods raise the probe's error, or `TimeoutError` if it exceeds `patience_s`.
 
-    def __init__(self, probe: Callable[[], None], patience_s: float) -> None:
-        self._probe, self._patience_s = probe, patience_s
-        self._lock = threading.Lock()
-        self._probing: tuple[Future[None], float] | None = None
-        self._answered_at: float | None = None
-        """None at first and after a failed probe."""
+    Uploads have their own probe, because a store may answer reads while it holds every write.
+    """
 
-    def run(self, request: Callable[[], T], size: int | None = 0, on_wait: Callable[[], None] = lambda: None) -> T:
+    def __init__(self, read_probe: Callable[[], None], write_probe: Callable[[], None], patience_s: float) -> None:
+        self._reads, self._writes = _Probe(read_probe, patience_s), _Probe(write_probe, patience_s)
+        self._patience_s = patience_s
+        self._is_reachable = False
+        """False at first and after a failed probe."""
+
+    def run(self, request: Callable[[], T], size: int | None = 0) -> T:
         """Return the result of `request`, which may continue after an error.
 
         Args:
             size: how many bytes it transfers; None if that is unknown.
-            on_wait: called every second.
         """
-        limit_s = math.inf if size is None else GRACE_S + size / MIN_BYTES_PER_S
-        with network_wait():
-            # Some stores create a missing bucket on the first write, and a hung one may apply a write much later.
-            if self._answered_at is None:
-                self._check()
-            response, deadline = in_thread(request), time.monotonic() + limit_s
-            while not wait([response], SILENCE_S).done:
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"no response within {limit_s:.0f} s")
-                if time.monotonic() - (self._answered_at or 0.0) >= SILENCE_S:
-                    self._check()
-                on_wait()
-            result = response.result()
-            self._answered_at = time.monotonic()
-            return result
+        limit_s = math.inf if size is None else 2 * self._patience_s + size / MIN_BYTES_PER_S
+        return self._run(request, self._reads, limit_s, lambda: 0)
+
+    def upload(self, request: Callable[[], None], size: int, progress: Callable[[], int]) -> None:
+        """Like `run`. `progress` is called every second, and no probe is sent while its result changes."""
+        self._run(request, self._writes, UPLOAD_GRACE_S + size / MIN_BYTES_PER_S, progress)
 
     def check(self) -> None:
         """Probe the store now."""
         with network_wait():
-            self._check()
+            self._check(self._reads)
 
-    def _check(self) -> None:
-        with self._lock:  # Concurrent callers share one probe.
+    def _run(self, request: Callable[[], T], probe: _Probe, limit_s: float, progress: Callable[[], int]) -> T:
+        with network_wait():
+            # Some stores create a missing bucket on the first write, and a hung one may apply a write much later.
+            if not self._is_reachable:
+                self._check(self._reads)
+            response, deadline, position = in_thread(request), time.monotonic() + limit_s, 0
+            while not wait([response], SILENCE_S).done:
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"no response within {limit_s:.0f} s")
+                previous, position = position, progress()
+                if position == previous and time.monotonic() - probe.answered_at >= SILENCE_S:
+                    self._check(probe)
+            result = response.result()
+            probe.answered_at = time.monotonic()
+            return result
+
+    def _check(self, probe: _Probe) -> None:
+        try:
+            probe.send()
+        except Exception:
+            self._is_reachable = False
+            raise
+        self._is_reachable = True
+
+
+class _Probe:
+    """A cheap request that concurrent callers share."""
+
+    def __init__(self, request: Callable[[], None], patience_s: float) -> None:
+        self._request, self._patience_s = request, patience_s
+        self._lock = threading.Lock()
+        self._pending: tuple[Future[None], float] | None = None
+        self.answered_at = -math.inf
+        """When the store last answered a request of this kind."""
+
+    def send(self) -> None:
+        with self._lock:
             now = time.monotonic()
-            if self._probing is None or self._probing[0].done() or self._probing[1] <= now:
-                self._probing = in_thread(self._probe), now + self._patience_s
-            probe, deadline = self._probing
-        if not wait([probe], deadline - now).done or probe.exception() is not None:
-            self._answered_at = None
-            raise (probe.done() and probe.exception()) or TimeoutError(f"no response within {self._patience_s:g} s")
-        self._answered_at = time.monotonic()
+            if self._pending is None or self._pending[0].done() or self._pending[1] <= now:
+                self._pending = in_thread(self._request), now + self._patience_s
+            response, deadline = self._pending
+        if not wait([response], deadline - now).done:
+            raise TimeoutError(f"no response within {self._patience_s:g} s")
+        response.result()
+        self.answered_at = time.monotonic()
 
 
 def in_thread(function: Callable[[], T]) -> Future[T]:

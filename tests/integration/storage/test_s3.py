@@ -1,6 +1,8 @@
 """The store's operations on S3, with a key that is limited to a prefix."""
 
 import os
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
 import fsspec.config
@@ -9,6 +11,7 @@ import pytest
 from domain.errors import BadSetting, NotFound, StoreUnavailable
 from models.storage.store import Store
 from tests.support.system.object_store import ADMIN_KEY, BUCKET, LIMITED_KEY
+from tests.support.waiting import until
 
 
 def test_limited_key_is_enough_for_every_operation(s3):
@@ -61,10 +64,18 @@ def test_s3fs_request_options_reach_every_operation_that_takes_them(s3, monkeypa
     assert s3.files() == ["files/old"]
 
 
-def test_unknown_s3fs_client_option_is_a_bad_setting(s3, monkeypatch):
-    monkeypatch.setitem(fsspec.config.conf, "s3", {"config_kwargs": {"connector_args": {}}})
-    with pytest.raises(BadSetting, match="connector_args"):
+def test_options_of_the_s3fs_transport_are_ignored_and_unknown_ones_are_bad_settings(s3, monkeypatch):
+    monkeypatch.setitem(fsspec.config.conf, "s3", {"config_kwargs": {"connector_args": {"keepalive_timeout": 12}}})
+    Store(s3.url).check()
+    monkeypatch.setitem(fsspec.config.conf, "s3", {"config_kwargs": {"typo": 1}})
+    with pytest.raises(BadSetting, match="typo"):
         Store(s3.url)
+
+
+@pytest.mark.parametrize("form", ["s3a://{}", "s3://{}/", "simplecache::s3://{}"])
+def test_url_forms_of_s3fs_reach_the_same_files(s3, form):
+    s3.write("files/a", b"text")
+    assert Store(form.format(s3.url.removeprefix("s3://"))).read("files/a") == b"text"
 
 
 def test_changes_by_other_processes_are_seen_at_once(s3):
@@ -99,13 +110,36 @@ def test_slow_transfer_is_not_cut_off(s3):
     s3.proxy.bytes_per_s = 500_000
     store.write_bytes("files/a", content)
     assert s3.read("files/a") == content
+    until(lambda: s3.files() == ["files/a"], what="a probe was left behind")
 
 
-def test_write_is_given_up_when_the_store_answers_only_reads(s3, monkeypatch):
-    monkeypatch.setattr("models.storage.remote.watchdog.GRACE_S", 2)
+@pytest.mark.parametrize("size", [4, 20_000_000])
+def test_write_is_given_up_when_the_store_answers_only_reads(s3, size):
+    store, stop = Store(s3.url, patience_s=1), threading.Event()
+    s3.write("files/other", b"text")
     s3.proxy.ignored_method = "PUT"
-    with pytest.raises(StoreUnavailable, match="no response within 2 s"):
-        Store(s3.url).write_bytes("files/a", b"text")
+
+    def keep_reading():
+        while not stop.wait(0.2):
+            assert store.read("files/other") == b"text"
+
+    with ThreadPoolExecutor(1) as threads:
+        reads = threads.submit(keep_reading)
+        try:
+            with pytest.raises(StoreUnavailable, match="no response within 1 s"):
+                store.write_bytes("files/a", bytes(size))
+        finally:
+            stop.set()
+        reads.result()
+
+
+@pytest.mark.parametrize(("method", "limit_s"), [("GET", 2), ("PUT", 3)])
+def test_one_stalled_request_is_given_up_although_the_probes_are_answered(s3, monkeypatch, method, limit_s):
+    monkeypatch.setattr("models.storage.remote.watchdog.UPLOAD_GRACE_S", 3)
+    store = Store(s3.url, patience_s=1)
+    s3.proxy.ignored_method, s3.proxy.ignored_path = method, "files/a"
+    with pytest.raises(StoreUnavailable, match=f"no response within {limit_s} s"):
+        store.read("files/a") if method == "GET" else store.write_bytes("files/a", b"text")
 
 
 def test_stale_staged_files_and_multipart_uploads_are_removed(s3):

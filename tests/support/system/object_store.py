@@ -100,6 +100,7 @@ class S3Proxy(TcpProxy):
         bytes_per_s: if set, limits each connection in both directions.
         break_after: if set, a connection is reset once it has carried this many response bytes.
         ignored_method: if set, requests with this method are never answered.
+        ignored_path: limits `ignored_method` to the targets that contain it.
     """
 
     def __init__(self, port: int) -> None:
@@ -108,6 +109,7 @@ class S3Proxy(TcpProxy):
         self.bytes_per_s: float | None = None
         self.break_after: int | None = None
         self.ignored_method: str | None = None
+        self.ignored_path = ""
         self._is_hanging = False
 
     def hang(self) -> None:
@@ -125,7 +127,7 @@ class S3Proxy(TcpProxy):
             while data := await reader.read(65536):
                 if line := _REQUEST_LINE.match(data):
                     self.requests.append(b" ".join(line.groups()).decode())
-                    is_ignored = line[1].decode() == self.ignored_method
+                    is_ignored = line[1].decode() == self.ignored_method and self.ignored_path in line[2].decode()
                 if not is_ignored:
                     await self._send(data, writer)
         writer.transport.abort()

@@ -17,6 +17,7 @@ from fsspec.spec import AbstractBufferedFile
 
 from domain.errors import BadSetting, StoreUnavailable
 from models.storage.remote.backend import FsspecBackend
+from models.storage.remote.urls import split_s3_url
 from models.storage.store import MAX_STAGED_AGE_S, STAGING, Store, staged_path
 
 
@@ -108,8 +109,14 @@ def test_missing_client_names_its_extra(scheme: str, extra: str, monkeypatch: py
         Store(f"{scheme}://bucket/prefix")
 
 
-def test_any_fsspec_file_system_works_as_a_store() -> None:
-    store, staged, content = Store(f"memory://{uuid4()}"), staged_path(uuid4()), os.urandom(3_000_000)
+def test_access_point_takes_the_place_of_the_bucket() -> None:
+    arn = "arn:aws:s3:eu-west-1:123456789012:accesspoint/documents"
+    assert split_s3_url(f"s3://{arn}/a/prefix") == (arn, "a/prefix")
+
+
+@pytest.mark.parametrize("cache", ["", "simplecache::", "filecache::"])
+def test_any_fsspec_file_system_works_as_a_store(cache: str) -> None:
+    store, staged, content = Store(f"{cache}memory://{uuid4()}"), staged_path(uuid4()), os.urandom(3_000_000)
     store.write(staged, [content])
     store.move(staged, "files/a")
     store.write_bytes(f"{STAGING}/event", b"an event")
@@ -120,6 +127,23 @@ def test_any_fsspec_file_system_works_as_a_store() -> None:
     assert [store.delete_stale_staged(now + timedelta(days=days)) for days in (0, 2)] == [0, 1]
     store.delete("files/a")
     assert not store.exists("files/a")
+
+
+def test_listings_of_an_fsspec_store_are_not_cached(monkeypatch: pytest.MonkeyPatch) -> None:
+    """gcsfs and adlfs answer from `dircache`, which would hide another process's files."""
+    folder, list_folder = f"memory://{uuid4()}", MemoryFileSystem.ls
+
+    def cached_ls(self, path, **options):
+        listing = self.dircache[path] = self.dircache.get(path) or list_folder(self, path, **options)
+        return listing
+
+    monkeypatch.setattr(MemoryFileSystem, "ls", cached_ls)
+    store, other = Store(folder), Store(folder)
+    other.write_bytes(f"{STAGING}/first", b"text")
+    store.delete_staged("second")
+    other.write_bytes(f"{STAGING}/second", b"text")
+    store.delete_staged("second")
+    assert not other.exists(f"{STAGING}/second")
 
 
 def test_interrupted_upload_is_not_finished_by_closing_its_file(monkeypatch: pytest.MonkeyPatch) -> None:
