@@ -10,7 +10,6 @@ from uuid import UUID
 
 from actors.admission.budget_alerts import report_thresholds
 from actors.context import Context, log
-from actors.scheduler.retention import apply_retention, remove_leftover_files
 from actors.steps.batches import finish_batches
 from domain.errors import StoreUnavailable
 from domain.job.states import JobState
@@ -32,7 +31,7 @@ MIN_PAUSE_S: Final = 0.01
 BATCH_POLL_THRESHOLD: Final = 4
 """From this many due polls on, one list call replaces them (`reconcile`)."""
 CLEANUP_INTERVAL_S: Final = 60.0
-"""Seconds between checks for expired data and leftover files."""
+"""Seconds between passes of the less frequent upkeep."""
 CLOCK_JUMP: Final = timedelta(seconds=5)
 """Smaller backward steps are routine clock corrections."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -103,14 +102,14 @@ def schedule_reconciliation(context: Context) -> datetime | None:
 
 def run_scheduler(context: Context, stop: Event) -> None:
     """Sweep until `stop` is set, waiting out database outages."""
-    failures, upkeep_at, cleanup_at, retention_at, last_time = 0, _EPOCH, _EPOCH, _EPOCH, _EPOCH
+    failures, upkeep_at, cleanup_at, last_time = 0, _EPOCH, _EPOCH, _EPOCH
     while not stop.is_set():
         try:
             if context.clock() < last_time - CLOCK_JUMP:
                 # Otherwise all pending work would be delayed by the size of the jump.
                 woken = wake_all(context.clock())
                 log.warning("system time moved backwards, rescheduling all pending work", woken=woken)
-                upkeep_at = cleanup_at = retention_at = _EPOCH
+                upkeep_at = cleanup_at = _EPOCH
             last_time = context.clock()
             is_upkeep_due = context.clock() >= upkeep_at
             found = sweep(context, ahead=LOOKAHEAD, waiting=is_upkeep_due)
@@ -121,11 +120,8 @@ def run_scheduler(context: Context, stop: Event) -> None:
                 finish_batches(context)
                 delete_expired_keys(context.clock())
                 upkeep_at = context.after(IDLE_S)
-            if context.clock() >= retention_at:
-                retention_at = context.after(IDLE_S if apply_retention(context) else CLEANUP_INTERVAL_S)
             if context.clock() >= cleanup_at:
                 cleanup_at = context.after(CLEANUP_INTERVAL_S)
-                remove_leftover_files(context)
                 merge_changes()
                 # After a database restore, all jobs wait for the reconciliation.
                 cleanup_at = min(cleanup_at, schedule_reconciliation(context) or cleanup_at)

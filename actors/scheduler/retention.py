@@ -1,11 +1,13 @@
-"""Deletes finished documents, uploads and events older than `PARSEGATE_RETENTION_DAYS`."""
+"""Deletes finished documents, uploads and events older than `PARSEGATE_RETENTION_DAYS`, and leftover files."""
 
 from __future__ import annotations
 
 from datetime import timedelta
+from threading import Event
 from typing import Final
 
 from actors.context import Context, log
+from domain.clock import boot_seconds
 from domain.errors import StoreUnavailable
 from models.outbox import deliveries, endpoints
 from models.storage import erasures, files
@@ -16,6 +18,23 @@ BATCH: Final = 100
 """Documents, and uploaded files, removed per pass."""
 SOON_S: Final = 60.0
 """Erasures due later than this are waiting for something else and do not count against the batch."""
+INTERVAL_S: Final = 60.0
+BATCH_PAUSE_S: Final = 0.5
+
+
+def run_cleanup(context: Context, stop: Event) -> None:
+    """Clean up until `stop` is set. This waits for the file store, so it must not share the scheduler's thread."""
+    leftovers_at = boot_seconds()
+    while not stop.is_set():
+        try:
+            has_more = apply_retention(context)
+        except StoreUnavailable as error:
+            log.warning("could not delete expired data", error=str(error))
+            has_more = False
+        if boot_seconds() >= leftovers_at:
+            leftovers_at = boot_seconds() + INTERVAL_S
+            remove_leftover_files(context)
+        stop.wait(BATCH_PAUSE_S if has_more else INTERVAL_S)
 
 
 def remove_leftover_files(context: Context) -> None:
@@ -45,7 +64,7 @@ def apply_retention(context: Context) -> bool:
         if _remove_upload(context, file, days):
             removed += 1
         elif context.store.remote:
-            break  # In an outage, every further file would hold up the scheduler for as long.
+            break  # In an outage, every further file would take as long.
     deliveries.delete_old(cutoff)
     endpoints.delete_old(min(cutoff, now - endpoints.MIN_RETENTION))
     return opened > 0 or not capacity or removed == BATCH

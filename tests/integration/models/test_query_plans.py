@@ -17,6 +17,7 @@ import pytest
 from peewee import fn
 
 from actors.scheduler.loop import run_scheduler, sweep
+from actors.scheduler.retention import run_cleanup
 from bench.copies import EXHAUSTED, copy_rows, grow
 from bench.growth import dashboard, parse_one
 from domain.money.amounts import ZERO
@@ -88,6 +89,7 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         Attempt.update(due_at=now, settled_at=None, billed=None).where(Attempt.provider_job_id == "pjb-1").execute()
         assert sweep(world.services) == 1, "a settlement is due"
         run_scheduler(world.services, Once())
+        run_cleanup(world.services, Once())
         list_jobs(JobFilter(tenant="default"), 50)
         list_jobs(JobFilter(tenant="default", text="a name that no document has"), 50)
         assert list_jobs(JobFilter(tenant="default", id_prefix=prefix), 11)

@@ -2,6 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from datetime import timedelta
 from uuid import uuid4
 
@@ -10,16 +11,17 @@ import pytest
 from actors.scheduler.loop import sweep
 from actors.scheduler.retention import remove_leftover_files
 from actors.steps.erase import erase_document
-from domain.errors import StoreUnavailable
+from domain.errors import ResultLost, StoreUnavailable
 from domain.job.states import JobState
 from models.db.database import database, server_now, transaction
 from models.jobs import records
 from models.jobs.redo import create_retry
 from models.storage import erasures
 from models.storage.placement import placing
-from models.storage.results import is_intact
+from models.storage.results import is_intact, read_markdown
 from models.storage.store import Store, staged_path
 from models.tables import PendingWrite
+from parsegate.runtime.scheduler import running_scheduler
 from tests.support.gateway_harness import THREADS, running_gateway
 from tests.support.waiting import until
 
@@ -206,6 +208,32 @@ def test_long_outage_uses_no_retries_and_pays_once(world, s3, state):
     assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 1)
 
 
+def test_scheduler_enqueues_work_while_its_clean_up_waits_for_the_store(world, s3):
+    sent, job = [], parsing_job(world)
+    context = replace(world.services, store=Store(s3.url, patience_s=60), send=sent.append)
+    s3.proxy.hang()
+    s3.proxy.requests.clear()
+    with running_scheduler(context):
+        try:
+            until(lambda: s3.proxy.requests, what="the clean-up did not reach the store")
+            sent.clear()
+            world.ahead += timedelta(minutes=10)
+            until(lambda: any(str(job.job_id) in str(message) for message in sent), 10)
+        finally:
+            s3.proxy.resume()
+
+
+def test_result_that_a_suspended_writer_overwrites_is_detected_and_fetched_again(world, s3):
+    job = world.run_until(parsing_job(world))
+    paid_for = s3.read(job.parsed_path)
+    s3.write(job.parsed_path, b"An upload that arrived long after its lease had expired.")
+    with pytest.raises(ResultLost):
+        read_markdown(world.services.store, job)
+    world.services.enqueue("refetch_result", job_id=job.job_id)
+    world.drain()
+    assert (read_markdown(world.services.store, job), world.stats()["jobs_created"]) == (paid_for, 1)
+
+
 def test_refused_upload_keeps_the_earlier_file_and_leaves_no_other(world, s3, monkeypatch, tmp_path):
     around_upload(world, monkeypatch, "never")
     with running_gateway(tmp_path, store=world.services.store) as gateway:
@@ -243,12 +271,12 @@ def test_uploads_waiting_for_the_store_hold_no_transaction_and_few_connections(w
     uploads = 10 * THREADS
     store = Store(s3.url, patience_s=60)
     store.check()
-    s3.proxy.ignored_method = "PUT"
+    s3.proxy.ignored_method, s3.proxy.ignored_path = "PUT", "/files/"
     with running_gateway(tmp_path, store=store) as gateway, ThreadPoolExecutor(uploads) as clients:
         http = gateway.client()
         posts = [clients.submit(http.post, "/v1/documents", files={"file": ("a.txt", b"a")}) for _ in range(uploads)]
         try:
-            until(lambda: sum(request.startswith("PUT") for request in s3.proxy.requests) == uploads)
+            until(lambda: sum("/files/" in request for request in s3.proxy.requests) >= uploads)
             query = "SELECT state FROM pg_stat_activity WHERE datname = current_database()"
             states = [state for (state,) in database.execute_sql(query)]
         finally:
