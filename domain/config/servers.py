@@ -109,7 +109,8 @@ def classify_broker_error(error: BaseException) -> StoreUnavailable:
 
 def classify_database_error(message: str) -> StoreUnavailable:
     """Map a database client's message to `StoreRefused` if access was denied, else to `StoreUnavailable`."""
-    message = " ".join(message.split())
+    # Behind a pooler, PostgreSQL's excerpt of the statement can include its values.
+    message = " ".join(re.split(r"\n\w+ \d+:", message)[0].split())
     match = _DATABASE_REJECTION.search(message)
     if match is None:
         return StoreUnavailable(f"the database is unavailable: {message}")

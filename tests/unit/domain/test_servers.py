@@ -169,3 +169,8 @@ class ConnectorError(Exception):
 )
 def test_the_cause_is_the_innermost_error(error: BaseException | None, words: str) -> None:
     assert describe_root_cause(error) == words
+
+
+def test_database_error_message_leaves_out_the_statement() -> None:
+    error = classify_database_error("canceling statement due to lock timeout\nLINE 1: ...'private'), step1 AS (\n  ^")
+    assert str(error).endswith("lock timeout")
