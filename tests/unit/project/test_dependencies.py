@@ -56,3 +56,8 @@ def test_private_apis_are_limited_to_the_tested_minor_release():
         major, minor = map(int, version(name).split(".")[:2])
         assert version(name) in REQUIRED[name].specifier
         assert f"{major}.{minor + 1}" not in REQUIRED[name].specifier, name
+
+
+def test_releases_known_not_to_work_are_excluded():
+    broken = {"peewee": "4.4", "dramatiq": "2.0", "pika": "1.5"}
+    assert [name for name, release in broken.items() if release in REQUIRED[name].specifier] == []

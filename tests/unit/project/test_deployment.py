@@ -25,6 +25,7 @@ from domain.ratelimit.policy import ABANDONED_AFTER, Route
 from domain.settings import Settings, setting_names
 from llamaparse.session import Timeouts
 from parsegate.cli import cli
+from tests.support.system import conda
 
 ROOT = Path(__file__).parents[3]
 COMPOSE = (ROOT / "docker-compose.yml").read_text()
@@ -145,6 +146,16 @@ def test_the_image_copies_what_exists_and_every_package() -> None:
     copied = {source for line in lines for source in line.split()[:-1]}
     assert all((ROOT / source).exists() for source in copied)
     assert copied >= set(PACKAGES)
+
+
+def test_image_includes_the_s3_client() -> None:
+    assert "-r requirements/runtime.txt" in DOCKERFILE
+    assert "\nbotocore==" in (ROOT / "requirements/runtime.txt").read_text()
+
+
+def test_compose_runs_the_rabbitmq_series_that_the_tests_run() -> None:
+    [series] = re.findall(r"image: rabbitmq:(\d+\.\d+)", COMPOSE)
+    assert conda.PACKAGES["rabbitmq-server"].startswith(series)
 
 
 def test_compose_references_and_ports_are_consistent() -> None:
