@@ -75,7 +75,7 @@ class InFlightKeys:
 
         Raises:
             Problem: 400 invalid key, 409 a request with this key is running (section 2.6 of the draft), 422 the
-                block raised `OrderConflict` and the key was used before.
+                block raised `OrderConflict` for a request with a key.
         """
         key_id = derived_id(req)
         if key_id is None:
@@ -88,9 +88,10 @@ class InFlightKeys:
             async with self._lock_in_database(key_id):
                 yield
         except OrderConflict as error:
-            if not await run_in(self._pool, was_key_used, key_id):
-                raise
-            detail = f"{str(error).rstrip('.')}. A different request needs a new Idempotency-Key."
+            # Programs rely on this status and code for every conflict, and take a 409 to mean "still in progress".
+            detail = str(error)
+            if await run_in(self._pool, was_key_used, key_id):
+                detail = f"{detail.rstrip('.')}. A different request needs a new Idempotency-Key."
             raise Problem(422, "idempotency_key_reused", detail) from None
         finally:
             self._ids.discard(key_id)

@@ -137,7 +137,7 @@ class Batches:
         Raises:
             Problem: 400, 403, 415.
             OrderRefused: 413, 422.
-            OrderConflict: 409, the id or a document was submitted before; 422 if the key was used before.
+            OrderConflict: 409, the id or a document was submitted before; 422 where a key was sent.
             StoreUnavailable: 503.
         """
         body = await self._read_json(req, MAX_JSON, USAGE)

@@ -200,7 +200,7 @@ class Documents:
         Raises:
             Problem: 400, 403, 415.
             OrderRefused: 413, 422.
-            OrderConflict: 409; 422 if the `Idempotency-Key` was used for another request.
+            OrderConflict: 409; 422 where an `Idempotency-Key` was sent, 409 while that is in flight.
             StoreUnavailable: 503.
         """
         async with self._in_flight.lock(req):

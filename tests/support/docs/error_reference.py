@@ -82,7 +82,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     "closed_attempt": "Nothing. The next attempt gets its own reservation.",
     "budget_exhausted": "Raise the budget, or wait for the next day or month.",
     "over_a_whole_window": "Raise the budget, or request fewer pages or a cheaper tier.",
-    "idempotency_key_reused": "Use a new key.",
+    "idempotency_key_reused": "Use a new key, or a new `document_id`.",
     "differs": "Follow the advice in the message. See [Go live](../go-live.md).",
     "too_soon": "Wait until the time given in the message.",
 }
@@ -103,7 +103,7 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     "dead_letter": "The submit message was never processed. `parsegate dead-letters list` shows why.",
     "failed_003": 'A "003" webhook reported that parsing failed.',
     "budget_exhausted": "A budget is exhausted, and `PARSEGATE_ON_BUDGET_EXHAUSTED` is `reject`.",
-    "idempotency_key_reused": "The `Idempotency-Key` was already used for a different request.",
+    "idempotency_key_reused": "The `Idempotency-Key`, or the `document_id` sent with it, was used for another request.",
     "malformed_limit": "A rate limit must be COUNT/SECONDS, such as 50/10.",
     "not_priced": "The file is audio or video, an option has no known price, or the tier is unknown.",
     "http_404, http_422, ...": "The provider rejected the call with this status. The message has its explanation.",

@@ -437,7 +437,7 @@ def test_new_key_for_a_known_document_gets_its_latest_job_and_keeps_that_respons
     assert [submit_url(http, key=key, document_id="12345").json() for key in ("k1", "k2")] == [first.json(), second]
 
 
-def test_id_conflict_under_a_new_key_does_not_blame_the_key(either: Gateway) -> None:
+def test_id_conflict_under_a_new_key_is_422_as_released_but_does_not_advise_a_new_key(either: Gateway) -> None:
     http = either.client()
     submit_url(http, key="k1", document_id="12345").raise_for_status()
     batch = {"documents": [{"source_url": "https://example.org/b.pdf", "document_id": "12345"}]}
@@ -445,7 +445,8 @@ def test_id_conflict_under_a_new_key_does_not_blame_the_key(either: Gateway) -> 
         submit_url(http, key="k2", document_id="12345", tier="fast"),
         http.post("/v1/batches", json=batch, headers={"Idempotency-Key": "k2"}),
     ):
-        assert (conflict.status_code, reason(conflict)) == (409, "order_conflict")
+        assert (conflict.status_code, reason(conflict)) == (422, "idempotency_key_reused")
+        assert "Idempotency-Key" not in conflict.json()["detail"]
     assert reason(submit_url(http, key="k1", document_id="12345", tier="fast")) == "idempotency_key_reused"
 
 
