@@ -20,6 +20,7 @@ from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.http.auth import Resource
 from gateway.openapi.document import document, is_page
+from gateway.openapi.fields import DESCRIPTIONS
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
 
@@ -87,3 +88,9 @@ def test_every_operation_has_an_id_parameters_summary_and_security(
 def test_document_has_the_package_version(said: dict[str, Any]) -> None:
     assert said["info"]["version"] == version("parsegate")
     assert said["servers"] == [{"url": "/"}]
+
+
+def test_shared_field_descriptions_are_published_and_none_is_stale(said: dict[str, Any]) -> None:
+    for names, descriptions in DESCRIPTIONS.items():
+        fields = [item for name in names for item in said["components"]["schemas"][name]["properties"].items()]
+        assert set(descriptions) <= {name for name, field in fields if "description" in field}, names
