@@ -8,6 +8,7 @@ import os
 import re
 import secrets
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import Final, TextIO
 from urllib.parse import unquote, urlsplit
@@ -20,8 +21,9 @@ from domain.settings import Settings
 
 USERS_LOCK_FILE: Final = "parse-lock"
 """Every ``parsegate parse`` that uses the directory's server holds a shared lock on this file."""
+_SIMULATED_FILE: Final = "simulated-since"
 _DATABASE_FILE: Final = "parsegate.db"
-_INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, "store")
+_INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, _SIMULATED_FILE, "store")
 
 
 def is_internal(path: Path, data_dir: Path) -> bool:
@@ -93,6 +95,22 @@ def read_line(path: Path) -> str | None:
     try:
         return path.read_text().strip()
     except (OSError, UnicodeDecodeError):
+        return None
+
+
+def record_provider(data_dir: Path, now: datetime, *, is_simulated: bool) -> None:
+    """Record a server's start, for `simulated_since`."""
+    if not is_simulated:
+        (data_dir / _SIMULATED_FILE).unlink(missing_ok=True)
+    elif simulated_since(data_dir) is None:
+        write_private(data_dir / _SIMULATED_FILE, now.isoformat())
+
+
+def simulated_since(data_dir: Path) -> datetime | None:
+    """Since when every server on the data directory has used the simulator; None if the last one did not."""
+    try:
+        return datetime.fromisoformat(read_line(data_dir / _SIMULATED_FILE) or "")
+    except ValueError:
         return None
 
 

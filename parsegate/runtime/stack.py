@@ -31,7 +31,7 @@ from models.db.database import DatabaseClock, close_connection, open_database
 from models.db.startup import check_startup_settings, database_url, wait_for
 from models.jobs.attempts import last_sent_before
 from models.migrations import migrate
-from parsegate.runtime.data_folder import lock_data_dir, read_line, with_secret_key, write_private
+from parsegate.runtime.data_folder import lock_data_dir, read_line, record_provider, with_secret_key, write_private
 from parsegate.runtime.gateway import running_gateway, serving, thread_pool
 from parsegate.runtime.scheduler import running_scheduler
 from parsegate.runtime.supervisor import Component, RunningServer
@@ -46,9 +46,11 @@ ProviderOverride = Callable[[Settings, socket.socket], contextlib.AbstractContex
 
 @contextlib.contextmanager
 def running_up(
-    settings: Settings, host: str, port: int, provider: ProviderOverride | None = None
+    settings: Settings, host: str, port: int, provider: ProviderOverride | None = None, *, is_idle: bool = False
 ) -> Iterator[RunningServer]:
     """Run the gateway, workers and scheduler in this process: embedded, unless RabbitMQ is configured.
+
+    An embedded stack that `is_idle` answers requests but runs no job, and does not offer itself to other commands.
 
     Raises:
         Misconfigured, StoreUnavailable: the message says how to fix it.
@@ -66,8 +68,12 @@ def running_up(
         _migrate(settings)
         if not had_key:
             _warn_if_key_was_lost()
+        if not is_idle:
+            record_provider(settings.data_dir, DatabaseClock()(), is_simulated=provider is not None)
         if lock is not None:
-            running = stack.enter_context(_embedded(settings, listener, is_simulated=provider is not None))
+            running = stack.enter_context(
+                _embedded(settings, listener, is_simulated=provider is not None, is_idle=is_idle)
+            )
         else:
             worker, scheduler = stack.enter_context(running_worker(settings))
             idle_queues = partial(actors.broker.consumer_status.idle_queues, worker)
@@ -75,7 +81,7 @@ def running_up(
             running = RunningServer(gateway.url, (*scheduler, *gateway.components))
         _ensure_admin_token(settings.data_dir, DatabaseClock()())
         write_private(settings.data_dir / URL_FILE, running.url)
-        if lock is not None:
+        if lock is not None and not is_idle:
             print(running.url, file=lock, flush=True)
         yield running
 
@@ -97,7 +103,9 @@ def _migrate(settings: Settings) -> None:
 
 
 @contextlib.contextmanager
-def _embedded(settings: Settings, listener: socket.socket, *, is_simulated: bool) -> Iterator[RunningServer]:
+def _embedded(
+    settings: Settings, listener: socket.socket, *, is_simulated: bool, is_idle: bool
+) -> Iterator[RunningServer]:
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
@@ -107,6 +115,12 @@ def _embedded(settings: Settings, listener: socket.socket, *, is_simulated: bool
         for middleware in build_middleware(lambda: context):
             broker.add_middleware(middleware)
         declare_actors(broker, lambda: context)
+        if is_idle:
+            pool = stack.enter_context(thread_pool())
+            yield stack.enter_context(
+                serving(settings, EmbeddedPublisher(broker.send, pool, context.clock), pool, listener)
+            )
+            return
         recover_after_restart(context)
         if is_simulated:
             resend_simulated(context)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 from collections import deque
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +21,7 @@ from parsegate.cli.parse.names import FORMATS
 from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.plan import Planner, may_be_billed
 from parsegate.cli.parse.quote import check_fields, quote_lines
-from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.runner import Runner
 from parsegate.cli.parse.server import Server, open_server
 from parsegate.cli.submission_options import check_document_id, submission_options
@@ -79,10 +80,12 @@ def parse(
             if not inputs:
                 raise OrderRefused("Found no documents to parse. Hidden files and earlier results are skipped.")
             check_document_id(fields, len(inputs))
-            with open_server(settings, manifest, simulator=simulator, note=report.note) as server:
+            with open_server(settings, simulator=simulator, dry_run=dry_run, note=report.note) as server:
                 _parse(inputs, server, manifest, formats, fields, report, retry_all=retry_failed, dry_run=dry_run)
     except KeyboardInterrupt:
-        report.note("Interrupted. Run the same command to resume; nothing is submitted twice.")
+        report.note(
+            "Interrupted. Submitted jobs stay queued. Run the same command to resume; nothing is submitted twice."
+        )
         raise click.exceptions.Exit(130) from None
     finally:
         signal.signal(signal.SIGTERM, previous)
@@ -103,16 +106,20 @@ def _parse(
 ) -> None:
     check_fields(server.client, fields)
     writer = Writer(manifest, server.client, formats)
+    jobs = Jobs(server, manifest, writer, fields, retry_all=retry_all)
     with report.progress("Reading"):
         tasks = deque(Planner(manifest, writer, fields, server.origin, report).tasks(inputs))
-        if billable := [task for task in tasks if may_be_billed(task.entry, server.origin, retry_all=retry_all)]:
+        is_billed = partial(may_be_billed, origin=server.origin, retry_all=retry_all)
+        if lost := [task for task in tasks if not is_billed(task.entry) and jobs.is_lost(task)]:
+            report.say(f"The server no longer has {count(len(lost), 'document')}, which must be parsed again.")
+        if billable := [task for task in tasks if is_billed(task.entry)] + lost:
             for line in quote_lines(server.client, billable, fields):
                 report.say(line)
             report.say(f"Documents are parsed by {server.parser}.")
         elif dry_run:
             report.say("There is nothing new to submit.")
-        del billable
+        del billable, lost
     if not dry_run:
         with report.progress("Parsing", len(tasks)):
-            Runner(server.client, Jobs(server, manifest, writer, fields, retry_all=retry_all), report).run(tasks)
+            Runner(server.client, jobs, report).run(tasks)
         report.summary(is_server_temporary=server.is_temporary)

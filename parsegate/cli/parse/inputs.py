@@ -12,7 +12,7 @@ import stat
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from hashlib import sha256
+from hashlib import file_digest, sha256
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote, urlsplit
@@ -25,6 +25,8 @@ from parsegate.runtime.data_folder import is_internal
 STDIN: Final = "-"
 _URL: Final = re.compile(r"(https?|s3)://", re.IGNORECASE)
 _WILDCARD: Final = re.compile(r"[*?\[]")
+_HIDDEN: Final = re.compile(r"\.|~\$|(thumbs\.db|desktop\.ini)$", re.IGNORECASE)
+"""Dot files, and what Windows hides: Office's lock files, thumbnails and folder settings."""
 _MAGIC: Final = {b"\x89PNG": "png", b"\xff\xd8\xff": "jpg", b"GIF8": "gif", b"RIFF": "webp", b"{\\rtf": "rtf"}
 _EXTENSIONS: Final = {"text": "txt"} | {kind: kind for kind in ("pdf", "tiff", "html", "docx", "xlsx", "pptx")}
 
@@ -140,7 +142,7 @@ class Finder:
         if leads_back or str(real) in self._visited:
             return []
         self._visited.add(str(real))
-        paths = (os.path.join(folder, name) for name in sorted(os.listdir(folder)) if not name.startswith("."))
+        paths = (os.path.join(folder, name) for name in sorted(os.listdir(folder)) if not _HIDDEN.match(name))
         return [path for path in paths if not self._is_excluded(path)]
 
     def _url(self, url: str) -> Iterator[Input]:
@@ -158,8 +160,12 @@ class Finder:
         path = self._manifest.scratch / "stdin"
         with path.open("wb") as file:
             shutil.copyfileobj(sys.stdin.buffer, file)
-        name = os.path.basename(name or "") or f"stdin.{_guess_extension(path)}"
-        return Input("standard input", f"stdin:{name}", name, str(path))
+        if name := os.path.basename(name or ""):
+            return Input("standard input", f"stdin:{name}", name, str(path))
+        # Without a name, other content is another document, whose result must not replace this one's.
+        with path.open("rb") as file:
+            digest = file_digest(file, "sha256").hexdigest()
+        return Input("standard input", f"stdin:/{digest}", f"stdin.{_guess_extension(path)}", str(path))
 
 
 def _source(path: str) -> str:
@@ -171,7 +177,8 @@ def _source(path: str) -> str:
 def _glob(root: str, parts: list[str]) -> Iterator[str]:
     """Like a recursive `glob.iglob`, but ``**`` follows no links, whose loops would take exponential time."""
     if "**" not in parts:
-        yield from glob.iglob("/".join(parts), root_dir=root)
+        matches = glob.iglob("/".join(parts), root_dir=root)
+        yield from (path for path in matches if _HIDDEN.match(parts[-1]) or not _HIDDEN.match(os.path.basename(path)))
         return
     at = parts.index("**")
     for top in glob.iglob("/".join(parts[:at]), root_dir=root) if at else ["."]:

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from domain.job.states import FINAL, WAITING, JobState, Provenance
 from domain.settings import Mode
-from parsegate.cli.parse.manifest import Manifest, Origin
+from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.plan import Task, file_signature, is_retryable, needs_better_parser
 from parsegate.cli.parse.server import Server
@@ -34,6 +34,11 @@ class Jobs:
     ) -> None:
         self._server, self._client, self._retry_all = server, server.client, retry_all
         self._manifest, self._writer, self._fields = manifest, writer, fields
+
+    def is_lost(self, task: Task) -> bool:
+        """Whether the server no longer has the task's job, so that `start` would submit the input again."""
+        entry = task.entry
+        return entry.job_id is not None and not self._is_elsewhere(entry) and self._find(entry.job_id) is None
 
     def start(self, task: Task) -> Job:
         """Find or create the task's job. A job that failed in an earlier run is retried if that may help."""
@@ -89,7 +94,11 @@ class Jobs:
         latest = self._client.request("GET", "/v1/documents", params=filters).json()["items"]
         job = self._find(latest[0]["job_id"] if latest else entry.job_id)
         if job is None:
-            self._check_is_not_running_elsewhere(task)
+            if self._is_elsewhere(entry):
+                raise FileFailed(
+                    f"Its job {entry.job_id} is on another server ({entry.server}). Set PARSEGATE_URL or "
+                    "PARSEGATE_DATA_DIR to that one, or use another output folder to pay for it again."
+                )
         elif entry.origin == Origin.LOCAL_PARSER and job["job_id"] != entry.job_id and job["mode"] == Mode.REAL:
             entry.origin = self._server.origin  # 'jobs redo' has replaced the fallback result
             return job
@@ -109,15 +118,11 @@ class Jobs:
                 raise
             return None
 
-    def _check_is_not_running_elsewhere(self, task: Task) -> None:
-        entry = task.entry
+    def _is_elsewhere(self, entry: Entry) -> bool:
+        """Whether another server has, or may still get, a paid result for the entry."""
         is_paid = entry.origin > Origin.SIMULATOR and entry.state not in FINAL - {JobState.COMPLETED}
         still_exists = "://" in entry.server or os.path.isdir(entry.server)
-        if is_paid and entry.server != self._server.name and still_exists:
-            raise FileFailed(
-                f"Its job {entry.job_id} is on another server ({entry.server}). Set PARSEGATE_URL or "
-                "PARSEGATE_DATA_DIR to that one, or use another output folder to pay for it again."
-            )
+        return is_paid and entry.server != self._server.name and still_exists
 
     def _cancel_replaced(self, task: Task) -> None:
         """Cancel an outdated job that has not started, since its result would be paid for and never collected."""
@@ -134,7 +139,7 @@ class Jobs:
                 return self._send(task)
             except APIError as error:
                 # The key's document was deleted, or was submitted with other tags.
-                if error.code not in {"idempotency_key_reused", "document_deleted"} or "document_id" in self._fields:
+                if error.code != "idempotency_key_reused" or "document_id" in self._fields:
                     raise
                 entry.generation += 1
         self._manifest.save(entry)

@@ -105,13 +105,6 @@ class Manifest:
         condition = "json_extract(entry, '$.state') = 'completed' AND json_extract(entry, '$.origin') >= ?"
         return next(iter(self._entries(f"fingerprint = ? AND {condition} LIMIT 1", fingerprint, origin)), None)
 
-    def unfinished(self, server: str) -> list[Entry]:
-        """List the entries whose jobs were last seen unfinished on a server."""
-        unfinished = "json_extract(entry, '$.state') NOT IN ('completed', 'failed', 'rejected', 'cancelled')"
-        return self._entries(
-            f"{unfinished} AND json_extract(entry, '$.server') = json_extract(?, '$')", json.dumps(server)
-        )
-
     def add_file(self, name: str, path: str, sha256: str) -> None:
         """Record a file before it is put in place, so that a crash cannot make it look like the user's."""
         self._run("INSERT OR IGNORE INTO files VALUES (?, ?, ?)", path, sha256, name)

@@ -7,18 +7,18 @@ import fcntl
 import logging
 import os
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
-from uuid import UUID
 
 from domain.config.sources import LOCK_FILE, redact_url
-from domain.errors import BadSetting, Misconfigured, NotFound, OrderConflict, StoreUnavailable
+from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
-from parsegate.cli.parse.manifest import Entry, Manifest, Origin
+from parsegate.cli.parse.manifest import Origin
 from parsegate.runtime.data_folder import USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
 from parsegate_client import Client
 
@@ -27,6 +27,7 @@ MAX_RETRIES: Final = 6
 """Enough for a long run to outlast a restart of the server."""
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 Note = Callable[[str], None]
+Stack = contextlib.AbstractContextManager[object]
 
 
 @dataclass(frozen=True)
@@ -47,7 +48,7 @@ class Server:
 
 
 @contextlib.contextmanager
-def open_server(settings: Settings, manifest: Manifest, *, simulator: bool, note: Note) -> Iterator[Server]:
+def open_server(settings: Settings, *, simulator: bool, dry_run: bool, note: Note) -> Iterator[Server]:
     """Use the configured server, or the one that runs on the data folder, or else start one there.
 
     A configured server is never replaced, because a second ledger could pay for the same documents again.
@@ -61,7 +62,7 @@ def open_server(settings: Settings, manifest: Manifest, *, simulator: bool, note
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
-            is_temporary = stack.enter_context(_local_server(settings, manifest, simulator, note))
+            is_temporary = stack.enter_context(_local_server(settings, simulator, dry_run, note))
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         origin, parser = _describe_parser(client)
         if simulator and origin > Origin.SIMULATOR:
@@ -85,7 +86,7 @@ def _describe_parser(client: Client) -> tuple[Origin, str]:
 
 
 @contextlib.contextmanager
-def _local_server(settings: Settings, manifest: Manifest, simulator: bool, note: Note) -> Iterator[bool]:
+def _local_server(settings: Settings, simulator: bool, dry_run: bool, note: Note) -> Iterator[bool]:
     """Make sure that a server runs on the data folder. Yield whether this process runs it."""
     folder = settings.data_dir
     with contextlib.ExitStack() as stack:
@@ -95,18 +96,18 @@ def _local_server(settings: Settings, manifest: Manifest, simulator: bool, note:
         except OSError as error:
             raise StoreUnavailable(f"Cannot use the data directory {folder}: {error.strerror}.") from error
         fcntl.flock(users, fcntl.LOCK_SH)
-        is_own = _start_unless_running(stack, settings, manifest, simulator)
+        is_own = _start_unless_running(stack, settings, partial(_embedded_stack, settings, simulator, dry_run, note))
         yield is_own
-        if is_own:
+        if is_own and not dry_run:
             wait_for_lock(users, lambda: note("Waiting for another 'parsegate parse' that uses this one's server."))
 
 
-def _start_unless_running(stack: contextlib.ExitStack, settings: Settings, manifest: Manifest, simulator: bool) -> bool:
+def _start_unless_running(stack: contextlib.ExitStack, settings: Settings, start: Callable[[], Stack]) -> bool:
     folder, deadline = settings.data_dir, time.monotonic() + settings.start_wait_seconds
     while True:
         if not is_locked(folder):
             try:
-                stack.enter_context(_embedded_stack(settings, manifest, simulator))
+                stack.enter_context(start())
                 return True
             except StoreUnavailable:
                 if not is_locked(folder):  # otherwise another process started first
@@ -119,39 +120,17 @@ def _start_unless_running(stack: contextlib.ExitStack, settings: Settings, manif
         time.sleep(START_POLL_S)
 
 
-def _embedded_stack(
-    settings: Settings, manifest: Manifest, simulator: bool
-) -> contextlib.AbstractContextManager[object]:
+def _embedded_stack(settings: Settings, simulator: bool, dry_run: bool, note: Note) -> Stack:
+    from parsegate.cli.parse.earlier_jobs import check_earlier_jobs
     from parsegate.runtime.stack import running_up
 
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
     # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
     settings = settings.model_copy(update={"public_url": None})
-    unfinished = manifest.unfinished(str(settings.data_dir.resolve()))
+    if not dry_run:
+        check_earlier_jobs(settings, simulator=simulator, note=note)
     if not simulator:
-        _cancel_trials(settings, [entry for entry in unfinished if entry.origin == Origin.SIMULATOR])
-        return running_up(settings, "127.0.0.1", 0)
-    if any(entry.origin > Origin.SIMULATOR for entry in unfinished):
-        raise BadSetting(
-            f"{manifest.folder} has unfinished jobs for the real provider, which the simulator would take over. "
-            "Leave out --simulator to finish them, or set another PARSEGATE_DATA_DIR and output folder."
-        )
+        return running_up(settings, "127.0.0.1", 0, is_idle=dry_run)
     from parsegate.runtime.simulator import running_simulator
 
-    return running_up(settings, "127.0.0.1", 0, running_simulator)
-
-
-def _cancel_trials(settings: Settings, entries: Sequence[Entry]) -> None:
-    """Cancel jobs that were meant for the simulator, before the workers can send them to the real provider."""
-    from models.admin.runtime_settings import instance_id
-    from models.db.database import server_now
-    from models.jobs.cancel import cancel_job
-    from parsegate.cli.commands.state import existing_database
-
-    if not entries:
-        return
-    with contextlib.suppress(Misconfigured), existing_database(settings):  # it may be deleted, or not yet migrated
-        now = server_now()
-        for entry in entries:
-            with contextlib.suppress(NotFound, OrderConflict):
-                cancel_job(UUID(entry.job_id), who="parse", now=now, instance=instance_id(now), exchange=False)
+    return running_up(settings, "127.0.0.1", 0, running_simulator, is_idle=dry_run)

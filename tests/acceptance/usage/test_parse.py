@@ -217,6 +217,26 @@ def test_urls_and_standard_input(site):
     assert "secret" not in output
 
 
+def test_unnamed_standard_input_never_replaces_another_documents_result(site):
+    first, second = uuid4().hex, uuid4().hex
+    for word in (first, second, first):
+        site.parse("-", "-o", "out", stdin=word.encode())
+    assert len(results()) == 2
+    assert first in Path("out/stdin.md").read_text()
+    assert second in Path("out/stdin.txt.md").read_text()
+
+
+def test_a_document_that_the_server_has_deleted_is_quoted_before_it_is_parsed_again(site):
+    pdf("a.pdf", pages=4)
+    site.parse("a.pdf", "-o", "out")
+    arguments = ("a.pdf", "-o", "out", "--format", "text", "--dry-run")
+    assert "Quote" not in site.parse(*arguments)
+    site.http.delete(f"/v1/documents/{site.jobs()[0]['job_id']}").raise_for_status()
+    output = site.parse(*arguments)
+    assert "Quote: 1 document, up to 4 pages" in output
+    assert "no longer has 1 document" in output
+
+
 def test_urls_with_the_same_name_get_their_own_results(site):
     for folder in ("one", "two"):
         word = pdf(f"site/{folder}/a.pdf")
@@ -321,6 +341,23 @@ def test_documents_over_budget_are_reported_and_collected_later(simulator):
     assert job_states() == ["completed", "deferred", "rejected"], "the simulator must not take over a real job"
     parse("in", "-o", "out", environment=real(simulator, "1") | zone)
     assert (len(results()), job_states()) == (3, ["completed"] * 3 + ["rejected"])
+
+
+def test_unfinished_jobs_of_another_output_folder_stay_with_their_provider(simulator):
+    """The budget's day ends in about twelve hours, and has room for one of the two documents."""
+    zone = {"PARSEGATE_BUDGET_TIMEZONE": f"Etc/GMT{datetime.now(UTC).hour - 12:+}"}
+    pdf("trial/a.pdf", 2), pdf("trial/b.pdf", 2), pdf("in/c.pdf", 2), pdf("in/d.pdf", 2)
+    parse("trial", "-o", "tried", "--simulator", environment=zone | {"PARSEGATE_DAILY_BUDGET_USD": "0.01"}, status=1)
+    parse("in", "-o", "out", environment=real(simulator, "0.018") | zone, status=1)
+    states = ["cancelled", "completed", "completed", "deferred"]
+    assert (job_states(), len(results())) == (states, 1), "the trial's waiting job must not be paid for"
+    parse("trial", "-o", "tried", "--simulator", environment=zone, status=1)
+    assert job_states() == states, "the simulator must not take over a real job"
+
+    pdf("many/0.pdf")
+    parse("many", "-o", "other", "--dry-run", environment=real(simulator) | zone)
+    assert job_states() == states, "a dry run must not start waiting jobs"
+    assert "1 unfinished job" in parse("many", "-o", "other", environment=real(simulator) | zone)
 
 
 def test_simulator_results_are_replaced_and_nothing_is_spent_without_a_budget(simulator):

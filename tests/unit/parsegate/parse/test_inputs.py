@@ -32,6 +32,8 @@ def find(*arguments, output="out", data_dir="data", stdin_name=None):
 
 def test_folders_are_walked_without_hidden_files():
     create("in/a.pdf", "in/sub/b.pdf", "in/.hidden.pdf", "in/.git/c.pdf")
+    create("in/Thumbs.db", "in/sub/Desktop.ini", "in/~$report.docx")
+    assert find("in/*.docx") == ([], ["in/*.docx"])
     assert find("in") == find("in/") == find("in/sub/..") == (["a.pdf", "sub/b.pdf"], [])
     assert find("in/.hidden.pdf") == ([".hidden.pdf"], [])
 
