@@ -5,18 +5,20 @@ Decoration is a short list: rules, panels behind text, bullets, and a logo in a 
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, TypeVar
 
 from domain.job.page_classes import PageReason
 from llamaparse.local.classifier.marks import MAX_MARKS, Kind, Mark
 from llamaparse.local.pdf.rows import Box, Cell
 
+_B = TypeVar("_B", bound=Box)
 _MIN_SCAN_SHARE: Final = 0.7
 _MARGIN_SHARE: Final = 0.12
 _MAX_LOGO_SHARE: Final = 0.03
 _MIN_BAND_SHARE: Final = 0.6
 """An empty rectangle in a margin that spans this much of the page is a coloured band."""
-_MAX_RULE_PT: Final = 3.0
+_MAX_RULE_PT: Final = 4.0
+_MAX_SPECK_PT: Final = 2.0
 _MAX_BULLET_PT: Final = 7.0
 _MAX_INDENT_PT: Final = 30.0
 _MAX_CHECKBOX_PT: Final = 20.0
@@ -39,9 +41,9 @@ def graphics_reason(page: Box, marks: list[Mark], cells: list[Cell]) -> PageReas
     if len(marks) >= MAX_MARKS:
         return PageReason.PICTURE
     visible = [mark for mark in marks if mark.kind is not Kind.HIDDEN_TEXT]
-    rules = [mark for mark in visible if _is_rule(mark)]
-    others = [mark for mark in visible if not _is_rule(mark) and not _is_bullet(mark, cells)]
-    panels = {mark: held for mark in others if mark.kind is Kind.RECTANGLE and (held := _text_in(mark, cells))}
+    rules = [mark for mark in visible if is_rule(mark)]
+    others = [mark for mark in visible if not is_rule(mark) and not _is_bullet(mark, cells, rules)]
+    panels = {mark: held for mark in others if mark.kind is Kind.RECTANGLE and (held := _crossing(mark, cells))}
     artwork = [mark for mark in others if mark not in panels and not _is_band(page, mark)]
     in_body = [mark for mark in artwork if not _is_in_margin(page, mark)]
     if sum(_is_blank_to_fill(rule, cells) for rule in rules) > _MAX_BLANKS and not in_body:
@@ -58,20 +60,23 @@ def _share(page: Box, marks: list[Mark]) -> float:
     return sum(mark.width * mark.height for mark in marks) / (page.width * page.height)
 
 
-def _is_rule(mark: Mark) -> bool:
+def is_rule(mark: Mark) -> bool:
     """A rule may be a stretched pixel, and may be thicker if it is long."""
     thickness, length = sorted((mark.width, mark.height))
-    return mark.kind is not Kind.SHAPE and thickness <= max(_MAX_RULE_PT, min(length / 60, 2 * _MAX_RULE_PT))
+    if mark.kind is Kind.SHAPE:
+        return length <= _MAX_SPECK_PT
+    return mark.kind is not Kind.HIDDEN_TEXT and thickness <= max(_MAX_RULE_PT, min(length / 60, 2 * _MAX_RULE_PT))
 
 
-def _is_bullet(mark: Mark, cells: list[Cell]) -> bool:
-    return max(mark.width, mark.height) <= _MAX_BULLET_PT and any(
-        cell.top < mark.middle < cell.bottom and 0 < cell.left - mark.right < _MAX_INDENT_PT for cell in cells
-    )
+def _is_bullet(mark: Mark, cells: list[Cell], rules: list[Mark]) -> bool:
+    """A small mark before a line of text. On a rule, it is the head of an arrow."""
+    if max(mark.width, mark.height) > _MAX_BULLET_PT or _crossing(mark, rules):
+        return False
+    return any(cell.top < mark.middle < cell.bottom and 0 < cell.left - mark.right < _MAX_INDENT_PT for cell in cells)
 
 
-def _text_in(mark: Mark, cells: list[Cell]) -> list[Cell]:
-    return [cell for cell in cells if mark.top < cell.middle < mark.bottom and mark.shares_column(cell)]
+def _crossing(mark: Mark, boxes: list[_B]) -> list[_B]:
+    return [box for box in boxes if mark.top < box.middle < mark.bottom and mark.shares_column(box)]
 
 
 def _is_labelled_box(mark: Mark, held: list[Cell]) -> bool:

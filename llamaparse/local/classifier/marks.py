@@ -7,7 +7,7 @@ from contextlib import closing
 from ctypes import c_float, c_int, c_uint
 from dataclasses import dataclass
 from enum import Enum, auto
-from itertools import islice, pairwise
+from itertools import chain, islice, pairwise
 from typing import Any, Final
 
 import pypdfium2 as pdfium
@@ -21,9 +21,10 @@ MAX_MARKS: Final = 1000
 _MAX_DEPTH: Final = 15
 _MAX_CORNER_PT: Final = 16.0
 """The radius of a frame's rounded corner."""
-_MAX_FRAME_POINTS: Final = 24
 _MAX_SEGMENTS: Final = 2000
 _MIN_PAPER_LEVEL: Final = 250
+_PATTERN_COLOUR: Final = (191, 191, 191)
+"""What PDFium reports for a fill with a pattern, which may hold an image."""
 _PASSIVE_ANNOTATIONS: Final = {pdfium_c.FPDF_ANNOT_LINK, pdfium_c.FPDF_ANNOT_POPUP}
 _INVISIBLE_MODES: Final = {pdfium_c.FPDF_TEXTRENDERMODE_INVISIBLE, pdfium_c.FPDF_TEXTRENDERMODE_CLIP}
 
@@ -126,19 +127,22 @@ def _path_marks(path: Any, to_viewport: pdfium.PdfMatrix) -> Iterator[Mark]:
     pdfium_c.FPDFPageObj_GetStrokeWidth(path, width)
     # A bar may be drawn as a thick line.
     pen = stroke.value * width.value * abs(to_viewport.a * to_viewport.d - to_viewport.b * to_viewport.c) ** 0.5 / 2
-    is_paper = not stroke.value and _is_white(path)
+    colour = _fill_colour(path) if fill.value else None
+    is_paper = not stroke.value and (colour is None or min(colour) >= _MIN_PAPER_LEVEL)
     for points in _subpaths(path, to_viewport):
         kind = Kind.RECTANGLE if _is_rectangle(points) else Kind.SHAPE
         if len(points) > 1 and not (is_paper and kind is Kind.RECTANGLE):
             xs, ys = zip(*points, strict=True)
-            yield Mark(min(xs) - pen, min(ys) - pen, max(xs) + pen, max(ys) + pen, kind)
+            box = (min(xs) - pen, min(ys) - pen, max(xs) + pen, max(ys) + pen)
+            yield Mark(*box, Kind.IMAGE if colour == _PATTERN_COLOUR else kind)
 
 
-def _is_white(path: Any) -> bool:
+def _fill_colour(path: Any) -> tuple[int, int, int] | None:
+    """None if the fill is transparent."""
     red, green, blue, alpha = (c_uint() for _ in range(4))
     if not pdfium_c.FPDFPageObj_GetFillColor(path, red, green, blue, alpha):
-        return False
-    return not alpha.value or min(red.value, green.value, blue.value) >= _MIN_PAPER_LEVEL
+        return _PATTERN_COLOUR
+    return (red.value, green.value, blue.value) if alpha.value else None
 
 
 def _subpaths(path: Any, to_viewport: pdfium.PdfMatrix) -> list[list[_Point]]:
@@ -155,8 +159,10 @@ def _subpaths(path: Any, to_viewport: pdfium.PdfMatrix) -> list[list[_Point]]:
 
 
 def _is_rectangle(points: list[_Point]) -> bool:
-    """The lines between the control points of a rounded corner are short, or parallel to an edge of the page."""
+    """Whether the points follow the edges of their bounding box, apart from small rounded corners."""
     xs, ys = zip(*points, strict=True)
     corner = max(min(_MAX_CORNER_PT, max(xs) - min(xs), max(ys) - min(ys)) / 4, 0.5)
     slants = (min(abs(x1 - x0), abs(y1 - y0)) for (x0, y0), (x1, y1) in pairwise(points))
-    return len(points) <= _MAX_FRAME_POINTS and all(slant <= corner for slant in slants)
+    left, top, right, bottom = min(xs), min(ys), max(xs), max(ys)
+    insets = (min(x - left, y - top, right - x, bottom - y) for x, y in points)
+    return max(chain(slants, insets)) <= corner

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import BinaryIO, Final
@@ -10,13 +11,12 @@ import pypdfium2 as pdfium
 
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
-from llamaparse.local.classifier.graphics import graphics_reason, is_scan
+from llamaparse.local.classifier.graphics import graphics_reason, is_rule, is_scan
 from llamaparse.local.classifier.marks import Kind, has_annotations, is_one_colour, page_marks
 from llamaparse.local.classifier.tables import has_aligned_cells, has_detected_table
 from llamaparse.local.classifier.wording import has_blanks, has_formula, is_garbled
 from llamaparse.local.clean_text import clean
 from llamaparse.local.file_kind import file_kind
-from llamaparse.local.pdf.blocks import letters
 from llamaparse.local.pdf.document import count_pdf_pages, text_layer, text_within_edges
 from llamaparse.local.pdf.engine import Layout
 from llamaparse.local.pdf.page import build_page, is_right_to_left
@@ -24,6 +24,7 @@ from llamaparse.local.pdf.reader import check_page_count, open_source
 from llamaparse.local.pdf.rows import Box, page_rows
 from llamaparse.local.steps import Steps
 
+_ESSENTIAL: Final = re.compile(r"[^\W_]|[%§$¢-¥₠-₿\U00010000-\U0010ffff]")
 _MAX_COLUMNS: Final = 3
 _MAX_ROTATED_SHARE: Final = 0.1
 """Enough for a watermark, or a note along the edge."""
@@ -80,7 +81,7 @@ def _reason(document: pdfium.PdfDocument, layout: Layout, layer: str, page: Pars
         (PageReason.FORM, lambda: graphics is PageReason.FORM or has_blanks(page.text)),
         (PageReason.PICTURE, lambda: graphics is PageReason.PICTURE),
         (PageReason.FORMULA, lambda: has_formula(layout, rows, page.text)),
-        (PageReason.TABLE, lambda: has_aligned_cells(layout, rows)),
+        (PageReason.TABLE, lambda: has_aligned_cells(layout, rows, list(filter(is_rule, marks)))),
         (PageReason.GARBLED, lambda: is_garbled(layout, layer, page.text)),
         (PageReason.LAYOUT, lambda: _is_unusual(layout)),
         (PageReason.LAYOUT, lambda: _lacks(page, layer) and _lacks(page, text_within_edges(document, number))),
@@ -96,5 +97,6 @@ def _is_unusual(layout: Layout) -> bool:
 
 
 def _lacks(page: ParsedPage, layer: str) -> bool:
-    """Whether a letter or digit that PDFium finds on its own is missing from liteparse's Markdown."""
-    return not page.markdown or bool(Counter(letters(clean(layer))) - Counter(letters(page.markdown)))
+    """Whether a character that PDFium finds is missing from the Markdown. liteparse rewrites bullets and dashes."""
+    missing = Counter(clean(layer)) - Counter(page.markdown)
+    return not page.markdown or any(map(_ESSENTIAL.match, missing))

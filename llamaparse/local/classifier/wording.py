@@ -16,18 +16,21 @@ _BULLET: Final = re.compile(r"^ *\S(?=\s)", re.M)
 _MIN_LETTERS_TO_JUDGE: Final = 100
 _VOWEL_SHARES: Final = (0.27, 0.65)
 """Languages in Latin script lie between about 0.35 and 0.55."""
-_LOWER_CASE_WORD: Final = re.compile(r"\b[a-z]{4,}\b")
+_LOWER_CASE_WORD: Final = re.compile(r"(?<!\S)[a-z]{4,}(?!\S)")
 _MAX_VOWELLESS_SHARE: Final = 0.1
-_MAX_VOWELLESS_WORDS: Final = 3
+_MAX_VOWELLESS_WORDS: Final = 2
 _MAX_SYMBOLS_PER_LETTER: Final = 0.5
 
 _URL: Final = re.compile(r"(?<!\S)\S*[/?&]\w+=\S*")
 _OPERATOR: Final = re.compile(r"[=±\u2200-\u22ff\u27c0-\u27ef\u2980-\u2aff]")
-_MATH_LETTER: Final = re.compile(r"[\U0001d400-\U0001d7ff]|(?<![\u0370-\u03ff])[\u0391-\u03f5](?![\u0370-\u03ff])")
+_RELATION: Final = re.compile(r"[→⇌]|" + _OPERATOR.pattern)
+_MATH_LETTER: Final = re.compile(r"[\U0001d400-\U0001d7ff]")
+_GREEK_WORD: Final = re.compile(r"[\u0370-\u03ff]+")
 _LARGE_SYMBOL_FONT: Final = re.compile(r"CMEX|MathExtension|MTEX|MT-?Extra|txex", re.I)
 _WORD: Final = re.compile(r"[^\W\d_]{4,}")
 _MAX_MATH_SYMBOLS: Final = 4
 _MAX_EQUATION_WORDS: Final = 1
+_MAX_WORDED_EQUATION_TERMS: Final = 9
 
 _BLANK: Final = re.compile(r"_{4,}|(?<=:) ?[.…]{6,}")
 _CHECKBOX: Final = re.compile(r"[☐☑☒□❏❑]|\[[ xX]\]")
@@ -44,7 +47,7 @@ def is_garbled(layout: Layout, text_layer: str, text: str) -> bool:
         low, high = _VOWEL_SHARES
         if not low < sum(counts[vowel] for vowel in "aeiouy") / latin < high:
             return True
-        words = _LOWER_CASE_WORD.findall(text)
+        words = set(_LOWER_CASE_WORD.findall(text))
         if sum(map(set("aeiouy").isdisjoint, words)) > max(_MAX_VOWELLESS_SHARE * len(words), _MAX_VOWELLESS_WORDS):
             return True
     symbols = sum(count for character, count in counts.items() if _is_symbol(character))
@@ -59,7 +62,9 @@ def has_formula(layout: Layout, rows: list[Row], text: str) -> bool:
     if any(_is_equation(line) for line in lines):
         return True
     text = _URL.sub("", _BULLET.sub("", text))
-    return len(_OPERATOR.findall(text)) + len(_MATH_LETTER.findall(text)) > _MAX_MATH_SYMBOLS
+    greek = [len(word) == 1 for word in _GREEK_WORD.findall(text)]
+    variables = sum(greek) if 2 * sum(greek) > len(greek) else 0  # otherwise they are words of Greek
+    return len(_OPERATOR.findall(text)) + len(_MATH_LETTER.findall(text)) + variables > _MAX_MATH_SYMBOLS
 
 
 def has_blanks(text: str) -> bool:
@@ -74,4 +79,6 @@ def _is_symbol(character: str) -> bool:
 
 def _is_equation(line: str) -> bool:
     """An operator at the very start is a bullet or a footnote's mark."""
-    return _OPERATOR.search(line, 1) is not None and len(_WORD.findall(line)) <= _MAX_EQUATION_WORDS
+    if " = " in line and len(line.split()) <= _MAX_WORDED_EQUATION_TERMS and not line.endswith("."):
+        return True
+    return _RELATION.search(line, 1) is not None and len(_WORD.findall(line)) <= _MAX_EQUATION_WORDS

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from itertools import pairwise
 from math import isfinite
 from typing import Final
 
@@ -17,10 +18,15 @@ _LEADER: Final = re.compile(r"(?:[.·…] ?){4}")
 _PAGE_NUMBER: Final = re.compile(r"\d{1,4}|[ivxl]{1,6}", re.I)
 _LED_PAGE_NUMBER: Final = re.compile(rf"{_LEADER.pattern} *({_PAGE_NUMBER.pattern})$", re.I)
 _CONTENTS_TITLE: Final = re.compile(
-    r"contents?\b|inhalt|inhoud|sommaire|matières|[ií]ndice|sum[aá]rio|contenido|содержание|目\s*[录錄次]", re.I
+    r"\W*(?:(?:table of |brief |detailed )?contents?|inhalt(?:sverzeichnis)?|inhoud(?:sopgave)?|sommaire"
+    r"|table des matières|[ií]ndice|sum[aá]rio|contenidos?|содержание|оглавление|目 *[录錄次])"
+    r"\W*(?:cont\w+\W*)?$",
+    re.I,
 )
+_MAX_HEADING_ROWS: Final = 4
 _MIN_ENTRIES: Final = 4
-_MIN_UNTITLED_ENTRIES: Final = 10
+_MIN_LONG_ENTRIES: Final = 8
+"""Without a heading or lines of dots, it takes this many titles of three or more words."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +71,7 @@ def page_rows(layout: Layout) -> list[Row]:
     pieces = [
         Cell(item.x, item.y, item.x + item.width, item.y + item.height, text)
         for item in layout.text_items
-        if not item.rotation and isfinite(item.x + item.y + item.width + item.height)
+        if not item.rotation and item.height > 0 and isfinite(item.x + item.y + item.width + item.height)
         if (text := clean(item.text).strip())
     ]
     rows: list[Row] = []
@@ -99,12 +105,16 @@ def is_contents(layout: Layout, rows: list[Row]) -> bool:
         return False
     # The first and last rows may be a running header and footer, with the number of this page.
     numbers = [int(number) for index, number in entries.items() if number.isdecimal() and 0 < index < len(rows) - 1]
+    has_heading = any(_CONTENTS_TITLE.match(cell.text) for row in rows[:_MAX_HEADING_ROWS] for cell in row)
+    # Under such a heading, "Chapter 1" may stand apart from its title, and a list of figures may follow.
+    slack = int(has_heading)
     columns = (len(without_markers(row)) - (index in entries) for index, row in enumerate(rows) if not has_leader(row))
-    if numbers != sorted(numbers) or any(count > 1 for count in list(columns)[1:-1]):
+    if sum(a > b for a, b in pairwise(numbers)) > slack or any(count > 1 + slack for count in list(columns)[1:-1]):
         return False
-    if any(_CONTENTS_TITLE.search(cell.text) for row in rows[:3] for cell in row) or any(map(has_leader, rows)):
+    if has_heading or any(map(has_leader, rows)):
         return True
-    return len(entries) >= _MIN_UNTITLED_ENTRIES and all(block.kind != "table" for block in layout.blocks or ())
+    titled = sum(len(" ".join(cell.text for cell in rows[index][:-1]).split()) > 2 for index in entries)
+    return titled >= _MIN_LONG_ENTRIES and all(block.kind != "table" for block in layout.blocks or ())
 
 
 def page_number(row: Row) -> str | None:

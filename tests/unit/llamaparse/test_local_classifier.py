@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import textwrap
 from contextlib import closing
 
 import pytest
@@ -114,6 +115,19 @@ def ruled_table(pdf):
         pass
 
 
+def long_cells(pdf, borders):
+    with pdf.table([(PROSE[:120], PROSE[4:130])] * 4, borders_layout=borders, line_height=5, padding=(1, 4)):
+        pass
+
+
+def arrow(pdf):
+    for left, label in ((25, "Submit"), (80, "Approve")):
+        pdf.rect(left, 100, 30, 15)
+        pdf.text(left + 3, 109, label)
+    pdf.line(55, 107.5, 80, 107.5)
+    pdf.polygon([(78, 106.5), (80, 107.5), (78, 108.5)], style="F")
+
+
 def sideways(pdf):
     with pdf.rotation(90, 60, 200):
         for index in range(6):
@@ -138,6 +152,10 @@ HARD = {
     "ruled table": ("table", ruled_table),
     "labels and amounts": ("table", lambda pdf: grid(pdf, COSTS, lefts=(25, 170))),
     "ascending amounts": ("table", lambda pdf: grid(pdf, sorted(COSTS, key=lambda row: int(row[1])))),
+    "two amounts": ("table", lambda pdf: grid(pdf, [("Net", "100.00"), ("Total", "119.00")])),
+    "tight figures": ("table", lambda pdf: grid(pdf, [(f"{name} 12 3.50 {cost}",) for name, cost in COSTS])),
+    "long cells": ("table", lambda pdf: long_cells(pdf, "NONE")),
+    "long cells between rules": ("table", lambda pdf: long_cells(pdf, "HORIZONTAL_LINES")),
     "one row": ("table", lambda pdf: grid(pdf, [("Cover", "Limit", "Excess"), ("Fire", "250", "none")])),
     "terms": ("table", lambda pdf: grid(pdf, [(name, PROSE[:60]) for name, _ in COSTS], lefts=(25, 60), step=12)),
     "dot leaders": ("table", lambda pdf: grid(pdf, [(f"{name} {'.' * 60} {cost}",) for name, cost in COSTS])),
@@ -152,9 +170,11 @@ HARD = {
     "labelled bars": ("picture", lambda pdf: bars(pdf, labelled=True)),
     "line chart": ("picture", lambda pdf: pdf.polyline([(30, 180), (70, 120), (110, 160), (150, 110)])),
     "pie": ("picture", lambda pdf: (pdf.circle(100, 150, 30), pdf.text(95, 150, "60%"))),
+    "flow chart": ("picture", arrow),
     "barcode": ("picture", lambda pdf: pdf.code39("*A1*", x=25, y=110, w=0.8, h=12)),
     "outlined word": ("picture", outlined_word),
     "equation": ("formula", lambda pdf: pdf.text(80, 120, "y = a x + b")),
+    "equation in words": ("formula", lambda pdf: pdf.text(60, 120, "Gross profit = Revenue - Cost of sales")),
     "drawn blanks": ("form", lines_to_fill),
     "typed blanks": ("form", lambda pdf: grid(pdf, [("Name: __________",), ("Date: __________",)])),
     "checkboxes": ("form", checkboxes),
@@ -188,7 +208,8 @@ def test_margins_follow_the_rotation_of_the_page(rotation, top, reason):
 @pytest.mark.parametrize("first", [b"e000", b"0062", b"0021", b"00e0"], ids=["private", "shifted", "signs", "accents"])
 def test_a_font_with_wrong_unicode_values_is_garbled(first):
     mapping = expensive_pdfs.stream(b"", b"begincmap 1 beginbfrange <61> <7a> <%b> endbfrange endcmap" % first)
-    drawing = b"BT /F1 9 Tf 50 700 Td %b ET" % (b"(%b) Tj 0 -14 Td " % PROSE[:110].encode() * 4)
+    lines = b"".join(b"(%b) Tj 0 -14 Td " % line.encode() for line in textwrap.wrap(PROSE * 2))
+    drawing = b"BT /F1 9 Tf 50 700 Td %b ET" % lines
     assert reasons(composed(drawing, mapping, font=b"/Subtype/Type1/BaseFont/Helvetica/ToUnicode 5 0 R")) == ["garbled"]
 
 
@@ -256,3 +277,11 @@ def test_a_page_that_exceeds_the_limits_is_unreadable():
     with closing(ParserPool(parse_s=2)) as pool:
         classified = pool.classify(io.BytesIO(expensive_pdfs.nested_forms(between_good_pages=True)))
     assert [page.reason for page in classified.classes] == ["plain_text", "unreadable", "plain_text"]
+
+
+def test_a_scan_painted_as_a_pattern_is_not_a_panel_behind_its_stamp():
+    image = b"600 0 0 800 0 0 cm BI /W 2 /H 2 /BPC 8 /CS /G ID \x00\xff\xff\x00 EI"
+    pattern = b"/PatternType 1/PaintType 1/TilingType 1/BBox[0 0 600 800]/XStep 600/YStep 800/Resources<<>>"
+    drawing = b"q /Pattern cs /P scn 0 0 600 800 re f Q BT /F1 12 Tf 50 700 Td (Exhibit 7) Tj ET"
+    resources = b"/Resources<</Pattern<</P 5 0 R>>/Font<</F1<</Subtype/Type1/BaseFont/Helvetica>>>>>>"
+    assert reasons(composed(drawing, expensive_pdfs.stream(pattern, image), page=resources)) == ["scan"]

@@ -246,3 +246,8 @@ def test_a_photo_is_turned_as_its_exif_tag_says() -> None:
 @pytest.mark.parametrize("angle", [90, 180])
 def test_a_turned_scan_is_read(angle: int) -> None:
     assert one_page(encoded(scan().rotate(angle, expand=True), "PNG"), "a.png").text == SENTENCE
+
+
+def test_widely_spaced_capitals_stay_in_their_words() -> None:
+    drawing = b"BT /F1 12 Tf 50 700 Td 2 Tc (THE DIFFERENT LEVELS OF RIGOR) Tj ET"
+    assert one_page(composed(drawing), "a.pdf").markdown.lstrip("# ") == "THE DIFFERENT LEVELS OF RIGOR"
