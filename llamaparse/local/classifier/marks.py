@@ -165,4 +165,4 @@ def _is_rectangle(points: list[_Point]) -> bool:
     slants = (min(abs(x1 - x0), abs(y1 - y0)) for (x0, y0), (x1, y1) in pairwise(points))
     left, top, right, bottom = min(xs), min(ys), max(xs), max(ys)
     insets = (min(x - left, y - top, right - x, bottom - y) for x, y in points)
-    return max(chain(slants, insets)) <= corner
+    return all(distance <= corner for distance in chain(slants, insets))

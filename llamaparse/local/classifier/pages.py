@@ -81,7 +81,7 @@ def _reason(document: pdfium.PdfDocument, layout: Layout, layer: str, page: Pars
         (PageReason.FORM, lambda: graphics is PageReason.FORM or has_blanks(page.text)),
         (PageReason.PICTURE, lambda: graphics is PageReason.PICTURE),
         (PageReason.FORMULA, lambda: has_formula(layout, rows, page.text)),
-        (PageReason.TABLE, lambda: has_aligned_cells(layout, rows, list(filter(is_rule, marks)))),
+        (PageReason.TABLE, lambda: has_aligned_cells(layout, rows, [mark for mark in marks if is_rule(mark)])),
         (PageReason.GARBLED, lambda: is_garbled(layout, layer, page.text)),
         (PageReason.LAYOUT, lambda: _is_unusual(layout)),
         (PageReason.LAYOUT, lambda: _lacks(page, layer) and _lacks(page, text_within_edges(document, number))),

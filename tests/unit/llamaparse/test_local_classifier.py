@@ -244,7 +244,7 @@ def test_a_table_of_contents_is_easy_and_keeps_each_number_beside_its_title():
 
 
 def test_a_lone_number_at_the_foot_of_a_page_is_kept():
-    (page,) = classify(page_with(lambda pdf: (pdf.text(25, 110, "Pay 120 now."), pdf.text(100, 288, "12")))).pages
+    (page,) = classify(page_with(lambda pdf: (pdf.text(25, 110, "Pay 120 now."), pdf.text(104, 288, "12")))).pages
     assert page.markdown.endswith("\n\n12")
 
 
