@@ -34,6 +34,7 @@ nav:
       - budgets.md
       - money.md
       - page-ranges.md
+      - routing.md
       - rate-limits.md
       - modes.md
       - local-parser.md

@@ -60,6 +60,13 @@ class Mode(StrEnum):
     HYBRID = "hybrid"
 
 
+class Routing(StrEnum):
+    """Which pages are paid for: `provider` sends every page, and `auto` parses the easy pages of a PDF locally."""
+
+    PROVIDER = "provider"
+    AUTO = "auto"
+
+
 class OnExhausted(StrEnum):
     """What happens to a job that exceeds the remaining budget: it waits, is rejected, or uses the local parser."""
 
@@ -178,6 +185,10 @@ class Settings(BaseModel):
         "PARSEGATE_ON_BUDGET_EXHAUSTED", default=OnExhausted.DEFER
     )
     """What happens to a job that does not fit the remaining budget: `defer`, `reject` or `mock`."""
+    routing: Annotated[Routing, spelled_as(Routing)] = _setting("PARSEGATE_ROUTING", default=Routing.PROVIDER)
+    """The `routing` of submissions that set none, such as the SDK's: `provider` pays for every page, and `auto` parses
+    the easy pages of a PDF locally.
+    """
     thresholds: Annotated[tuple[int, ...], BeforeValidator(parse_percentages)] = _setting(
         "PARSEGATE_BUDGET_THRESHOLDS", default=(50, 80, 100)
     )

@@ -97,6 +97,10 @@ class Job(Base):
     `partial_bytes` is the size of the result until it is complete. `paid_pages` counts the pages that came from the
     provider, and `fallback_pages` is the set of those that the local parser stood in for.
 
+    With `routing` set to `auto`, `local_pages` counts the pages that were kept local, and `routing_saved` is their
+    price in millicredits. `unrouted_reason` is an `Unrouted` if the document was not divided, and `routing_note`
+    says the same in words.
+
     `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader. `message` is for people; `message_code`
     is set for the messages that the program must recognize later.
     """
@@ -153,6 +157,11 @@ class Job(Base):
     fallback_pages = TextField(null=True)
     paid_pages = IntegerField(default=0)
     partial_bytes = BigIntegerField(default=0)
+    routing = TextField(default="provider")
+    unrouted_reason = TextField(null=True)
+    routing_note = TextField(null=True)
+    local_pages = IntegerField(default=0)
+    routing_saved = BigIntegerField(default=0)
 
 
 class Attempt(Base):

@@ -133,7 +133,7 @@ class Client:
             filename: the name to show and to detect the file type from. Default: the source's name.
             idempotency_key: makes repeated calls return the same job. So does a `document_id`; without either,
                 each call gets a new key.
-            fields: as in ``POST /v1/documents``, such as `tier`, `options`, `document_id`, `tags` and `metadata`.
+            fields: as in ``POST /v1/documents``, such as `tier`, `options`, `routing`, `document_id` and `tags`.
         """
         fields |= {"filename": filename, "idempotency_key": idempotency_key}
         return self._run(_jobs.submit(self._connection, source, fields))

@@ -51,6 +51,10 @@ class Job(Record):
     split: bool = field(default=False, repr=False)
     remaining_pages: str | None = field(default=None, repr=False)
     fallback_pages: str | None = field(default=None, repr=False)
+    routing: str = field(default="provider", repr=False)
+    routing_note: str | None = field(default=None, repr=False)
+    local_pages: int = field(default=0, repr=False)
+    saved_credits: float = field(default=0, repr=False)
     estimate_credits: float | None = field(default=None, repr=False)
     credits: float = field(default=0, repr=False)
     usd: float = field(default=0, repr=False)
@@ -122,28 +126,42 @@ class Result(Record):
 
 
 @dataclass(frozen=True, kw_only=True)
-class FileQuote(Record):
+class _Priced(Record):
+    """The part of a quote that depends on routing. `pages` includes the `local_pages`, which are free."""
+
+    pages: int
+    local_pages: int = field(default=0, repr=False)
+    saved_credits: float = field(default=0, repr=False)
+    saved_usd: float = field(default=0, repr=False)
+
+    @property
+    def paid_pages(self) -> int:
+        """The most pages that would be paid for."""
+        return self.pages - self.local_pages
+
+
+@dataclass(frozen=True, kw_only=True)
+class FileQuote(_Priced):
     """A document's maximum cost. `error` is a reason code if it cannot be priced."""
 
     filename: str
-    pages: int
     pages_guessed: bool
     credits: float
     usd: float
     fits: bool
     reason: str | None = None
+    routing_note: str | None = field(default=None, repr=False)
     error: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
-class Quote(Record):
+class Quote(_Priced):
     """The maximum cost of some documents, and whether they fit the budgets now.
 
     If they do not fit, `starts_at` is when they will, or None if they never will.
     """
 
     tier: str
-    pages: int
     credits: float
     usd: float
     fits: bool
@@ -189,6 +207,9 @@ class Usage(Record):
     usd: float
     rows: list[UsageRow] = field(repr=False)
     rows_left_off: int = 0
+    saved_credits: float = field(default=0, repr=False)
+    saved_usd: float = field(default=0, repr=False)
+    routing_saved_credits: float = field(default=0, repr=False)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -88,7 +88,7 @@ def fail_dead_submission(context: Context, letter: DeadLetter) -> bool:
 
 
 def _fail(context: Context, submission: Submission, error: Permanent, placeholder_id: UUID | None = None) -> bool:
-    now = context.clock()
+    now, submission = context.clock(), submission.with_default_routing(context.settings.routing)
     try:
         with transaction():
             accepted = records.accept_submission(

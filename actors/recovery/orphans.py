@@ -18,10 +18,11 @@ from actors.recovery.search import is_in_doubt
 from actors.steps.reuse import work_key_of
 from actors.transitions import apply
 from domain.job import events
-from domain.job.coverage import is_spreadsheet, runs_in_ranges
-from domain.job.duplicates import submission_tag
-from domain.job.states import AttemptState
+from domain.job.coverage import awaits_routing, is_spreadsheet, runs_in_ranges
+from domain.job.duplicates import keyed_options, submission_tag
+from domain.job.states import FINAL, AttemptState
 from domain.money.amounts import ZERO
+from domain.settings import Routing
 from llamaparse.provider import JobStatus, ProviderJob, Tags
 from models.db.database import transaction
 from models.jobs import attempts, records
@@ -71,6 +72,8 @@ def handle_orphan(context: Context, provider_job: ProviderJob) -> bool:
         if job_id is not None and adopt_unknown(context, job_id, provider_job):
             return True
         _record(context, provider_job)
+        if job_id is not None and _lacks_first_pages(records.get_job(job_id)):
+            return True  # The job is about to need it, so it keeps running.
     elif attempt.provider_job_id == provider_job.id:
         return True
     elif is_in_doubt(attempt):
@@ -92,8 +95,8 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
         job = snapshot.job
         if tags.fingerprint is not None and job_fingerprint(job) not in {None, tags.fingerprint}:
             return False  # A refetched source may have different content.
-        if (job.remaining_pages is not None and job.parsed_path is None) or (tags.pages and job.pages is None):
-            return False  # It must first take over or count its pages, and adopts the orphan before it pays.
+        if _lacks_first_pages(job) or (tags.pages and job.pages is None):
+            return False  # It must first route, take over or count its pages, and adopts the orphan before it pays.
         # The cost arrives with the result. Any excess over the reservation is settled as a drift.
         empty = events.Reservation(job.pages, ZERO, None if is_spreadsheet(job) else ZERO)
         count = len(tags.pages) if tags.pages else job.pages
@@ -106,6 +109,12 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
         if outcome.refusal is not None:
             outcome = _adopt(context, snapshot, provider_job, empty)
     return bool(outcome)
+
+
+def _lacks_first_pages(job: Job) -> bool:
+    """True if a job has yet to parse its easy pages, or to take over those of an earlier job."""
+    is_unfinished = job.state not in FINAL
+    return awaits_routing(job) or (is_unfinished and job.remaining_pages is not None and job.parsed_path is None)
 
 
 def _adopt(
@@ -151,7 +160,8 @@ def job_fingerprint(job: Job) -> str | None:
     document = job.document
     if document.raw_sha256 is None:
         return None
-    return submission_tag(document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
+    options = keyed_options(job.options, is_routed=job.routing == Routing.AUTO)
+    return submission_tag(document.raw_sha256, document.filename, job.tier, options, job.tenant)
 
 
 def _record(context: Context, provider_job: ProviderJob) -> None:

@@ -191,7 +191,7 @@ class Poll:
     def _do_without(self, provider_job: ProviderJob, error: ParsegateError) -> bool:
         """Keep a job from failing with one of its ranges, if it can do without that range. Returns True if it can."""
         job, asked = self.job, PageSet.parse(self.attempt.target_pages)
-        if not asked or (job.parsed_path is None and asked == needed_pages(job)):
+        if not asked or (not job.parsed_pages and asked == needed_pages(job)):
             return False
         if error.reason == EMPTY and not job.pages_guessed:
             # Blank pages must not keep a job from the pages after them.

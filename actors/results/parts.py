@@ -14,8 +14,10 @@ from domain.job.documents import ParsedDocument
 from domain.job.page_sets import PageSet
 from domain.job.states import JobState, Provenance
 from domain.job.submission import partial_path
+from domain.money.amounts import Millicredits
 from models.jobs.redo import last_job_with_pages
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
+from models.storage.results import read_reasons
 
 
 def keep_pages(
@@ -26,12 +28,14 @@ def keep_pages(
     *,
     why: str,
     reasons: Mapping[int, str] | None = None,
+    saved: Millicredits | None = None,
 ) -> Snapshot:
     """Store the first pages of a job that is not priced yet, so that it pays only for the `remaining` ones. Idempotent.
 
     Args:
         parsed: pages without a provenance count as `local`.
         reasons: why each remaining page goes to the provider. The page shows it when it arrives.
+        saved: the price of the pages, if routing has just parsed them.
     """
     job = snapshot.job
     path = partial_path(job.document.user_id, job.document_id, job.job_id)
@@ -47,11 +51,15 @@ def keep_pages(
         staged.move_into_place(path)
         log.info("pages kept", job_id=str(job.job_id), why=why)
         columns = staged.job_columns(path) | {"remaining_pages": str(remaining), "partial_bytes": staged.size}
+        if saved is not None:
+            columns["routing_saved"] = saved
         return apply(context, current, events.PagesKept(columns)).snapshot
 
 
 def _takes_pages(snapshot: Snapshot) -> bool:
     job = snapshot.job
+    if job.unrouted_reason is not None and job.remaining_pages is None:
+        return False  # Another worker is pricing it as a whole.
     return job.state == JobState.RECEIVED and job.turn is None and job.parsed_path is None
 
 
@@ -64,7 +72,8 @@ def carry_over(context: Context, snapshot: Snapshot) -> Snapshot:
         try:
             with merged(context.store, job.job_id, read_stored(context.store, source), NO_PAGES, PageSet()) as parsed:
                 why = f"{len(parsed.pages):,} pages taken over from job {source.job_id}"
-                return keep_pages(context, snapshot, parsed, PageSet.parse(job.remaining_pages), why=why)
+                remaining, reasons = PageSet.parse(job.remaining_pages), read_reasons(context.store, source)
+                return keep_pages(context, snapshot, parsed, remaining, why=why, reasons=reasons)
         except ResultLost:
             log.error("earlier pages are lost", job_id=str(job.job_id), source_job_id=str(source.job_id))
     # Before anything is paid, the job still looks for the earlier results at the provider.

@@ -50,6 +50,7 @@ class StagedResult:
             "parsed_sha256": self.markdown.sha256,
             "parsed_pages": len(pages) if self.is_paged else None,
             "paid_pages": len(pages_from(pages, self.provenance, Provenance.REAL, Provenance.CACHED)),
+            "local_pages": len(pages_from(pages, self.provenance, Provenance.LOCAL)),
             "fallback_pages": str(pages_from(pages, self.provenance, Provenance.MOCK)) or None,
             "archive_bytes": None if parsed.archive is None else parsed.archive.size,
             "warnings": list(parsed.warnings),

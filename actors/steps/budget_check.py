@@ -11,6 +11,7 @@ from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
 from actors.results.parts import carry_over
 from actors.steps.reuse import work_key_of
+from actors.steps.route_pages import route_pages
 from actors.transitions import apply
 from domain.errors import NotFound, OrderRefused, Permanent, Waiting
 from domain.job import events
@@ -47,7 +48,7 @@ def check_budget(context: Context, snapshot: Snapshot) -> None:
         return
     snapshot = carry_over(context, snapshot)
     try:
-        pricing = _price(context, snapshot.job)
+        snapshot, pricing = _price(context, snapshot)
     except Waiting as error:
         records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
     except Permanent as error:
@@ -74,13 +75,16 @@ def check_waiting(context: Context) -> None:
                 review(context, records.get_job(job_id), admission_pass, started_at)
 
 
-def _price(context: Context, job: Job) -> events.Pricing:
-    prices = context.settings.prices_at(context.clock())
+def _price(context: Context, snapshot: Snapshot) -> tuple[Snapshot, events.Pricing]:
+    """Count a job's pages and route them. Returns the job as it is then, and the price of all its pages."""
+    job, prices = snapshot.job, context.settings.prices_at(context.clock())
     check_options(job.tier, job.options, prices.tiers)
     count = _count_pages(context, job)
     plan = plan_pages(count, pricing_terms(job.tier, job.options, prices))
     page_count = asdict(count) if count.guessed else None
-    return events.Pricing(plan.wanted, count.guessed, page_count, plan.amount(plan.minimum), work_key_of(context, job))
+    snapshot = route_pages(context, snapshot, count, plan)
+    work_key = work_key_of(context, snapshot.job)
+    return snapshot, events.Pricing(plan.wanted, count.guessed, page_count, plan.amount(plan.minimum), work_key)
 
 
 def _count_pages(context: Context, job: Job) -> PageCount:

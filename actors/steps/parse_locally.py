@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any, Final
 
-from actors.context import Context
+from actors.context import LEASE, Context
 from actors.results.fetch import with_archive
 from actors.results.merging import NO_PAGES
 from actors.steps.finish import complete_job
@@ -33,7 +33,9 @@ BUSY_RETRY_S: Final = 2.0
 
 def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
     """Release the reservation of a job that was never sent, and parse it locally."""
-    event = events.IngestStarted(attempt.attempt_id, Provenance.MOCK, "parse_here", why, context.after(PARSE_LEASE_S))
+    # A job that has all its pages only stores them.
+    lease_s = LEASE.total_seconds() if snapshot.job.remaining_pages == "" else PARSE_LEASE_S
+    event = events.IngestStarted(attempt.attempt_id, Provenance.MOCK, "parse_here", why, context.after(lease_s))
     if started := apply(context, snapshot, event):
         finish_local_parse(context, started.snapshot)
 
@@ -52,11 +54,11 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
         event = events.AttemptEnded(attempt.attempt_id, *states, str(error), events.FREE, error, who="local parser")
         apply(context, snapshot, event)
     else:
-        with _with_items(context, job, parsed) as complete:
+        with with_items(context, job, parsed) as complete:
             complete_job(context, snapshot, attempt, complete, provenance=Provenance.MOCK, bill=Bill(ZERO))
 
 
-def _with_items(context: Context, job: Job, parsed: ParsedDocument) -> AbstractContextManager[ParsedDocument]:
+def with_items(context: Context, job: Job, parsed: ParsedDocument) -> AbstractContextManager[ParsedDocument]:
     """Stage the pages' items in an archive, from which they are served like the provider's."""
     if not any(page.items_json for page in parsed.pages):
         return nullcontext(parsed)
@@ -82,11 +84,11 @@ def _parse(context: Context, job: Job) -> ParsedDocument:
             max_pages=job.pages if target is None else None,
             target_pages=target,
             languages=ocr.get("languages") or (),
-            on_wait=_lease_renewer(context, job),
+            on_wait=lease_renewer(context, job, PARSE_LEASE_S),
         )
 
 
-def _lease_renewer(context: Context, job: Job) -> Callable[[], None]:
+def lease_renewer(context: Context, job: Job, lease_s: float) -> Callable[[], None]:
     """A callback that keeps the scheduler from starting a second parse, and stops this one if the job has ended."""
     renew_at = context.clock()
 
@@ -96,9 +98,9 @@ def _lease_renewer(context: Context, job: Job) -> Callable[[], None]:
             return
         with suppress(StoreUnavailable):  # a short database outage must not throw away an hour of OCR
             current = find_snapshot(job.job_id)
-            if current is None or current.job.state != JobState.INGESTING:
+            if current is None or current.job.state != job.state:
                 raise Waiting("the job ended while it was parsed")
-            records.postpone(job, context.after(PARSE_LEASE_S), counts=False)
+            records.postpone(job, context.after(lease_s), counts=False)
         renew_at = context.after(RENEWAL_S)
 
     return renew

@@ -16,7 +16,7 @@ from actors.transitions import apply
 from domain.errors import NotFound
 from domain.job import events
 from domain.job.documents import ParsedDocument, StagedArchive
-from domain.job.duplicates import work_key_for
+from domain.job.duplicates import keyed_options, work_key_for
 from domain.job.results import decode_pages
 from domain.job.states import JobState, Provenance
 from domain.job.submission import archive_path
@@ -41,7 +41,8 @@ def work_key_of(context: Context, job: Job) -> str | None:
     document = job.document
     if document.raw_sha256 is None:
         return None
-    return work_key_for(context.settings, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
+    options = keyed_options(job.options, is_routed=job.local_pages > 0)
+    return work_key_for(context.settings, document.raw_sha256, document.filename, job.tier, options, job.tenant)
 
 
 def find_duplicates(context: Context, job: Job, *, lock_leader: bool = False) -> Duplicates:
@@ -87,7 +88,8 @@ def finish_reuse(context: Context, snapshot: Snapshot) -> None:
     with ExitStack() as stack:
         try:
             source = _source_job(job)
-            parsed, is_paged = _read_pages(context, source), source.parsed_pages is not None
+            parsed = _read_pages(context, source, has_routed=job.remaining_pages is not None)
+            is_paged = source.parsed_pages is not None
             if source.archive_bytes is not None:
                 parsed = stack.enter_context(with_archive(context, parsed, _copy_archive(context, source, job)))
             elif source.warnings is None:  # stored by release 0.1
@@ -109,7 +111,7 @@ def _source_job(job: Job) -> Job:
     return source
 
 
-def _read_pages(context: Context, source: Job) -> ParsedDocument:
+def _read_pages(context: Context, source: Job, *, has_routed: bool) -> ParsedDocument:
     """Read a job's stored pages. Raises `NotFound` if they are missing and `ValueError` if they are damaged."""
     with reading():
         stored: Result = Result.get(Result.job == source.job_id)
@@ -120,6 +122,8 @@ def _read_pages(context: Context, source: Job) -> ParsedDocument:
         raise ValueError("The stored result does not match its checksum.")
     # Pages that routing kept local were never the provider's.
     pages = (page if page.provenance is Provenance.LOCAL else replace(page, provenance=None) for page in parsed.pages)
+    if not has_routed:
+        pages = (replace(page, reason=None) for page in pages)
     return ParsedDocument(tuple(pages))
 
 

@@ -48,7 +48,7 @@ def submit_document(context: Context, submission: Submission) -> None:
         OrderConflict: the `document_id` was already used for a different submission.
         StoreUnavailable: the submission is not durable, so the message must not be acknowledged.
     """
-    now = context.clock()
+    now, submission = context.clock(), submission.with_default_routing(context.settings.routing)
     accepted = records.accept_submission(submission, who=SUBMITTER, now=now, due_at=now + FETCH_LEASE)
     snapshot, job = accepted.snapshot, accepted.job
     if job.reason == DEAD_SUBMISSION:

@@ -9,6 +9,7 @@ from domain.job.change import Row
 from domain.job.documents import ParsedPage
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
+from domain.settings import Routing
 
 
 def is_spreadsheet(job: Row) -> bool:
@@ -19,6 +20,23 @@ def is_spreadsheet(job: Row) -> bool:
 def runs_in_ranges(job: Row) -> bool:
     """True if each of a job's attempts names its pages, instead of sending the request's own `page_ranges`."""
     return job.remaining_pages is not None or (job.split and not is_spreadsheet(job))
+
+
+def awaits_routing(job: Row) -> bool:
+    """True if it is still open which of a job's pages are parsed locally."""
+    is_new = job.state == JobState.RECEIVED and job.turn is None
+    return is_new and job.routing == Routing.AUTO and job.remaining_pages is None and job.unrouted_reason is None
+
+
+def has_readable_result(job: Row) -> bool:
+    """True if a job has completed, is split and has some pages, or has ended after it paid for some."""
+    has_part = job.parsed_pages if job.split else job.paid_pages and job.state in FINAL
+    return job.state == JobState.COMPLETED or bool(has_part)
+
+
+def shows_result(job: Row) -> bool:
+    """False while a job has only pages that routing set aside: its result columns describe nothing to report yet."""
+    return has_readable_result(job) or bool(job.paid_pages)
 
 
 def needed_pages(job: Row) -> PageSet:
@@ -34,11 +52,6 @@ def retryable_pages(job: Row) -> PageSet:
     if is_spreadsheet(job) or (job.pages_guessed and job.provenance == Provenance.MOCK):
         return PageSet()  # The local parser numbers such a document's pages in its own way.
     return PageSet.parse(job.remaining_pages) | PageSet.of(job.failed_pages or ())
-
-
-def has_readable_result(job: Row) -> bool:
-    """True if a job has completed, or has paid for some pages and is split or has ended."""
-    return job.state == JobState.COMPLETED or bool(job.paid_pages and (job.split or job.state in FINAL))
 
 
 def requested_pages_of(job: Row, attempt: Row) -> PageSet | None:

@@ -14,6 +14,11 @@ _DEFAULT_OPTIONS: Final = (("version", None), ("version", "latest"), ("disable_c
 """Values that mean the same as omitting the option. The official SDK always sends a version."""
 
 
+def keyed_options(options: Mapping[str, Any], *, is_routed: bool) -> Mapping[str, Any]:
+    """The options to build a key from. Routed work gets other keys, so that no unrouted job ever takes its result."""
+    return {**options, "routing": "auto"} if is_routed else options
+
+
 def work_key(
     content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], *, base_url: str, tenant: str | None
 ) -> str | None:

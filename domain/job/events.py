@@ -89,6 +89,13 @@ class PagesKept(Event):
     job_columns: Mapping[str, Any]
 
 
+class RoutingSkipped(Event):
+    """A job with `routing=auto` goes to the provider whole. `reason` is an `Unrouted`."""
+
+    reason: str
+    note: str
+
+
 class PagesLost(Event):
     """The earlier pages that a retry or redo was to take over are gone, so it needs every page."""
 

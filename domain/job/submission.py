@@ -11,13 +11,13 @@ from typing import Annotated, Any, Final, NamedTuple
 from urllib.parse import unquote
 from uuid import UUID
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PrivateAttr, StringConstraints
 
 from domain.ids import DEFAULT_TENANT as DEFAULT_TENANT
 from domain.ids import CallerId, internal_id
 from domain.job.metadata import Metadata
 from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
-from domain.settings import Mode
+from domain.settings import Mode, Routing
 from domain.spelling import spelled_as
 
 NO_USER: Final = UUID(int=0)
@@ -80,6 +80,7 @@ class Submission(BaseModel):
         metadata: up to 50 string pairs of your own, returned on the job and its events. In a form, JSON text.
         correlation_id: an id that is included in the job's log lines and events.
         split: parse the document in page ranges as the budget allows, if it does not fit at once.
+        routing: `auto` parses the easy pages of a PDF locally, for free. Defaults to `PARSEGATE_ROUTING`.
         callback_url: the URL that receives this document's events.
     """
 
@@ -102,6 +103,19 @@ class Submission(BaseModel):
     callback_url: CallbackText | None = None
     metadata: Metadata = Field(default_factory=dict)
     split: bool = Field(default=False, strict=True)
+    routing: Annotated[Routing | None, spelled_as(Routing)] = None
+    _default_routing: Routing = PrivateAttr(default=Routing.PROVIDER)
+
+    def with_default_routing(self, routing: Routing) -> Submission:
+        """A copy that falls back on `routing`. Its fingerprint is the same, so a repeat survives a changed setting."""
+        copy = self.model_copy()
+        copy._default_routing = routing
+        return copy
+
+    @property
+    def effective_routing(self) -> Routing:
+        """The request's own routing, or else the default."""
+        return self.routing or self._default_routing
 
     @property
     def document_uuid(self) -> UUID:
@@ -121,6 +135,7 @@ class Submission(BaseModel):
         """
         # Fields added in later releases are omitted when unset, so that stored fingerprints stay valid.
         unset = {name for name in ("mode", "metadata", "split") if not getattr(self, name)}
+        unset |= set() if self.routing is Routing.AUTO else {"routing"}
         fields = self.model_dump(mode="json", exclude={"document_id", "correlation_id"} | unset)
         fields["content_sha256"] = content_sha256
         return sha256(json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()).hexdigest()

@@ -76,6 +76,13 @@ def _pages_kept(event: events.PagesKept, change: Change) -> None:
 
 
 @_rule.register
+def _routing_skipped(event: events.RoutingSkipped, change: Change) -> None:
+    _require_waiting(change, is_queued=False)
+    _require(change.snapshot.job.parsed_path is None)
+    change.job |= {"unrouted_reason": event.reason, "routing_note": event.note}
+
+
+@_rule.register
 def _pages_lost(event: events.PagesLost, change: Change) -> None:
     _require_waiting(change, is_queued=False)
     _require(change.snapshot.job.parsed_path is None)

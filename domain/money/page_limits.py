@@ -77,6 +77,12 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
     return PagePlan(max(1, estimated), minimum, wanted, total, count.pages, floor=Millicredits(total), is_estimate=True)
 
 
+def without_local_pages(whole: PagePlan, local_pages: int) -> PagePlan:
+    """The plan for the pages of a counted document that routing leaves for the provider. There may be none."""
+    paid = max(0, whole.wanted - local_pages)
+    return PagePlan(paid, paid, paid, whole.price) if local_pages else whole
+
+
 def plan_range(whole: PagePlan, needed: int, parsed: int = 0, *, split: bool, limit: int | None = None) -> PagePlan:
     """Plan the next range of a document that is billed by the page.
 

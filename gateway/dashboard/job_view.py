@@ -8,6 +8,7 @@ from typing import Final
 from uuid import UUID
 
 from domain.job.completeness import Completeness
+from domain.job.coverage import shows_result
 from domain.job.states import JobState
 from gateway.dashboard.money import Amount, Formatter
 from models.tables import Job
@@ -33,16 +34,19 @@ class JobView:
 
     @classmethod
     def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness) -> JobView:
-        page_count = job.parsed_pages if job.parsed_pages is not None else job.pages
-        is_estimate = job.parsed_pages is None and job.pages_guessed
+        parsed = job.parsed_pages if shows_result(job) else None
+        page_count, is_estimate = job.pages if parsed is None else parsed, parsed is None and job.pages_guessed
+        pages = "" if page_count is None else f"at most {page_count}" if is_estimate else str(page_count)
+        if parsed is not None and job.remaining_pages and job.pages and not job.pages_guessed:
+            pages = f"{parsed} of {job.pages}"
         return cls(
             job.job_id,
             job.document.filename,
             job.tenant,
             JobState(job.state),
-            job.provenance,
+            job.provenance if shows_result(job) else None,
             job.tier,
-            "" if page_count is None else f"at most {page_count}" if is_estimate else str(page_count),
+            pages,
             formatter.amount(job.cost),
             formatter.time(job.created_at),
             job.message,

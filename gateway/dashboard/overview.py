@@ -68,12 +68,14 @@ class SpendingView:
     saved: Amount
     usd: float
     percent: int
+    routing_saved: str | None
 
     @classmethod
     def from_row(cls, row: UsageRow, total: UsageRow) -> SpendingView:
         spent = Amount(format_usd(row.usd), format_credits_with_unit(row.billed))
         saved = Amount(format_usd(row.saved_usd), format_credits_with_unit(row.saved))
-        return cls(row.key, spent, saved, float(row.usd), round(row.billed * 100 / (total.billed or 1)))
+        by_routing = format_credits_with_unit(row.routing_saved) if row.routing_saved else None
+        return cls(row.key, spent, saved, float(row.usd), round(row.billed * 100 / (total.billed or 1)), by_routing)
 
 
 class OverviewPage(Page):

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import time
+from functools import partial
+
 from domain.errors import OrderRefused
-from domain.job.documents import PageCount
-from domain.job.duplicates import work_key_for
+from domain.job.duplicates import keyed_options, work_key_for
 from domain.job.submission import Submission
 from domain.money.budgets import applicable_budgets
-from domain.money.page_limits import plan_pages
+from domain.money.page_limits import plan_pages, without_local_pages
 from domain.money.pricing import pricing_terms
-from domain.settings import Mode, OnExhausted
+from domain.settings import Mode, OnExhausted, Routing
 from gateway.dependencies import Dependencies
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload
-from gateway.v1.money.page_counts import PageCounter
+from gateway.v1.money.local_pages import TIME_LIMIT_S, UNCLASSIFIED, LocalPageCounter
+from gateway.v1.money.page_counts import Counted, PageCounter
 from gateway.v1.money.quote import check_fits
 from models.admin.runtime_settings import effective_mode
 from models.jobs.duplicates import find_duplicates
@@ -27,7 +30,7 @@ class BudgetPrecheck:
     def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
         self._settings, self._configured = dependencies.settings, dependencies.configured_mode
         self._pool, self._clock, self._store = dependencies.pool, dependencies.clock, dependencies.store
-        self._counting = counting
+        self._counting, self._local_pages = counting, LocalPageCounter(dependencies.pool, dependencies.parsers)
 
     async def check(self, submission: Submission, upload: Upload | None, token: str) -> None:
         """Reject a submission that does not fit. A duplicate of an existing result is free and always fits.
@@ -43,13 +46,20 @@ class BudgetPrecheck:
             return
         if await run_in(self._pool, self._is_free, submission, upload):
             return
-        pages = None
+        counted = None
         if upload is not None:
             counted = await self._counting.count_stored(
                 self._store, upload.path, submission.display_name, submission.tenant
             )
-            pages = counted.pages
-        reason = await run_in(self._pool, self._rejection_reason, submission, pages, token)
+        reason = await run_in(self._pool, self._rejection_reason, submission, counted, token)
+        if reason is not None and submission.effective_routing is Routing.AUTO:
+            if upload is None or counted is None:
+                return  # Every page may turn out to be free.
+            open_file, deadline = partial(self._store.open, upload.path), time.monotonic() + TIME_LIMIT_S
+            counted = await self._local_pages.count(submission, counted, open_file, deadline)
+            if counted.routing_note == UNCLASSIFIED:
+                return
+            reason = await run_in(self._pool, self._rejection_reason, submission, counted, token)
         if reason is not None:
             raise Problem(402, "budget_exhausted", f"The budget is exhausted: {reason}")
 
@@ -58,27 +68,25 @@ class BudgetPrecheck:
             return True
         if upload is None:
             return False
-        key = work_key_for(
-            self._settings,
-            upload.content.sha256,
-            submission.display_name,
-            submission.tier,
-            submission.options,
-            submission.tenant,
+        work = (self._settings, upload.content.sha256, submission.display_name, submission.tier)
+        keys = (
+            work_key_for(*work, keyed_options(submission.options, is_routed=is_routed), submission.tenant)
+            for is_routed in {False, submission.effective_routing is Routing.AUTO}
         )
-        return find_duplicates(key, self._settings, self._clock()).job_id is not None
+        return any(find_duplicates(key, self._settings, self._clock()).job_id is not None for key in keys)
 
-    def _rejection_reason(self, submission: Submission, pages: PageCount | None, token: str) -> str | None:
+    def _rejection_reason(self, submission: Submission, counted: Counted | None, token: str) -> str | None:
         now = self._clock()
         terms = pricing_terms(submission.tier, submission.options, self._settings.prices_at(now))
         try:
-            plan = None if pages is None else plan_pages(pages, terms)
+            whole = None if counted is None else plan_pages(counted.pages, terms)
         except OrderRefused:
             return None  # no requested page exists, so the job fails at no cost
+        plan = None if counted is None or whole is None else without_local_pages(whole, counted.local_pages or 0)
         min_cost = terms.page_price if plan is None else plan.amount(plan.minimum)
         keys = applicable_budgets(submission.tenant, submission.user_id, token)
         (fit,) = check_fits(self._settings, keys, [min_cost], now)
-        if fit.fits:
+        if fit.fits or (plan is not None and not plan.wanted):
             return None
         # Admission lets a job wait for what running jobs have reserved as headroom.
         free_soon = (free_without_headroom(key, now, self._settings.budget_timezone) for key in keys)

@@ -29,6 +29,8 @@ def job_metadata(job: Job, archive: ResultArchive | None, page_count: int) -> di
         "tier": job.tier,
         "version": job.options.get("version", "latest"),
         **provided,
+        # The provider counts only the pages of one range.
+        **({} if job.remaining_pages is None else {"job_pages": page_count}),
         "job_is_cache_hit": job.provenance == Provenance.CACHED or provided.get("job_is_cache_hit") is True,
         "parsegate_provenance": job.provenance,
     }

@@ -15,6 +15,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.errors import NotFound, OrderConflict, OrderRefused, ResultLost, StoreUnavailable
+from domain.job.coverage import shows_result
 from domain.job.states import FINAL, JobState
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -349,5 +350,5 @@ def _send_job(resp: falcon.asgi.Response, job: Job) -> None:
 
 
 def _state_headers(job: Job) -> dict[str, str]:
-    provenance = {} if job.provenance is None else {"Parsegate-Provenance": str(job.provenance)}
+    provenance = {"Parsegate-Provenance": str(job.provenance)} if job.provenance and shows_result(job) else {}
     return {"Parsegate-State": str(job.state), **provenance}

@@ -10,6 +10,7 @@ from uuid import NAMESPACE_URL, UUID, uuid5
 from typing_extensions import TypedDict
 
 from domain.job.completeness import Completeness
+from domain.job.coverage import shows_result
 from domain.job.states import JobState
 from domain.money.amounts import to_credits
 from gateway.http.serializers import Id, Time, time_text
@@ -124,13 +125,18 @@ def with_warnings(view: ParseJobResponse, completeness: Completeness) -> ParseJo
 
 
 def with_parsegate_metadata(view: ParseJobResponse, job: Job) -> ParseJobResponse:
-    """Add the job's warnings and provenance to `user_metadata`, as far as its limits allow.
+    """Add the job's warnings, provenance and routing note to `user_metadata`, as far as its limits allow.
 
     That field is visible in every SDK, including those that drop unknown fields.
     """
     metadata = dict(view["user_metadata"] or {})
     warning = " ".join(view.get("warnings", ()))[:MAX_METADATA_VALUE]
-    for key, value in (("parsegate_warning", warning), ("parsegate_provenance", job.provenance)):
+    own = {
+        "parsegate_warning": warning,
+        "parsegate_provenance": job.provenance if shows_result(job) else None,
+        "parsegate_routing": job.routing_note,
+    }
+    for key, value in own.items():
         if value and len(metadata) < MAX_METADATA_ENTRIES:
             metadata[key] = value
     return {**view, "user_metadata": metadata or view["user_metadata"]}

@@ -95,6 +95,7 @@ def accept_submission(
             "priority": submission.priority,
             "mode": submission.mode,
             "split": submission.split,
+            "routing": submission.effective_routing,
             "correlation_id": submission.correlation_id or document_id,
             "callback_url": submission.callback_url,
             "user_metadata": None if user_metadata is None else dict(user_metadata),
@@ -113,12 +114,13 @@ def _existing_job(document_id: UUID, submission: Submission, content_sha256: str
     document = Document.get_by_id(document_id)
     if document.deleted_at is not None:
         raise OrderConflict(f"Document {submission.document_id} was deleted. Submit it with a new document_id.")
-    if not submission.repeats(document.order_sha256, content_sha256):
+    job: Job = Job.select().where(Job.document == document_id).order_by(Job.created_at.desc()).get()
+    # The fingerprint does not tell `provider` from a default, which may have been `auto`.
+    if not submission.repeats(document.order_sha256, content_sha256) or submission.routing not in (None, job.routing):
         raise OrderConflict(
             f"Document {submission.document_id} was already submitted with different content, options or metadata. "
             "Use another document_id."
         )
-    job: Job = Job.select().where(Job.document == document_id).order_by(Job.created_at.desc()).get()
     return get_snapshot(job.job_id)
 
 

@@ -34,6 +34,7 @@ _INHERITED: Final = (
     "user_metadata",
     "reader_format",
     "split",
+    "routing",
 )
 WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""
@@ -153,6 +154,10 @@ def _resubmit(
     """Create the job. With `pages`, it parses only those, and takes the others over from `last_job_with_pages`."""
     columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
     columns["remaining_pages"] = str(pages) or None
+    if pages:
+        columns |= {"unrouted_reason": job.unrouted_reason, "routing_note": job.routing_note}
+        # Usage counts a saving when its job completes.
+        columns["routing_saved"] = 0 if job.state == JobState.COMPLETED else job.routing_saved
     # The latest job is identified by this time, and the clock may go backwards.
     columns["created_at"] = max(now, last.created_at + timedelta(microseconds=1))
     return create_job(job.document, columns, who=who, why=why, now=now, due_at=due_at)

@@ -90,7 +90,9 @@ class UsageRow:
         documents: the number of distinct documents.
         billed: millicredits.
         usd: at the price of each settlement's day.
-        saved, saved_usd: what the results served from a cache would have cost, in millicredits and dollars.
+        saved, saved_usd: what the results served from a cache and the pages that routing kept local would have cost, in
+            millicredits and dollars.
+        routing_saved: routing's part of `saved`.
     """
 
     key: str
@@ -100,8 +102,12 @@ class UsageRow:
     usd: Decimal = Decimal(0)
     saved: int = 0
     saved_usd: Decimal = Decimal(0)
+    routing_saved: int = 0
 
-    def add_amounts(self, billed: int, saved: int, usd_per_credit: Decimal) -> None:
+    def add_amounts(self, billed: int, cached: int, routed: int, usd_per_credit: Decimal) -> None:
+        """Add millicredits that were billed, saved by a cache, and saved by routing."""
+        saved = cached + routed
+        self.routing_saved += routed
         self.billed += billed
         self.usd += to_usd(billed, usd_per_credit)
         self.saved += saved
@@ -180,7 +186,9 @@ _SAVED: Final = Case(
     None,
     [
         (
-            (Job.provenance == Provenance.CACHED) & (Attempt.state == AttemptState.COMPLETED) & (Attempt.billed == 0),
+            ((Job.provenance == Provenance.CACHED) | Job.reused_from.is_null(False))
+            & (Attempt.state == AttemptState.COMPLETED)
+            & (Attempt.billed == 0),
             fn.coalesce(
                 _ORIGINAL.select(fn.nullif(_ORIGINAL.cost, 0)).where(_ORIGINAL.job_id == Job.reused_from),
                 fn.coalesce(Attempt.parsed_pages, _PAGES)
@@ -191,6 +199,19 @@ _SAVED: Final = Case(
     ],
     0,
 )
+_LATER: Final[Any] = Attempt.alias()
+_HAS_LATER_PAGES: Final = fn.EXISTS(
+    _LATER.select(_LATER.number).where(
+        _LATER.job == Attempt.job, _LATER.number > Attempt.number, _LATER.parsed_pages.is_null(False)
+    )
+)
+# Routing's saving counts once, with the attempt that completed the job.
+_SAVED_BY_ROUTING: Final = Case(
+    None,
+    [((Job.routing_saved == 0) | (Job.state != JobState.COMPLETED) | Attempt.parsed_pages.is_null(), 0)],
+    Case(None, [(_HAS_LATER_PAGES, 0)], Job.routing_saved),
+)
+_AMOUNTS: Final = (fn.sum(Attempt.billed), fn.sum(_SAVED), fn.sum(_SAVED_BY_ROUTING))
 
 
 def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage:
@@ -203,11 +224,11 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
         counts = _count_documents(where, key)
         total = UsageRow(TOTAL, *_count_documents(where, Value(1)).get(1, (0, 0)))
     rows: dict[str, UsageRow] = {}
-    for (raw, bucket), (billed, saved) in amounts.items():
+    for (raw, bucket), (billed, cached, routed) in amounts.items():
         usd_per_credit = calendar.usd_per_credit(buckets.day(bucket))
-        total.add_amounts(billed, saved, usd_per_credit)
+        total.add_amounts(billed, cached, routed, usd_per_credit)
         for name in _row_keys(by, raw, buckets):
-            rows.setdefault(name, UsageRow(name)).add_amounts(billed, saved, usd_per_credit)
+            rows.setdefault(name, UsageRow(name)).add_amounts(billed, cached, routed, usd_per_credit)
     for raw, (documents, pages) in counts.items():
         for name in _row_keys(by, raw, buckets):
             # A settlement that commits between the two queries appears only in the second.
@@ -225,16 +246,16 @@ def spending_breakdown(days: Sequence[Window], filters: UsageFilter, calendar: C
     buckets = _Buckets([date.fromisoformat(day.name) for day in days], [day.starts_at for day in days])
     with reading(), without_plan_cache():
         columns = (_bucket_expression(buckets).alias("bucket"), Job.tenant, Job.tier)
-        query = _select_attempts(_conditions(filters), *columns, fn.sum(Attempt.billed), fn.sum(_SAVED))
+        query = _select_attempts(_conditions(filters), *columns, *_AMOUNTS)
         sums = list(query.group_by(SQL("bucket"), Job.tenant, Job.tier).tuples())
     total, by_day = UsageRow(TOTAL), [UsageRow(day.name) for day in days]
     prices = [calendar.usd_per_credit(day) for day in buckets.days]
     tenants: dict[str, UsageRow] = {}
     tiers: dict[str, UsageRow] = {}
-    for bucket, tenant, tier, billed, saved in sums:
+    for bucket, tenant, tier, billed, cached, routed in sums:
         groups = tenants.setdefault(tenant, UsageRow(tenant)), tiers.setdefault(tier, UsageRow(tier))
         for row in (total, by_day[bucket - 1], *groups):
-            row.add_amounts(int(billed), int(saved), prices[bucket - 1])
+            row.add_amounts(int(billed), int(cached), int(routed), prices[bucket - 1])
     return Breakdown(total, by_day, sorted(tenants.values(), key=_by_cost), sorted(tiers.values(), key=_by_cost))
 
 
@@ -267,12 +288,12 @@ def _select_attempts(where: Sequence[Any], *columns: Any) -> Any:
     return Attempt.select(*columns).join(Job, JOIN.LEFT_OUTER).join(Document, JOIN.LEFT_OUTER).where(*where)
 
 
-def _sum_amounts(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple[Any, int], tuple[int, int]]:
-    """Return the millicredits billed and saved, by key and bucket."""
+def _sum_amounts(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple[Any, int], tuple[int, ...]]:
+    """Return the millicredits billed, saved by a cache and saved by routing, by key and bucket."""
     columns = (key.alias("report_key"), _bucket_expression(buckets).alias("bucket"))
-    query = _select_attempts(where, *columns, fn.sum(Attempt.billed), fn.sum(_SAVED))
+    query = _select_attempts(where, *columns, *_AMOUNTS)
     rows = query.group_by(SQL("report_key"), SQL("bucket")).tuples()
-    return {(raw, int(number)): (int(billed), int(saved)) for raw, number, billed, saved in rows}
+    return {(raw, int(number)): tuple(map(int, amounts)) for raw, number, *amounts in rows}
 
 
 def _count_documents(where: Sequence[Any], key: Any) -> dict[Any, tuple[int, int]]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from uuid import UUID
 
+from domain.job.coverage import shows_result
 from domain.job.states import STATUS_003, JobState
 from domain.money.amounts import to_credits
 from domain.wire.events import DocumentData, EventType, cloud_event, encode_event
@@ -28,7 +29,7 @@ def add_event(
 
 
 def _event_data(snapshot: Snapshot) -> DocumentData:
-    job = snapshot.job
+    job, has_result = snapshot.job, shows_result(snapshot.job)
     return {
         "job_id": str(job.job_id),
         "document_id": str(job.document.given_id),
@@ -41,8 +42,8 @@ def _event_data(snapshot: Snapshot) -> DocumentData:
         "status_003": STATUS_003[JobState(job.state)],
         "tier": job.tier,
         "pages": job.pages,
-        "parsed_pages": job.parsed_pages,
-        "provenance": job.provenance,
+        "parsed_pages": job.parsed_pages if has_result else None,
+        "provenance": job.provenance if has_result else None,
         **completeness_of(job),
         "credits": float(to_credits(job.cost)),
         "settled": all(attempt.settled_at is not None for attempt in snapshot.attempts),

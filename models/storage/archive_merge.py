@@ -24,6 +24,8 @@ from models.storage.result_archive import ArchiveWriter, ResultArchive
 
 _WHOLE_TEXTS: Final = {"markdown_full": "markdown_full", "text_full": "text_full", "fullText": "text_full"}
 """Parts and files that hold the whole document as one text, and the part that rebuilds each from the pages."""
+_PART_FILES: Final = {"md": "markdown", "json": "items"} | {name: name for name in PART_BUILDERS}
+"""Files with the same content as a part. The local parser makes none, so its pages are added from the part."""
 _TEXT_SEPARATOR: Final = b"\n\n---\n\n"
 
 
@@ -173,7 +175,9 @@ def _merge_files(
     for kind in olds | news:
         files = [(side, found[kind]) for side, found in ((old, olds), (new, news)) if kind in found]
         first = replace(files[0][1], pointer=(part, kind))
-        if (chunks := _joined(first, files, pages)) is not None:
+        lacks_pages = len(files) == 1 and old.pages and new.pages
+        from_part = _from_part(first, (old, new), pages) if lacks_pages else None
+        if (chunks := from_part or _joined(first, files, pages)) is not None:
             writer.add_artifact(first, chunks)
             stored = writer.artifacts[-1]
             writer.artifacts[-1] = replace(stored, attributes={**stored.attributes, "size_bytes": stored.size})
@@ -188,6 +192,16 @@ def _merge_files(
             _copy(writer, new, later, replace(later, name=name, kind=key, pointer=(part, key)))
             describe(key)
     return entries
+
+
+def _from_part(artifact: Artifact, sides: Sequence[Side], pages: Sequence[ParsedPage]) -> list[bytes] | None:
+    """The content for all pages of a file that only one side has; None if no part has that content."""
+    part = _PART_FILES.get(artifact.kind)
+    if part is None or part in _WHOLE_TEXTS:
+        return None
+    if artifact.content_type.endswith("json"):
+        return [json.dumps(_merge_json([(side, side.load(part)) for side in sides])).encode()]
+    return [_rebuild(f"{part}_full", pages).encode()] if f"{part}_full" in _WHOLE_TEXTS else None
 
 
 def _joined(

@@ -9,22 +9,26 @@ from rich import box
 from rich.markup import escape
 from rich.table import Table
 
-from parsegate.cli.formatting import format_dollars
+from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.tables import printable
 
 
 def quote_table(quote: Mapping[str, Any]) -> Table:
     """Build a table with a row for each file of a quote, and the total."""
     files = quote["files"]
-    table = _table({"document": "left", "pages": "right", "tier": "left", "credits": "right", "dollars": "right"})
+    paid = {"paid": "right"} if "paid_pages" in quote else {}
+    table = _table(
+        {"document": "left", "pages": "right", **paid, "tier": "left", "credits": "right", "dollars": "right"}
+    )
     table.add_column("starts")
     for file in files:
         if "error" in file:
-            table.add_row(_cell(file["filename"]), "-", file["tier"], "-", "-", "not priced")
+            table.add_row(_cell(file["filename"]), "-", *["-"] * len(paid), file["tier"], "-", "-", "not priced")
             continue
         table.add_row(
             _cell(file["filename"]),
             _format_pages(file),
+            *_paid_cell(file),
             file["tier"],
             _format_number(file["credits"]),
             format_dollars(file["usd"]),
@@ -35,12 +39,17 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
         table.add_row(
             _total_label(files),
             f"{quote['pages']:,}",
+            *_paid_cell(quote),
             "",
             _format_number(quote["credits"]),
             format_dollars(quote["usd"]),
             _format_start(quote, quote),
         )
     return table
+
+
+def _paid_cell(entry: Mapping[str, Any]) -> list[str]:
+    return [f"{entry['paid_pages']:,}"] if "paid_pages" in entry else []
 
 
 def _format_pages(file: Mapping[str, Any]) -> str:
@@ -61,6 +70,12 @@ def quote_notes(quote: Mapping[str, Any]) -> Iterator[str]:
     for file in quote["files"]:
         if file["reason"] and (is_paid or "error" in file):
             yield f"{printable(file['filename'])}: {file['reason']}"
+        if "routing_note" in file:
+            yield f"{printable(file['filename'])}: {file['routing_note']}"
+    if quote.get("local_pages"):
+        saved = f"{_format_credits(quote['saved_credits'])} ({format_dollars(quote['saved_usd'])})"
+        pages = f"{quote['local_pages']:,} of {pluralize(quote['pages'], 'page')}"
+        yield f"Routing parses {pages} locally, which saves {saved}."
     if any(file["pages_guessed"] for file in quote["files"]):
         yield "~ is an estimate and <= the page limit. The limit's price is reserved, but only parsed pages are billed."
     if any("sheets" in file for file in quote["files"]):
@@ -131,15 +146,18 @@ def usage_table(report: Mapping[str, Any]) -> Table:
     table = _table(
         {report["by"]: "left", "documents": "right", "pages": "right", "credits": "right", "dollars": "right"}
     )
+    if "routing_saved_credits" in report:
+        table.add_column("credits saved", justify="right")
     for row in report["rows"]:
-        table.add_row(_cell(row["key"]), *_usage_cells(row))
+        table.add_row(_cell(row["key"]), *_usage_cells(row)[: len(table.columns) - 1])
     table.add_section()
-    table.add_row("total", *_usage_cells(report))
+    table.add_row("total", *_usage_cells(report)[: len(table.columns) - 1])
     return table
 
 
 def _usage_cells(row: Mapping[str, Any]) -> tuple[str, ...]:
-    return f"{row['documents']:,}", f"{row['pages']:,}", _format_number(row["credits"]), format_dollars(row["usd"])
+    amounts = _format_number(row["credits"]), format_dollars(row["usd"]), _format_number(row.get("saved_credits", 0))
+    return f"{row['documents']:,}", f"{row['pages']:,}", *amounts
 
 
 def _table(columns: Mapping[str, Any]) -> Table:

@@ -44,9 +44,10 @@ class Site:
 
 
 @contextmanager
-def site_of(simulator, folder, provider_url=None, kind="sqlite"):
-    """`provider_url` names a stand-in in front of the simulator."""
+def site_of(simulator, folder, provider_url=None, kind="sqlite", **variables):
+    """`provider_url` names a stand-in in front of the simulator, and `variables` are further settings."""
     address = {"LLAMA_CLOUD_BASE_URL": provider_url or simulator.base_url, "PARSEGATE_PRIVATE_HOSTS": "127.0.0.1"}
+    address |= variables
     settings = settings_of(
         PARSEGATE_MODE="real", LLAMA_CLOUD_API_KEY=KEY, PARSEGATE_DAILY_BUDGET_USD="unlimited", **address
     )

@@ -13,6 +13,8 @@ import falcon
 import falcon.asgi
 
 from domain.errors import ResultLost
+from domain.job.coverage import has_readable_result, retryable_pages, shows_result
+from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
 from domain.ratelimit.policy import configured_limits
@@ -89,6 +91,7 @@ class JobPage(Page):
         position = estimate_start(job, configured_limits(self._dependencies.settings), formatter.now)
         state, may_change = JobState(job.state), viewer.bearer.has_scope(Scope.SUBMIT)
         is_own = viewer.bearer.user_id in (None, job.document.user_id)
+        has_gaps = state is JobState.COMPLETED and source.job_id == job.job_id and bool(retryable_pages(job))
         return {
             "story": [
                 (formatter.precise_time(entry.at), entry)
@@ -101,10 +104,16 @@ class JobPage(Page):
             "has_user": job.document.user_id != NO_USER,
             "is_final": state in FINAL,
             "estimate": None if job.estimate is None else formatter.amount(job.estimate),
+            "provenance": source.provenance if shows_result(source) else None,
+            "saved": formatter.amount(job.routing_saved) if job.routing_saved else None,
+            "remaining": PageSet.parse(job.remaining_pages).describe() if has_readable_result(job) else "",
             "before": position.jobs_ahead,
             "starts": None if position.starts_at is None else formatter.time(position.starts_at),
             "may_cancel": may_change and is_own and state not in FINAL,
-            "may_retry": may_change and is_own and state in WITHOUT_RESULT and job.reason != MALFORMED_SUBMISSION,
+            "may_retry": may_change
+            and is_own
+            and (state in WITHOUT_RESULT or has_gaps)
+            and job.reason != MALFORMED_SUBMISSION,
         }
 
 

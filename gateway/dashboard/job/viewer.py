@@ -9,10 +9,10 @@ from typing import Final
 
 from domain.errors import DocumentRefused, NotFound, ResultLost, StoreUnavailable, Waiting
 from domain.job.artifacts import IMAGE, Artifact
+from domain.job.coverage import has_readable_result
 from domain.job.documents import ParsedPage
 from domain.job.rebuilt_parts import PART_BUILDERS
 from domain.job.results import pages_of
-from domain.job.states import JobState
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
 from gateway.http.urls import url
@@ -81,7 +81,7 @@ def load_view(dependencies: Dependencies, job: Job, first_page: int) -> Document
         if job.document.raw_sha256 is not None:
             with suppress(NotFound), dependencies.store.open_lazily(job.document.raw_path) as content:
                 view.has_original, view.has_preview = True, preview_kind(content.read(HEAD_BYTES)) is not None
-        if job.state == JobState.COMPLETED:
+        if has_readable_result(job):
             with open_parts(dependencies.store, job) as parts:
                 _add_downloads(view, parts)
                 pages = pages_of(parts.pages).pages

@@ -20,6 +20,7 @@ from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dependencies import Dependencies
+from gateway.http.forms import Fields
 from gateway.http.problems import capitalize_detail
 from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, decode_cursor, encode_cursor
 from models.admin.tokens import Scope
@@ -54,16 +55,17 @@ class JobsPage(Page):
         elif outcomes[0].problem is None:
             redirect(resp, f"{JOBS_PATH}/{outcomes[0].job_id}?done=ordered")
         else:
-            await self._list(req, resp, outcomes[0].problem, fields.get("tier", [DEFAULT_TIER])[0])
+            await self._list(req, resp, outcomes[0].problem, fields)
 
     async def _list(
         self,
         req: falcon.asgi.Request,
         resp: falcon.asgi.Response,
         form_error: str | None = None,
-        tier: str = DEFAULT_TIER,
+        chosen: Fields | None = None,
     ) -> None:
         search, after = text_params(req, PARAMETERS), decode_cursor(single_param(req, "cursor") or "")
+        chosen = chosen or {}
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             jobs = list_jobs(job_filter(search, viewer, formatter), PAGE_SIZE + 1, after)
@@ -79,7 +81,8 @@ class JobsPage(Page):
                 "new_id": uuid4(),  # a form that is sent twice creates each job once
                 "states": list(JobState),
                 "tiers": list(TIERS),
-                "tier": tier,
+                "tier": chosen.get("tier", [DEFAULT_TIER])[0],
+                "routing": chosen.get("routing", [self._dependencies.settings.routing])[0],
                 "max_files": MAX_FILES,
                 "whose": viewer.description,
                 "is_admin": viewer.is_admin,

@@ -14,10 +14,11 @@ from typing_extensions import TypedDict
 
 from domain.config.storage_quotas import StorageQuotas
 from domain.job.completeness import Completeness
+from domain.job.coverage import shows_result
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
-from domain.settings import Mode, Settings
+from domain.settings import Mode, Routing, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
@@ -77,7 +78,8 @@ class JobResponse(TypedDict):
     `truncated` is true if pages may be missing at the end of the result. `failed_pages` lists the pages that failed to
     parse (null if release 0.1 stored only their count). `warnings` says what is missing and how to get it.
     `remaining_pages` names the pages that a job which runs in ranges has not parsed yet, such as `21-50`, and
-    `fallback_pages` those that the local parser stood in for.
+    `fallback_pages` those that the local parser stood in for. `local_pages` counts the pages that `routing=auto`
+    parsed locally, and `saved_credits` is their price. `routing_note` says why routing was off for the document.
     """
 
     job_id: Id
@@ -94,6 +96,10 @@ class JobResponse(TypedDict):
     split: bool
     remaining_pages: str | None
     fallback_pages: str | None
+    routing: Routing
+    routing_note: str | None
+    local_pages: int
+    saved_credits: float
     estimate_credits: float | None
     credits: float
     usd: float
@@ -338,7 +344,7 @@ def accept_upload(
 
 def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobResponse:
     """Serialize a job. Dollars use the price on the day that it finished or was last updated."""
-    prices = settings.prices_at(job.finished_at or job.updated_at)
+    prices, has_result = settings.prices_at(job.finished_at or job.updated_at), shows_result(job)
     return {
         "job_id": str(job.job_id),
         "document_id": str(job.document.given_id),
@@ -350,14 +356,18 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobRes
         "tier": job.tier,
         "pages": job.pages,
         "pages_guessed": job.pages_guessed,
-        "parsed_pages": job.parsed_pages,
+        "parsed_pages": job.parsed_pages if has_result else None,
         "split": job.split,
         "remaining_pages": job.remaining_pages or None,
         "fallback_pages": job.fallback_pages,
+        "routing": Routing(job.routing),
+        "routing_note": job.routing_note,
+        "local_pages": job.local_pages,
+        "saved_credits": credits_number(job.routing_saved),
         "estimate_credits": None if job.estimate is None else credits_number(job.estimate),
         "credits": credits_number(job.cost),
         "usd": usd_number(job.cost, prices.usd_per_credit),
-        "provenance": None if job.provenance is None else Provenance(job.provenance),
+        "provenance": Provenance(job.provenance) if job.provenance and has_result else None,
         **completeness,
         "reason": job.reason,
         "message": job.message,

@@ -133,7 +133,7 @@ class SubmissionValidator:
         if "source_url" in values:
             values["source"] = values.pop("source_url")
         try:
-            submission = Submission.model_validate(values)
+            submission = Submission.model_validate(values).with_default_routing(self._settings.routing)
         except ValidationError as error:
             raise OrderRefused(describe_validation_error(error)) from None
         if bearer.user_id not in (None, submission.user_uuid):

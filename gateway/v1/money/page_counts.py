@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import AsyncIterable, AsyncIterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import IO, Annotated, Final
 from uuid import UUID
@@ -31,7 +31,10 @@ from models.storage.store import Store
 MAX_FILES: Final = 100
 MAX_CONCURRENT: Final = 64
 MAX_PER_TOKEN: Final = 32
-"""Concurrent forms. Each has one temporary file on disk."""
+"""Concurrent forms. Each has one temporary file on disk, besides those that are kept."""
+MAX_KEPT_FILES: Final = 256
+MAX_KEPT_BYTES: Final = 500_000_000
+"""The PDFs of all forms that are kept until their form ends, because `routing` may come after them."""
 MAX_DOCUMENTS: Final = 10_000
 MAX_PAGES: Final = 1_000_000
 MAX_COUNTS_PER_TENANT: Final = MAX_CHILDREN
@@ -67,6 +70,9 @@ class CountedDocument(BaseModel):
     sheets: int = Field(
         default=0, ge=0, le=MAX_PAGES, strict=True, description="The number of sheets, for a spreadsheet."
     )
+    local_pages: int | None = Field(
+        default=None, ge=0, le=MAX_PAGES, strict=True, description="The pages that `routing=auto` parses locally."
+    )
 
 
 CountedPages: Final[type[BaseModel]] = create_model(
@@ -94,10 +100,19 @@ FormFiles: Final[type[BaseModel]] = create_model(
 
 @dataclass(frozen=True)
 class Counted:
-    """A document's name and page count."""
+    """A document's name and page count.
+
+    Args:
+        copy: its content, if it is a PDF that was kept.
+        local_pages: how many pages routing would parse locally, if that is known.
+        routing_note: why it is not.
+    """
 
     filename: str
     pages: PageCount
+    copy: IO[bytes] | None = None
+    local_pages: int | None = None
+    routing_note: str | None = None
 
 
 @dataclass(frozen=True)
@@ -136,6 +151,7 @@ class PageCounter:
     ) -> None:
         self._pool, self._spool, self._parsers = pool, Spool(pool, max_bytes), parsers
         self._wait_s, self._form_s = wait_s, form_s
+        self._kept_sizes: list[int] = []
         busy = Problem(
             503,
             "counting_busy",
@@ -149,8 +165,8 @@ class PageCounter:
         )
         self._forms = Bulkhead.per_caller(MAX_CONCURRENT, MAX_PER_TOKEN, busy=busy)
 
-    async def count(self, req: falcon.asgi.Request) -> CountedForm:
-        """Read the request's form and count the pages of each file.
+    async def count(self, req: falcon.asgi.Request, keep: AsyncExitStack | None = None) -> CountedForm:
+        """Read the request's form and count the pages of each file. PDFs stay readable until `keep` closes.
 
         Raises:
             Problem: 400 malformed form, 503 too busy, 401 token no longer valid.
@@ -165,7 +181,7 @@ class PageCounter:
             if len(counts.documents) == MAX_FILES:
                 raise OrderRefused(f"The form has more than {MAX_FILES} files. Send fewer files per request.")
             name = filename or safe_filename("")
-            counts.documents.append(await self._count_part(content, name, bearer.token_id, counts))
+            counts.documents.append(await self._count_part(content, name, bearer.token_id, counts, keep))
 
         async with self._forms.permit(bearer.tenant, bearer.token_id):
             counts.fields = await read_form(req, count_file, FIELDS, MAX_FILES + len(FIELDS))
@@ -190,20 +206,37 @@ class PageCounter:
             return self._parsers.count(content, filename, limit_s=limit_s)
 
     async def _count_part(
-        self, content: AsyncIterable[bytes], filename: str, token_id: UUID, counts: CountedForm
+        self,
+        content: AsyncIterable[bytes],
+        filename: str,
+        token_id: UUID,
+        counts: CountedForm,
+        keep: AsyncExitStack | None,
     ) -> Counted | Unpriced:
         if counts.remaining_s <= 0:
             detail = f"Counting the pages took more than {self._form_s:.0f} s. Send fewer files, or send page counts."
             raise OrderRefused(detail, reason="counting_takes_too_long")
         try:
-            async with self._spool.write(content, filename, token_id) as copy, self._permit(counts) as limit_s:
-                return Counted(filename, await run_in(self._pool, self._count_copy, copy, filename, limit_s))
+            async with AsyncExitStack() as spooled:
+                copy = await spooled.enter_async_context(self._spool.write(content, filename, token_id))
+                size = copy.tell()
+                async with self._permit(counts) as limit_s:
+                    pages = await run_in(self._pool, self._count_copy, copy, filename, limit_s)
+                if keep is None or pages.kind != "pdf" or not self._can_keep(size):
+                    return Counted(filename, pages)
+                self._kept_sizes.append(size)
+                keep.callback(self._kept_sizes.remove, size)
+                keep.push_async_exit(spooled.pop_all())
+                return Counted(filename, pages, copy)
         except OrderRefused as error:
             if error.reason not in UNPRICEABLE:
                 raise
             return Unpriced(filename, error)
         except OSError as error:
             raise StoreUnavailable(f"cannot read a file to count its pages: {error.strerror or error}") from error
+
+    def _can_keep(self, size: int) -> bool:
+        return len(self._kept_sizes) < MAX_KEPT_FILES and sum(self._kept_sizes) + size <= MAX_KEPT_BYTES
 
     @asynccontextmanager
     async def _permit(self, counts: CountedForm) -> AsyncIterator[float]:
@@ -251,12 +284,12 @@ def _declared_count(document: object) -> Counted:
         declared.pages - estimated,
         min(declared.sheets, estimated),
     )
-    return Counted(safe_filename(declared.filename or "document"), pages)
+    return Counted(safe_filename(declared.filename or "document"), pages, local_pages=declared.local_pages)
 
 
 def _describe_error(error: ErrorDetails) -> str:
     if error["type"] == "missing":
         return _INVALID_DOCUMENT
-    if (name := error["loc"][0]) in {"pages", "estimated_pages", "sheets"}:
-        return f"{name} must be a whole number from {int(name != 'sheets')} to {MAX_PAGES:,}."
+    if (name := error["loc"][0]) in {"pages", "estimated_pages", "sheets", "local_pages"}:
+        return f"{name} must be a whole number from {int(name in {'pages', 'estimated_pages'})} to {MAX_PAGES:,}."
     return "pages_guessed must be true or false, and filename and kind must be strings."

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import datetime
 from typing import Final, Literal, NotRequired
@@ -15,10 +16,10 @@ from domain.job.submission import Submission
 from domain.money.amounts import Millicredits
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
 from domain.money.budgets import BudgetKey, applicable_budgets
-from domain.money.page_limits import PagePlan, plan_pages, plan_range
+from domain.money.page_limits import PagePlan, plan_pages, plan_range, without_local_pages
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
-from domain.settings import Mode, OnExhausted, Settings
+from domain.settings import Mode, OnExhausted, Routing, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import media_type, parse_json_body, read_body
@@ -27,6 +28,7 @@ from gateway.http.serializers import Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
 from gateway.openapi.description import FORM, JSON, Operation, json_response
 from gateway.v1.documents.submission import SubmissionValidator, form_values, text_size
+from gateway.v1.money.local_pages import LocalPageCounter, check_declared
 from gateway.v1.money.page_counts import (
     Counted,
     CountedDocuments,
@@ -48,12 +50,23 @@ Start = Time | Literal["never"] | None
 _OWN_FIELDS: Final = ("pages", "documents")
 
 
-class FileQuote(TypedDict):
+class RoutedPages(TypedDict, total=False):
+    """Present with `routing=auto`: the pages that would be paid for, those parsed locally, and what that saves."""
+
+    paid_pages: int
+    local_pages: int
+    saved_credits: float
+    saved_usd: float
+
+
+class FileQuote(RoutedPages):
     """A document's maximum cost, whether it fits the budgets and, if not, when it could start.
 
     If the page count is estimated, `pages` is the page limit including the headroom that the budgets allow, and the
     document fits if `estimated_pages` plus one page fits. A spreadsheet has `sheets`. A file that cannot be priced has
     a reason code in `error` and no pages. With `split`, a document fits if its first range does.
+
+    With `routing=auto`, `credits` is the price of the `paid_pages`, and `routing_note` says why all pages are priced.
     """
 
     filename: str
@@ -69,10 +82,11 @@ class FileQuote(TypedDict):
     estimated_pages: NotRequired[int]
     estimated_credits: NotRequired[float]
     sheets: NotRequired[int]
+    routing_note: NotRequired[str]
     error: NotRequired[str]
 
 
-class QuoteResponse(TypedDict):
+class QuoteResponse(RoutedPages):
     """The maximum cost of each document and in total. The totals and `fits` exclude files that cannot be priced."""
 
     files: list[FileQuote]
@@ -104,6 +118,7 @@ class Quotes:
         self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
         self._configured_mode, self._read = dependencies.configured_mode, dependencies.read
         self._validator, self._counting = SubmissionValidator(dependencies.settings), counting
+        self._local_pages = LocalPageCounter(dependencies.pool, dependencies.parsers)
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a price quote.
@@ -116,11 +131,7 @@ class Quotes:
         """
         match media_type(req):
             case "multipart/form-data":
-                counts = await self._counting.count(req)
-                documents: Sequence[Counted | Unpriced] = counts.documents
-                submission = await self._read(
-                    req, text_size(counts.fields), lambda: self._validator.validate(req, form_values(counts.fields))
-                )
+                submission, documents = await self._read_form(req)
             case "application/json":
                 body = await read_body(req, MAX_JSON)
                 submission, documents = await self._read(req, len(body), lambda: self._parse_json_request(req, body))
@@ -130,6 +141,16 @@ class Quotes:
                 )
         resp.media = await run_in(self._pool, self._quote, submission, documents, bearer_of(req).name)
 
+    async def _read_form(self, req: falcon.asgi.Request) -> tuple[Submission, Sequence[Counted | Unpriced]]:
+        async with AsyncExitStack() as files:
+            counts = await self._counting.count(req, files)
+            submission = await self._read(
+                req, text_size(counts.fields), lambda: self._validator.validate(req, form_values(counts.fields))
+            )
+            if submission.effective_routing is Routing.AUTO:
+                return submission, await self._local_pages.count_all(submission, counts.documents)
+        return submission, counts.documents
+
     def _parse_json_request(self, req: falcon.asgi.Request, body: bytes) -> tuple[Submission, Sequence[Counted]]:
         fields = parse_json_body(body)
         if not isinstance(fields, dict):
@@ -137,9 +158,10 @@ class Quotes:
         if fields.get("source_url") is not None:
             raise OrderRefused("Quotes do not fetch a source_url. Send the file or its page count.")
         documents = declared_counts(fields)
-        return self._validator.validate(
-            req, {name: fields[name] for name in fields if name not in _OWN_FIELDS}
-        ), documents
+        submission = self._validator.validate(req, {name: fields[name] for name in fields if name not in _OWN_FIELDS})
+        if submission.effective_routing is Routing.AUTO:
+            return submission, [check_declared(submission, document) for document in documents]
+        return submission, [replace(document, local_pages=None) for document in documents]
 
     def _quote(self, submission: Submission, documents: Sequence[Counted | Unpriced], token: str) -> QuoteResponse:
         now = self._clock()
@@ -156,7 +178,9 @@ class Quotes:
         fits = _check_capacities(self._settings, capacities, [plan.amount(plan.minimum) for plan in priced], now)
         if submission.split and not all(fit.fits for fit in fits):
             fits = _fits_in_ranges(self._settings, capacities, priced, fits, now)
+        fits = [fit if plan.wanted else Fit(True, now, "") for plan, fit in zip(priced, fits, strict=True)]
         files, total, next_fits = list[FileQuote](), 0, iter(fits)
+        is_routed, paid_total, local_total = submission.effective_routing is Routing.AUTO, 0, 0
         for document, plan in zip(documents, plans, strict=True):
             if isinstance(plan, OrderRefused):
                 files.append(_unpriced_view(document.filename, submission.tier, plan))
@@ -166,7 +190,12 @@ class Quotes:
             pages = plan.wanted if submission.split and not plan.floor else _page_limit(plan, fit, capacities, now)
             files.append(_file_view(document, submission.tier, plan, pages, fit, prices))
             total += plan.amount(pages)
-        return {
+            if is_routed:
+                local = min(document.local_pages or 0, plan_pages(document.pages, terms).wanted)
+                files[-1]["pages"] += local
+                _add_routed_pages(files[-1], pages, local, terms, prices)
+                paid_total, local_total = paid_total + pages, local_total + local
+        response: QuoteResponse = {
             "files": files,
             "tier": submission.tier,
             "pages": sum(file["pages"] for file in files),
@@ -178,6 +207,9 @@ class Quotes:
             "mode": submission.mode or effective_mode(self._configured_mode).mode,
             "on_budget_exhausted": self._settings.on_budget_exhausted,
         }
+        if is_routed:
+            _add_routed_pages(response, paid_total, local_total, terms, prices)
+        return response
 
 
 def check_fits(
@@ -244,7 +276,7 @@ def _plan(terms: Terms, document: Counted | Unpriced) -> PagePlan | OrderRefused
     if isinstance(document, Unpriced):
         return document.error
     try:
-        return plan_pages(document.pages, terms)
+        return without_local_pages(plan_pages(document.pages, terms), document.local_pages or 0)
     except OrderRefused as error:
         return error
 
@@ -272,7 +304,15 @@ def _file_view(document: Counted, tier: str, plan: PagePlan, pages: int, fit: Fi
         view["estimated_pages"], view["estimated_credits"] = plan.estimated, credits_number(plan.estimate)
     if document.pages.sheets:
         view["sheets"] = document.pages.sheets
+    if document.routing_note is not None:
+        view["routing_note"] = document.routing_note
     return view
+
+
+def _add_routed_pages(view: RoutedPages, paid_pages: int, local_pages: int, terms: Terms, prices: Prices) -> None:
+    saved = local_pages * terms.page_price
+    view["paid_pages"], view["local_pages"] = paid_pages, local_pages
+    view["saved_credits"], view["saved_usd"] = credits_number(saved), usd_number(saved, prices.usd_per_credit)
 
 
 def _unpriced_view(filename: str, tier: str, error: OrderRefused) -> FileQuote:

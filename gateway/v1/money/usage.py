@@ -7,7 +7,7 @@ import csv
 import io
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Final, Literal
+from typing import Final, Literal, NotRequired
 from zoneinfo import ZoneInfo
 
 import falcon.asgi
@@ -45,15 +45,18 @@ class UsageSums(TypedDict):
 
 
 class UsageLine(UsageSums):
-    """The settled usage of one group in the report."""
+    """The settled usage of one group in the report. It has its own savings if routing saved anything in the report."""
 
     key: str
+    saved_credits: NotRequired[float]
+    saved_usd: NotRequired[float]
 
 
 class UsageResponse(UsageSums):
     """Settled usage, in total and per group. Rows beyond the row limit are omitted.
 
-    `saved_credits` and `saved_usd` are what the results served from a cache would have cost.
+    `saved_credits` and `saved_usd` are what the results served from a cache and the pages that routing kept local would
+    have cost. `routing_saved_credits` is routing's part, if it has one.
     """
 
     by: GroupBy
@@ -63,6 +66,7 @@ class UsageResponse(UsageSums):
     rows_left_off: int
     saved_credits: float
     saved_usd: float
+    routing_saved_credits: NotRequired[float]
 
 
 class UsageResource:
@@ -116,46 +120,55 @@ class UsageResource:
 def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
     """Format the rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula gets a leading apostrophe.
 
+    The columns with the savings are appended if routing saved anything.
+
     Args:
-        for_excel: add the cache's savings, and a byte order mark, without which Excel assumes a legacy encoding. Quote
+        for_excel: always add the savings, and a byte order mark, without which Excel assumes a legacy encoding. Quote
             every cell, because in some locales a semicolon in a key would start a new one.
     """
-    text = io.StringIO()
+    text, has_savings = io.StringIO(), for_excel or report.total.routing_saved > 0
     text.write("\ufeff" if for_excel else "")
     writer = csv.writer(text, quoting=csv.QUOTE_ALL if for_excel else csv.QUOTE_MINIMAL)
-    writer.writerow([by.value, *COLUMNS[1:], *(("saved_credits", "saved_usd") if for_excel else ())])
+    writer.writerow([by.value, *COLUMNS[1:], *(("saved_credits", "saved_usd") if has_savings else ())])
     for row in report.rows:
         key = f"'{row.key}" if row.key.lstrip(" ").startswith(FORMULA_PREFIXES) else row.key
-        amounts = [(row.billed, row.usd), *([(row.saved, row.saved_usd)] if for_excel else [])]
+        amounts = [(row.billed, row.usd), *([(row.saved, row.saved_usd)] if has_savings else [])]
         cells = [f"{number:f}" for amount, usd in amounts for number in (to_credits(amount).normalize(), usd)]
         writer.writerow([key, row.documents, row.pages, *cells])
     return text.getvalue()
 
 
 def _serialize_report(report: Usage, by: GroupBy, span: UsageFilter) -> UsageResponse:
-    return {
+    has_routing = report.total.routing_saved > 0
+    response: UsageResponse = {
         "by": by,
         "since": time_text(span.since),
         "until": time_text(span.until),
-        **_serialize_totals(report.total),
-        "rows": [_serialize_row(row) for row in report.rows],
+        "documents": report.total.documents,
+        "pages": report.total.pages,
+        "credits": credits_number(report.total.billed),
+        "usd": json_number(report.total.usd),
+        "rows": [_serialize_row(row, with_savings=has_routing) for row in report.rows],
         "rows_left_off": report.omitted,
         "saved_credits": credits_number(report.total.saved),
         "saved_usd": json_number(report.total.saved_usd),
     }
+    if has_routing:
+        response["routing_saved_credits"] = credits_number(report.total.routing_saved)
+    return response
 
 
-def _serialize_row(row: UsageRow) -> UsageLine:
-    return {"key": row.key, **_serialize_totals(row)}
-
-
-def _serialize_totals(row: UsageRow) -> UsageSums:
-    return {
+def _serialize_row(row: UsageRow, *, with_savings: bool) -> UsageLine:
+    line: UsageLine = {
+        "key": row.key,
         "documents": row.documents,
         "pages": row.pages,
         "credits": credits_number(row.billed),
         "usd": json_number(row.usd),
     }
+    if with_savings:
+        line["saved_credits"], line["saved_usd"] = credits_number(row.saved), json_number(row.saved_usd)
+    return line
 
 
 def _read_parameters(req: falcon.asgi.Request) -> dict[str, str]:

@@ -223,7 +223,7 @@ def _render_pages(parts: ResultParts, job_fields: Mapping[str, Any]) -> bytes:
     stored.pop("reasons", None)
     for page in stored["pages"]:
         page.setdefault("provenance", stored.get("provenance", parts.job.provenance))
-        page.setdefault("reason", None)
+        page.setdefault("reason", parts.job.unrouted_reason)
         original = provided.get(page["page_number"], {})
         page.update({name: original[name] for name in ("header", "footer") if original.get(name) is not None})
     body = json.dumps({**job_fields, **stored, "failed_pages": failed}, ensure_ascii=False)

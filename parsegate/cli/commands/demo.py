@@ -6,7 +6,7 @@ import logging
 import sys
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -22,10 +22,10 @@ from models.money.spending import spending_since
 from parsegate.cli.connection import connect
 from parsegate.cli.tables import job_notes, print_jobs
 from parsegate.cli.watch import is_finished, progress_bar
-from parsegate.demo.documents import SAMPLES, Sample, sample_path
+from parsegate.demo.documents import SAMPLES, SCAN, Sample, sample_path
 from parsegate.runtime.simulator import SIMULATOR_BUDGET_USD, running_simulator
 from parsegate.runtime.stack import running_up
-from parsegate_client import Client
+from parsegate_client import Client, JobFailed
 
 TIMEOUT_S: Final = 60.0
 POLL_S: Final = 0.05
@@ -52,8 +52,11 @@ def demo(verbose: bool) -> None:
             problems = [
                 text for sample, job in zip(SAMPLES, jobs, strict=True) for text in _find_problems(client, sample, job)
             ]
+            highlights = [*_describe_routing(client, jobs), *_describe_scan(client)]
     print_jobs(jobs)
     for line in job_notes(jobs):
+        click.echo(line)
+    for line in highlights:
         click.echo(line)
     billed, reserved = format_usd(to_usd(spent.billed)), format_usd(to_usd(spent.open))
     click.echo(
@@ -88,7 +91,30 @@ def _parse_samples(client: Client) -> list[dict[str, Any]]:
 
 
 def _submit(client: Client, sample: Sample) -> str:
-    return client.submit(sample_path(sample), filename=sample.filename, tier=sample.tier).job_id
+    return client.submit(sample_path(sample), filename=sample.filename, tier=sample.tier, routing=sample.routing).job_id
+
+
+def _describe_routing(client: Client, jobs: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Show where each page of the routed sample was parsed, and why."""
+    for job in jobs:
+        if job["local_pages"] and job["state"] == JobState.COMPLETED:
+            cost, saved = job["credits"], job["saved_credits"]
+            yield f"\n{job['filename']} with routing=auto cost {cost:g} credits and saved {saved:g}:"
+            for page in client.result(job["job_id"]).pages:
+                parser = "local" if page.provenance == "local" else "provider"
+                yield f"  page {page.page_number}  {parser:8}  {page.reason}"
+
+
+def _describe_scan(client: Client) -> Iterator[str]:
+    """Read the scan with the local parser's OCR, or say what to install for that."""
+    yield f"\nThe simulator has no OCR. The local parser on {SCAN.filename}:"
+    try:
+        result = client.parse(sample_path(SCAN), mode="local", timeout=TIMEOUT_S)
+    except JobFailed as error:
+        yield f"  {error.job.message}"
+        return
+    for page in result.pages:
+        yield from (f"  {' '.join(line.split())}" for line in (page.error or page.text).splitlines() if line.strip())
 
 
 def _find_problems(client: Client, sample: Sample, job: Mapping[str, Any]) -> list[str]:

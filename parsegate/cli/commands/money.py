@@ -67,11 +67,14 @@ def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) 
 def _combine_quotes(client: Client, parts: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> dict[str, Any]:
     """Merge the quotes from several requests into one, so that their files share the budget."""
     files = [file for part in parts for file in part["files"]]
-    names = ("filename", "pages", "pages_guessed", "kind", "estimated_pages", "sheets")
+    names = ("filename", "pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages")
     counted = [{name: file[name] for name in names if name in file} for file in files if "error" not in file]
     response = call(client, "POST", "/v1/quote", json={"documents": counted, **fields}) if counted else parts[0]
     priced = iter(response["files"])
-    return {**response, "files": [file if "error" in file else next(priced) for file in files]}
+    # Only the request that had the file knows why routing is off for it.
+    notes = ({"routing_note": file["routing_note"]} if "routing_note" in file else {} for file in files)
+    merged = [file if "error" in file else next(priced) | note for file, note in zip(files, notes, strict=True)]
+    return {**response, "files": merged}
 
 
 def _quote(client: Client, files: Sequence[Path], fields: Mapping[str, Any]) -> dict[str, Any]:
@@ -221,10 +224,18 @@ def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_
 
     print_table(usage_table(response))
     if response.get("saved_credits"):
-        saved = pluralize(response["saved_credits"], "credit")
-        click.echo(f"Cached results saved {saved} ({format_dollars(response['saved_usd'])}).")
+        click.echo(_describe_savings(response))
     if response["rows_left_off"]:
         click.echo(f"{response['rows_left_off']} more rows are not shown. Narrow the range with --since and --until.")
+
+
+def _describe_savings(usage: Mapping[str, Any]) -> str:
+    saved = f"{pluralize(usage['saved_credits'], 'credit')} ({format_dollars(usage['saved_usd'])})"
+    if not (by_routing := usage.get("routing_saved_credits")):
+        return f"Cached results saved {saved}."
+    if by_routing == usage["saved_credits"]:
+        return f"Routing saved {saved}."
+    return f"Cached results and routing saved {saved}. Routing's part is {pluralize(by_routing, 'credit')}."
 
 
 def _print_budgets(response: Mapping[str, Any], as_json: bool) -> None:

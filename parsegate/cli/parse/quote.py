@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final
@@ -18,7 +19,7 @@ BATCH_BYTES: Final = 20_000_000
 MAX_DOCUMENTS: Final = 10_000
 """The most that one request can price together."""
 UPLOAD_TIMEOUT_S: Final = 120.0
-_COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sheets")
+_COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages")
 
 
 def check_fields(client: Client, fields: Mapping[str, Any]) -> None:
@@ -31,14 +32,24 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
     """Yield the maximum cost, and what happens if it exceeds the budget."""
     priced, pages, usd, tier = 0, 0, Decimal(0), ""
     counts: list[dict[str, Any]] = []
+    local_pages, saved_usd, notes = 0, Decimal(0), Counter[str]()
     for batch in _batches([task for task in tasks if not task.input.is_url]):
         for file in _quote_files(client, batch, fields):
             priced, pages, usd, tier = priced + 1, pages + file["pages"], usd + Decimal(str(file["usd"])), file["tier"]
+            local_pages += file.get("local_pages", 0)
+            saved_usd += Decimal(str(file.get("saved_usd", 0)))
+            notes.update([file["routing_note"]] if "routing_note" in file else [])
             if len(counts) < MAX_DOCUMENTS:
                 # `pages` is the page limit, which the budget may have reduced.
                 counts.append({name: file[name] for name in _COUNT_FIELDS if name in file})
     if priced:
         yield f"Quote: {count(priced, 'document')}, up to {count(pages, 'page')} on {tier}, at most {format_usd(usd)}."
+        if local_pages:
+            yield (
+                f"Routing parses {count(local_pages, 'page')} locally and pays for {pages - local_pages:,}, "
+                f"which saves {format_usd(saved_usd)}."
+            )
+        yield from (f"{count(number, 'document')}: {note}" for note, number in notes.items())
         yield from _budget_lines(_price(client, counts, fields))
     if unpriced := len(tasks) - priced:
         yield (

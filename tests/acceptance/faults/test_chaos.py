@@ -11,6 +11,7 @@ import pytest
 
 from tests.chaos.__main__ import markdown
 from tests.chaos.cluster import CLUSTER, clustered
+from tests.chaos.page_ranges import run_page_ranges
 from tests.chaos.run import run
 from tests.chaos.scenarios import DISTRIBUTED, EMBEDDED, Scenario
 from tests.chaos.site import distributed, embedded
@@ -55,6 +56,16 @@ def test_guarantees_hold_when_embedded_process_is_killed_repeatedly(tmp_path: Pa
     with embedded(tmp_path) as site:
         [row] = run(site, EMBEDDED, DOCUMENTS, patience_s=PATIENCE_S, say=print)
     check(row)
+
+
+def test_split_and_routed_documents_pay_for_each_page_once(folder: Path) -> None:
+    (folder / "ranges").mkdir(mode=0o711)
+    with distributed(folder / "ranges") as site:
+        outcome = run_page_ranges(site, count=15, seconds=25)
+    print(outcome)
+    assert outcome.problems == []
+    assert outcome.faults > 0
+    assert outcome.ranged > 0
 
 
 def test_cluster_survives_losing_one_node_at_a_time(folder: Path) -> None:

@@ -27,6 +27,7 @@ FAILED: Final = [sample for sample in SAMPLES if sample.expected_state == "faile
 MADE: Final[dict[str, str]] = {
     "policy-letter.pdf": "policy_letter",
     "service-contract.pdf": "service_contract",
+    "annual-report.pdf": "annual_report",
     "scanned-receipt.pdf": "scanned_receipt",
     "premiums.csv": "PREMIUMS",
     "claims-guide.html": "GUIDE",

@@ -44,6 +44,7 @@ from tests.support.database import KINDS, state_of
 from tests.support.money import limit, pdf
 from tests.support.orphan_jobs import request_scan
 from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, nothing, provider_proxy
+from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.world import World, world_of
 
 SAME = b"The same words."
@@ -110,6 +111,19 @@ def test_a_restored_split_job_adopts_its_ranges_and_pays_for_the_rest(copies: Ba
         run_to_completion(world)
         ended = records.get_job(job.job_id)
         assert (ended.parsed_pages, ended.truncated, world.stats()["credits_billed"]) == (7, False, 7)
+
+
+def test_a_job_restored_to_before_its_routing_adopts_its_hard_pages(copies: Backups) -> None:
+    world, path = copies.world, copies.world.folder / "mixed.pdf"
+    path.write_bytes(mixed_pdf("pTp"))
+    job = world.submit_file(path, tier="fast", routing="auto")
+    with copies.of_now() as copy:
+        world.run_until(job)
+        restore_backup(world, copy)
+        run_reconciliation(world)
+        run_to_completion(world)
+        ended = records.get_job(job.job_id)
+        assert (ended.parsed_pages, ended.local_pages, world.stats()["jobs_created"]) == (3, 2, 1)
 
 
 @pytest.mark.parametrize("is_fetched", [True, False])

@@ -102,6 +102,7 @@ TABLE = [
     (e.FileStored("sha", 1), {"new": ""}),
     (e.SourceFailed(ERROR), {"new": "failed"}),
     (e.PagesKept({}), {"new": ""}),
+    (e.RoutingSkipped("not_pdf", "note"), {"new": ""}),
     (e.PagesLost(), {"new": ""}),
     (e.Priced(PRICING), {"new": ""}),
     (e.PricingFailed(ERROR), {"new": "failed"}),

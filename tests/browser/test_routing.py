@@ -1,0 +1,63 @@
+"""A routed document in a real browser, from the upload form to its marked pages and the saving."""
+
+import pytest
+from playwright.sync_api import expect
+
+from models.admin.tokens import Scope
+from parsegate.demo.documents import SAMPLES, sample_path
+from tests.integration.conftest import simulator
+from tests.support.page_ranges import daily_budget, next_day, run, submit
+from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.serving_site import site_of
+
+__all__ = ["simulator"]
+
+[REPORT] = [sample_path(sample) for sample in SAMPLES if sample.routing == "auto"]
+
+
+@pytest.fixture
+def site(simulator, tmp_path):
+    with site_of(simulator, tmp_path) as built:
+        yield built
+
+
+@pytest.fixture
+def gateway(site):
+    return site.gateway
+
+
+def test_the_dashboard_shows_routed_pages_progress_and_savings(site, visit, request):
+    def screenshot(name):
+        if folder := request.config.getoption("--screenshots"):
+            page.screenshot(path=folder / f"routing-{name}.png")
+
+    page, dashboard = visit.log_in(Scope.SUBMIT), f"{site.gateway.url}/dashboard"
+    page.goto(f"{dashboard}/jobs")
+    page.get_by_text("Submit documents").click()
+    page.get_by_label("Files").set_input_files(REPORT)
+    page.get_by_label("Pay for").select_option("auto")
+    screenshot("upload")
+    page.get_by_role("button", name="Submit", exact=True).click()
+    page.wait_for_url("**/jobs/*done=ordered")
+    address = page.url.partition("?")[0]
+    page.goto(dashboard)  # The job's page would reload itself.
+    run(site, address.rpartition("/")[2])
+    page.goto(address)
+    expect(page.locator(".origin")).to_have_text(["local", "local", "provider", "provider", "local", "local"])
+    expect(page.locator("#page-3 .reason")).to_have_text("table")
+    expect(page.locator("#saved")).to_contain_text("12 credits")
+    screenshot("job")
+    page.goto(f"{dashboard}/overview")
+    expect(page.locator("#saved")).to_contain_text("12 credits by routing")
+    screenshot("overview")
+
+    daily_budget(site, 2)
+    next_day(site)
+    job_id = submit(site, mixed_pdf("TpTTT"), routing="auto", split="true")
+    run(site, job_id)
+    page = visit.log_in(Scope.READ)
+    page.goto(f"{dashboard}/jobs/{job_id}")
+    expect(page.locator("#progress")).to_contain_text("4-5")
+    expect(page.locator(".summary")).to_contain_text("3 of 5")
+    expect(page.locator(".origin")).to_have_text(["provider", "local", "provider"])
+    screenshot("split")

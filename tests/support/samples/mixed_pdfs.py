@@ -1,0 +1,29 @@
+"""PDFs with easy and hard pages, for routing."""
+
+from tests.support.samples.documents import new_pdf
+
+PROSE = (
+    "The committee met in the spring to review the year. Claims were settled faster than before, and fewer members "
+    "left. Storm damage on the coast was the largest single cost, and the reserves covered it without difficulty. "
+    "The members agreed to keep the premiums as they are until the next review."
+)
+ROWS = (("Region", "Claims", "Paid"), ("North", "1,204", "96,320"), ("South", "987", "78,960"), ("West", "45", "3,100"))
+
+
+def marker(number, name="report"):
+    """The words that only this page has."""
+    return f"This is page {number} of the {name}."
+
+
+def mixed_pdf(layout, name="report"):
+    """A page for each letter of `layout`: ``p`` is prose, and ``T`` has a table."""
+    pdf = new_pdf()
+    pdf.set_font("Helvetica", size=11)
+    for number, kind in enumerate(layout, start=1):
+        pdf.add_page()
+        pdf.multi_cell(0, 6, f"{marker(number, name)} {PROSE}\n\n{PROSE}", align="L", new_x="LMARGIN", new_y="NEXT")
+        if kind == "T":
+            pdf.ln(6)
+            with pdf.table(ROWS):
+                pass
+    return bytes(pdf.output())

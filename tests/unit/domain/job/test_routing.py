@@ -1,0 +1,34 @@
+"""Which options switch routing off."""
+
+import pytest
+
+from domain.job.routing import provider_option
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        "agentic_options.custom_prompt",
+        "crop_box.top",
+        "input_options.pdf.added_next_year",
+        "output_options.images_to_save",
+        "output_options.markdown.tables.merge_continued_tables",
+        "processing_options.confidence_score_effort",
+    ],
+)
+def test_an_option_outside_the_allow_list_is_named(path):
+    options = "set"
+    for name in reversed(path.split(".")):
+        options = {name: options}
+    assert provider_option({"version": "latest", **options}) == path
+
+
+def test_options_that_leave_easy_pages_alone_are_allowed():
+    options = {
+        "page_ranges": {"max_pages": 3},
+        "agentic_options": {"custom_prompt": ""},
+        "output_options": {"images_to_save": ["embedded"], "save_output_pdf": False},
+        "processing_options": {"cost_optimizer": {"enable": True}, "forms": "default"},
+    }
+    assert provider_option(options, {"page_separator": "\n"}) is None
+    assert provider_option(options, {"hide_headers": True}) == "hide_headers"
