@@ -24,6 +24,8 @@ def job_metadata(job: Job, archive: ResultArchive | None, page_count: int) -> di
     """Build the `job_metadata` expansion from the provider's entries, with Parsegate's own as defaults."""
     stored = None if archive is None else archive.load_part("job_metadata")
     provided: dict[str, Any] = sanitize_metadata(stored, job) if isinstance(stored, dict) else {}
+    if job.remaining_pages is not None:
+        provided.pop("job_pages", None)  # It counts only the last range.
     return {
         "job_pages": page_count,
         "tier": job.tier,

@@ -43,6 +43,7 @@ def test_the_sdk_sees_the_same_result_as_for_a_document_parsed_whole(site):
     assert {"outputPDF", "outputPDF_from_page_3"} <= files.keys()
     reader = site.http.get(f"/api/parsing/job/{merged_id}/result/json").raise_for_status().json()
     assert [len(page["images"]) for page in reader["pages"]] == [3] * 4
+    assert reader["job_metadata"]["job_pages"] == 4
 
 
 def test_images_with_the_same_name_stay_apart_and_linked(site, hands):
