@@ -43,6 +43,7 @@ class Jobs:
     def start(self, task: Task) -> Job:
         """Find or create the task's job. A job that failed in an earlier run is retried if that may help."""
         job = self._recorded_job(task)
+        was_unfinished = job is not None and task.entry.state not in FINAL
         if job is None:
             self._writer.check(task.entry)
             self._cancel_replaced(task)
@@ -52,7 +53,7 @@ class Jobs:
             is_earlier = False
             self._writer.check(task.entry)
             job = self._get(self._client.request("POST", f"/v1/documents/{job['job_id']}/retry").json()["job_id"])
-        task.is_new = not is_earlier or job["state"] not in FINAL
+        task.is_new = not is_earlier or was_unfinished or job["state"] not in FINAL
         return self._advance(task, job)
 
     def check(self, task: Task) -> Job:

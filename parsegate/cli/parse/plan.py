@@ -39,7 +39,7 @@ class Task:
         signature: the file's size and modification time when it was hashed.
         replaces: an unfinished job for an earlier version of the input.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
-        is_new: its job was seen unfinished in this run, or was created by it, so its cost counts.
+        is_new: no earlier run saw its job finish, so its cost counts in this one.
     """
 
     input: Input

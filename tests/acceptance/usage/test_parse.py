@@ -80,6 +80,11 @@ def real(simulator, budget="10"):
     }
 
 
+def at_noon():
+    """Settings with which the budget's day ends in about twelve hours."""
+    return {"PARSEGATE_BUDGET_TIMEZONE": f"Etc/GMT{datetime.now(UTC).hour - 12:+}"}
+
+
 @dataclass
 class Site:
     """A running server, and its provider."""
@@ -101,7 +106,7 @@ def shared_site(tmp_path_factory):
     folder = tmp_path_factory.mktemp("server")
     with serve(SimulatorSettings(**QUICK)) as simulator, httpx.Client(base_url=simulator.base_url) as provider:
         port = str(free_port())
-        environment = real(simulator) | {"PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}"}
+        environment = real(simulator) | at_noon() | {"PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}"}
         with Program("up", "--port", port, folder=folder, environment=environment) as up:
             url, token = up.ready_url(), (folder / "parsegate-data" / "admin-token").read_text().strip()
             with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}, timeout=30) as http:
@@ -237,6 +242,19 @@ def test_a_document_that_the_server_has_deleted_is_quoted_before_it_is_parsed_ag
     assert "no longer has 1 document" in output
 
 
+def test_a_job_that_completes_between_two_runs_counts_towards_the_second_runs_cost(site):
+    pdf("a.pdf", pages=8)
+    user = uuid4().hex
+    arguments, budget = ("a.pdf", "-o", "out", "--user-id", user), {"budget": f"user:{user}/day"}
+    site.http.put("/v1/budget", json=budget | {"limit_credits": 25}).raise_for_status()
+    pdf("first.pdf")
+    site.parse("first.pdf", "-o", "first", "--user-id", user)
+    assert "1 deferred. Cost: $0.00" in site.parse(*arguments, status=1)
+    site.http.put("/v1/budget", json=budget | {"limit_credits": 100}).raise_for_status()
+    until(lambda: site.jobs()[0]["state"] == "completed", 60)
+    assert "1 parsed. Cost: $0.03" in site.parse(*arguments)
+
+
 def test_urls_with_the_same_name_get_their_own_results(site):
     for folder in ("one", "two"):
         word = pdf(f"site/{folder}/a.pdf")
@@ -332,7 +350,7 @@ def test_a_killed_trial_is_finished_although_its_simulator_is_gone(then, simulat
 
 def test_documents_over_budget_are_reported_and_collected_later(simulator):
     """A page costs $0.00375. The budget's day ends in about twelve hours."""
-    zone = {"PARSEGATE_BUDGET_TIMEZONE": f"Etc/GMT{datetime.now(UTC).hour - 12:+}"}
+    zone = at_noon()
     pdf("in/a.pdf", 2), pdf("in/b.pdf", 2), pdf("in/large.pdf", 5)
     output = parse("in", "-o", "out", environment=real(simulator, "0.01") | zone, status=1)
     assert re.search(r"^deferred +in/[ab].pdf: .*\d{4}-\d\d-\d\d \d\d:00 UTC", output, re.MULTILINE), output
@@ -345,7 +363,7 @@ def test_documents_over_budget_are_reported_and_collected_later(simulator):
 
 def test_unfinished_jobs_of_another_output_folder_stay_with_their_provider(simulator):
     """The budget's day ends in about twelve hours, and has room for one of the two documents."""
-    zone = {"PARSEGATE_BUDGET_TIMEZONE": f"Etc/GMT{datetime.now(UTC).hour - 12:+}"}
+    zone = at_noon()
     pdf("trial/a.pdf", 2), pdf("trial/b.pdf", 2), pdf("in/c.pdf", 2), pdf("in/d.pdf", 2)
     parse("trial", "-o", "tried", "--simulator", environment=zone | {"PARSEGATE_DAILY_BUDGET_USD": "0.01"}, status=1)
     parse("in", "-o", "out", environment=real(simulator, "0.018") | zone, status=1)
