@@ -44,7 +44,7 @@ class Report:
         self._counts: Counter[str] = Counter()
         self._stand_ins: Counter[str] = Counter()
         self._wait_messages: set[str] = set()
-        self._usd = Decimal(0)
+        self._usd = self._deferred_usd = Decimal(0)
         self._bar: Progress | None = None
 
     @property
@@ -97,7 +97,9 @@ class Report:
         self.note(f"failed    {name}: {message}")
         self._count("failed")
 
-    def deferred(self, name: str, starts_at: str | None, message: str | None) -> None:
+    def deferred(self, name: str, starts_at: str | None, message: str | None, usd: float) -> None:
+        """Report a job that waits for budget. A split job has already paid `usd` for its first pages."""
+        self._deferred_usd += Decimal(str(usd))
         start = f"Expected to start at {format_time(starts_at)}." if starts_at else "Starts when there is budget."
         self.note(f"deferred  {name}: {start} {message or ''}".rstrip())
         self._count("deferred")
@@ -112,7 +114,8 @@ class Report:
     def summary(self, *, is_server_temporary: bool) -> None:
         order = ("parsed", "fetched", "unchanged", "deferred", "failed")
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
-        self.say(f"{counts}. Cost: {format_usd(self._usd)}. Results are in {self._folder}.")
+        partial = f", plus {format_usd(self._deferred_usd)} so far for deferred documents" if self._deferred_usd else ""
+        self.say(f"{counts}. Cost: {format_usd(self._usd)}{partial}. Results are in {self._folder}.")
         if self._counts["incomplete"]:
             self.note(f"{count(self._counts['incomplete'], 'result')} may be incomplete. See the warnings above.")
         for parser, number in self._stand_ins.items():

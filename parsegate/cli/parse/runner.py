@@ -55,7 +55,7 @@ class Runner:
         self._outcomes: queue.SimpleQueue[tuple[Task, Job | Exception]] = queue.SimpleQueue()
         self._busy: set[Task] = set()
         self._running: dict[Task, _Backoff] = {}
-        self._deferred: dict[Task, tuple[str | None, str | None]] = {}
+        self._deferred: dict[Task, tuple[str | None, str | None, float]] = {}
         self._next_poll, self._deferred_check = 0.0, math.inf
         self._provider_checked = self._provider_seen = time.monotonic()
         self._is_stopped = False
@@ -75,8 +75,8 @@ class Runner:
             self._is_stopped = True
             for _ in range(THREADS):
                 self._steps.put(None)
-        for task, (starts_at, message) in self._deferred.items():
-            self._report.deferred(task.input.shown, starts_at, message)
+        for task, (starts_at, message, usd) in self._deferred.items():
+            self._report.deferred(task.input.shown, starts_at, message, usd)
 
     def _work(self) -> None:
         while (work := self._steps.get()) is not None and not self._is_stopped:
@@ -136,7 +136,8 @@ class Runner:
         if isinstance(outcome, Exception):
             self._fail(task, outcome)
         elif outcome["state"] == JobState.DEFERRED:
-            self._deferred[task] = outcome.get("expected_start_at") or outcome["due_at"], outcome["message"]
+            starts_at = outcome.get("expected_start_at") or outcome["due_at"]
+            self._deferred[task] = starts_at, outcome["message"], outcome["usd"]
         elif outcome["state"] in FINAL:
             self._provider_seen = time.monotonic()  # in hybrid mode, results arrive during an outage too
             self._report.finished(task.input.shown, task.entry, outcome, is_new=task.is_new)

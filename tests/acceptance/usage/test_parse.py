@@ -255,6 +255,14 @@ def test_a_job_that_completes_between_two_runs_counts_towards_the_second_runs_co
     assert "1 parsed. Cost: $0.03" in site.parse(*arguments)
 
 
+def test_the_summary_shows_what_a_deferred_split_document_has_cost_so_far(site):
+    pdf("a.pdf", pages=12)
+    user = uuid4().hex
+    site.http.put("/v1/budget", json={"budget": f"user:{user}/day", "limit_credits": 24}).raise_for_status()
+    output = site.parse("a.pdf", "-o", "out", "--user-id", user, "--split", status=1)
+    assert "1 deferred. Cost: $0.00, plus $0.03 so far for deferred documents." in output
+
+
 def test_urls_with_the_same_name_get_their_own_results(site):
     for folder in ("one", "two"):
         word = pdf(f"site/{folder}/a.pdf")
