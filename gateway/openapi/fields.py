@@ -20,7 +20,10 @@ _JOB: Final = {
     "estimate_credits": "The quoted cost in credits, or null until the job is priced.",
     "credits": "The cost so far, in credits.",
     "usd": "The cost so far, in dollars.",
-    "provenance": "Where the result came from: `real` is the provider, `cached` a cache, `mock` the local fallback.",
+    "provenance": "The result's source: the provider (`real`), `cached`, fallback (`mock`), `local` or `mixed`.",
+    "local_pages": "The number of pages that `routing=auto` parsed locally.",
+    "saved_credits": "What the local pages would have cost, in credits.",
+    "routing_note": "Why routing was off for the document.",
     "reason": "A stable code that says why the job ended without a result.",
     "message": "Why the job failed or is waiting, for people. The wording may change.",
     "tags": "The labels given with the submission.",
@@ -127,8 +130,8 @@ _USAGE: Final = {
     "until": "The end of the period, or null if it has none.",
     "rows": "The usage of each group.",
     "rows_left_off": "The number of rows omitted because of the row limit.",
-    "saved_credits": "What cached results would have cost, in credits.",
-    "saved_usd": "What cached results would have cost, in dollars.",
+    "saved_credits": "What cached results and pages routed locally would have cost, in credits.",
+    "saved_usd": "What cached results and pages routed locally would have cost, in dollars.",
 }
 _PROBLEM: Final = {
     "type": "`/problems/` followed by a stable reason code.",
