@@ -20,7 +20,7 @@ from parsegate.cli.parse.manifest import Manifest, open_manifest
 from parsegate.cli.parse.names import FORMATS
 from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.plan import Planner, may_be_billed
-from parsegate.cli.parse.quote import check_fields, quote_lines
+from parsegate.cli.parse.quote import check_fields, quote_lines, same_routings
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.runner import Runner
 from parsegate.cli.parse.server import Server, open_server
@@ -108,7 +108,8 @@ def _parse(
     writer = Writer(manifest, server.client, formats)
     jobs = Jobs(server, manifest, writer, fields, retry_all=retry_all)
     with report.progress("Reading"):
-        tasks = deque(Planner(manifest, writer, fields, server.origin, report).tasks(inputs))
+        same = same_routings(server.client, fields)
+        tasks = deque(Planner(manifest, writer, fields, server.origin, report, same_routings=same).tasks(inputs))
         is_billed = partial(may_be_billed, origin=server.origin, retry_all=retry_all)
         if lost := [task for task in tasks if not is_billed(task.entry) and jobs.is_lost(task)]:
             report.say(f"The server no longer has {count(len(lost), 'document')}, which must be parsed again.")

@@ -74,10 +74,20 @@ class Planner:
     """Turns inputs into tasks, and reports those that are up to date or unusable."""
 
     def __init__(
-        self, manifest: Manifest, writer: Writer, fields: Mapping[str, Any], origin: Origin, report: Report
+        self,
+        manifest: Manifest,
+        writer: Writer,
+        fields: Mapping[str, Any],
+        origin: Origin,
+        report: Report,
+        *,
+        same_routings: Sequence[str | None] = (),
     ) -> None:
+        """`same_routings` are other values of `routing`, None included, whose results this run would keep."""
         self._manifest, self._writer, self._origin, self._report = manifest, writer, origin, report
         self._options = {"tier": DEFAULT_TIER} | {name: fields[name] for name in fields.keys() - LABEL_FIELDS}
+        unrouted = {name: value for name, value in self._options.items() if name != "routing"}
+        self._same_options = [unrouted | ({"routing": routing} if routing else {}) for routing in same_routings]
 
     def tasks(self, inputs: Sequence[Input]) -> Iterator[Task]:
         new = (item.label for item in inputs if self._manifest.by_source(item.source) is None)
@@ -98,7 +108,9 @@ class Planner:
         recorded = self._manifest.by_source(item.source) or self._moved(item, fingerprint, sources)
         entry = replace(recorded or Entry(namer.name(item.label), "", item.label), source=item.source)
         task = Task(item, entry, signature)
-        if entry.fingerprint != fingerprint:
+        content = fingerprint.partition(" ")[0]
+        same = [f"{content} {_options_hash(item, options)}" for options in self._same_options]
+        if entry.fingerprint not in (fingerprint, *same):
             task.replaces = None if entry.state in FINAL else entry.job_id
             # A renamed or copied file takes its result from the original's job.
             like = self._manifest.completed(fingerprint, self._origin) or Entry("", "", "", fingerprint)
@@ -124,5 +136,8 @@ class Planner:
                 raise FileFailed(f"Cannot read it: {error.strerror}.") from None
             if not signature[0]:
                 raise FileFailed("The file is empty.")
-        options = json.dumps([extension(item.filename), self._options], sort_keys=True)
-        return signature, f"{content} {hashlib.sha256(options.encode()).hexdigest()}"
+        return signature, f"{content} {_options_hash(item, self._options)}"
+
+
+def _options_hash(item: Input, options: Mapping[str, Any]) -> str:
+    return hashlib.sha256(json.dumps([extension(item.filename), options], sort_keys=True).encode()).hexdigest()

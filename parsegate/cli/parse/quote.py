@@ -28,6 +28,12 @@ def check_fields(client: Client, fields: Mapping[str, Any]) -> None:
     _price(client, [{"pages": 1}] * 2, fields)
 
 
+def same_routings(client: Client, fields: Mapping[str, Any]) -> list[str | None]:
+    """The values of `routing` that mean the same as the request's: naming the server's default changes nothing."""
+    default = "auto" if "paid_pages" in _price(client, [{"pages": 1}], {}) else "provider"
+    return [None, default] if fields.get("routing", default) == default else []
+
+
 def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> Iterator[str]:
     """Yield the maximum cost, and what happens if it exceeds the budget."""
     priced, pages, usd, tier = 0, 0, Decimal(0), ""

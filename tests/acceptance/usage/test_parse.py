@@ -23,6 +23,7 @@ import pytest
 
 from llamaparse.simulator import SimulatorSettings, serve
 from tests.support.provider.simulator_control import API_KEY, QUICK, make_pdf
+from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.system.processes import Program, environment_without_settings
 from tests.support.system.servers import free_port
 from tests.support.waiting import until
@@ -169,6 +170,17 @@ def test_only_changed_content_or_options_cost_a_job(site):
 
     site.parse("moved/a.pdf", "-o", "out", "--tier", "fast")
     assert [job["tier"] for job in site.jobs()[: -before or None]] == ["fast", "cost_effective"]
+
+
+def test_changing_the_routing_parses_again_and_naming_the_default_does_not(site):
+    Path("a.pdf").write_bytes(mixed_pdf("pTp", uuid4().hex))
+    before, arguments = len(site.jobs()), ("a.pdf", "-o", "out", "--format", "json")
+    assert "2 pages locally" in site.parse(*arguments, "--routing", "auto")
+    assert json.loads(Path("out/a.json").read_text())["provenance"] == "mixed"
+    site.parse(*arguments)
+    site.parse(*arguments, "--routing", "provider")
+    assert json.loads(Path("out/a.json").read_text())["provenance"] == "real"
+    assert len(site.jobs()) == before + 2
 
 
 def test_a_submission_that_was_never_recorded_is_not_repeated(site):

@@ -39,6 +39,15 @@ def shown_pages(response):
     return [int(number) for number in re.findall(r'id="page-(\d+)"', response.text)]
 
 
+def test_a_completed_job_offers_a_retry_only_for_missing_pages(site):
+    job_id, visitor = site.parse(), Visitor(site.gateway)
+    with visitor.http:
+        visitor.log_in(site.gateway.token(Scope.SUBMIT))
+        assert f"{job_id}/retry" not in visitor.http.get(f"/dashboard/jobs/{job_id}").text
+        Job.update(failed_pages=[2]).where(Job.job_id == job_id).execute()
+        assert f"{job_id}/retry" in visitor.http.get(f"/dashboard/jobs/{job_id}").text
+
+
 def test_target_pages_appear_under_their_numbers_and_every_link_works(site, reader):
     job_id = site.parse(pages=("One.", "Two.", "Three."), page_ranges={"target_pages": "1,3"})
     path = f"/dashboard/jobs/{job_id}"
