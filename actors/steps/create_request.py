@@ -5,6 +5,7 @@ from __future__ import annotations
 from actors.context import Context
 from actors.recovery.orphans import job_fingerprint
 from domain.job.page_sets import PageSet
+from domain.job.routing import with_scaled_tolerance
 from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.provider import JobRequest, Tags
 from models.tables import Attempt, Job
@@ -21,6 +22,7 @@ def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache:
     options, pages = job.options, PageSet.parse(attempt.target_pages) or None
     if pages:
         options = {**options, "page_ranges": {"target_pages": attempt.target_pages}}
+        options = with_scaled_tolerance(options, job.pages, job.local_pages)
         # The provider's cache would return a page that failed before as failed again.
         bypass_cache = bypass_cache or bool(pages & PageSet.of(job.failed_pages or ()))
     return JobRequest(

@@ -66,6 +66,11 @@ def test_a_document_without_easy_pages_keeps_its_reasons(site):
     assert origins(site, job_id) == [PAID, PAID]
 
 
+def test_local_pages_count_towards_the_share_of_pages_that_may_fail(site):
+    job = run(site, routed(site, "p" * 18 + "TS"))  # The simulator fails a page without text.
+    assert (job["state"], job["failed_pages"], job["parsed_pages"]) == ("completed", [20], 20)
+
+
 def test_a_provider_option_switches_routing_off(site, asked):
     job_id = routed(site, "pT", options={"agentic_options": {"custom_prompt": "Translate."}})
     job = run(site, job_id)

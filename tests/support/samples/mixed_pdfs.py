@@ -1,5 +1,7 @@
 """PDFs with easy and hard pages, for routing."""
 
+from PIL import Image
+
 from tests.support.samples.documents import new_pdf
 
 PROSE = (
@@ -16,11 +18,14 @@ def marker(number, name="report"):
 
 
 def mixed_pdf(layout, name="report"):
-    """A page for each letter of `layout`: ``p`` is prose, and ``T`` has a table."""
+    """A page for each letter of `layout`: ``p`` is prose, ``T`` has a table, and ``S`` is a picture without text."""
     pdf = new_pdf()
     pdf.set_font("Helvetica", size=11)
     for number, kind in enumerate(layout, start=1):
         pdf.add_page()
+        if kind == "S":
+            pdf.image(Image.linear_gradient("L"), w=190)
+            continue
         pdf.multi_cell(0, 6, f"{marker(number, name)} {PROSE}\n\n{PROSE}", align="L", new_x="LMARGIN", new_y="NEXT")
         if kind == "T":
             pdf.ln(6)
