@@ -88,7 +88,7 @@ class PageReader:
     language_codes: Sequence[str]
     steps: Steps
     _incomplete: list[int] = field(default_factory=list)
-    """Pages that have text, but needed a language that is not installed."""
+    """Pages that needed a language that is not installed."""
 
     def read(self, source: Source, number: int, layout: Layout | None) -> ParsedPage:
         """Read a page from its text layer, or with OCR if that is missing or unusable."""
@@ -112,7 +112,7 @@ class PageReader:
             return self._read_scan(source, 1, number)
 
     def warnings(self) -> tuple[str, ...]:
-        """Name the pages that succeeded but may lack text."""
+        """Name the pages that may lack text, and say what to install."""
         if not self._incomplete:
             return ()
         listed = ", ".join(map(str, self._incomplete[:_MAX_LISTED_PAGES]))
@@ -139,13 +139,13 @@ class PageReader:
 
     def _recognize(self, source: Source, position: int, number: int, problem: str) -> ParsedPage:
         languages = choose_languages(self.language_codes)
+        if languages.missing:
+            self._incomplete.append(number)
         if not languages.available:
             return _failed(number, f"{problem}, and OCR is not available. {languages.advice}")
         layout = source.engine.recognize(position, languages)
         if layout is None:
             return _failed(number, f"{problem}, and OCR failed. Check the language data in {languages.folder}.")
-        if languages.missing:
-            self._incomplete.append(number)
         return build_page(number, layout)
 
 
