@@ -21,6 +21,7 @@ _JOB: Final = {
     "credits": "The cost so far, in credits.",
     "usd": "The cost so far, in dollars.",
     "provenance": "The result's source: the provider (`real`), `cached`, fallback (`mock`), `local` or `mixed`.",
+    "routing": "`auto` if the job may parse easy pages locally.",
     "local_pages": "The number of pages that `routing=auto` parsed locally.",
     "saved_credits": "What the local pages would have cost, in credits.",
     "routing_note": "Why routing was off for the document.",
@@ -56,13 +57,20 @@ _PAGE: Final = {
     "text": "The page as plain text.",
     "success": "False if the page could not be parsed.",
     "error": "Why the page could not be parsed.",
+    "provenance": "The page's source: the provider (`real`), `cached`, fallback (`mock`) or routing (`local`).",
+    "reason": "With `routing=auto`, a stable code that says why the page was parsed there, such as `table`.",
     "header": "The page's running header.",
     "footer": "The page's running footer.",
 }
 _QUOTE: Final = {name: _JOB[name] for name in ("filename", "tier", "pages_guessed")} | {
     "files": "The quote for each document, in the sequence given.",
     "kind": "The detected file type.",
-    "pages": "The maximum number of pages that would be billed.",
+    "pages": "The maximum number of pages that would be parsed.",
+    "paid_pages": "With `routing=auto`, the most pages that would be billed.",
+    "local_pages": "With `routing=auto`, the pages that would be parsed locally, for free.",
+    "saved_credits": "The price of the local pages, in credits.",
+    "saved_usd": "The price of the local pages, in dollars.",
+    "routing_note": "Why every page is priced despite `routing=auto`.",
     "credits": "The maximum cost, in credits.",
     "usd": "The maximum cost, in dollars.",
     "fits": "True if the budgets have room now.",
@@ -132,6 +140,7 @@ _USAGE: Final = {
     "rows_left_off": "The number of rows omitted because of the row limit.",
     "saved_credits": "What cached results and pages routed locally would have cost, in credits.",
     "saved_usd": "What cached results and pages routed locally would have cost, in dollars.",
+    "routing_saved_credits": "The part of `saved_credits` that routing saved.",
 }
 _PROBLEM: Final = {
     "type": "`/problems/` followed by a stable reason code.",

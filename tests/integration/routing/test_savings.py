@@ -28,6 +28,9 @@ def test_a_quote_shows_the_paid_pages_and_the_saving(site):
     request = {"documents": counts, "tier": "agentic", "routing": "auto"}
     assert site.http.post("/v1/quote", json=request).json() == quote
     assert site.http.post("/v1/quote", json={**request, "routing": "provider"}).json()["credits"] == 70
+    daily_budget(site, 0)
+    starts = site.http.post("/v1/quote", json={**request, "split": True}).json()["files"]
+    assert [file["fits"] for file in starts] == [False, True]
 
 
 def test_a_quote_says_why_it_prices_every_page(site):
