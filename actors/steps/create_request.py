@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from actors.context import Context
 from actors.recovery.orphans import job_fingerprint
+from domain.job.coverage import options_for_range
 from domain.job.page_sets import PageSet
-from domain.job.routing import with_scaled_tolerance
 from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.provider import JobRequest, Tags
 from models.tables import Attempt, Job
@@ -21,8 +21,7 @@ def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache:
         secret = job_secret(settings.secret_key_bytes[0], str(job.job_id))
     options, pages = job.options, PageSet.parse(attempt.target_pages) or None
     if pages:
-        options = {**options, "page_ranges": {"target_pages": attempt.target_pages}}
-        options = with_scaled_tolerance(options, job.pages, job.local_pages)
+        options = options_for_range(job, pages)
         # The provider's cache would return a page that failed before as failed again.
         bypass_cache = bypass_cache or bool(pages & PageSet.of(job.failed_pages or ()))
     return JobRequest(

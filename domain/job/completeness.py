@@ -33,6 +33,7 @@ def completeness(
     failed_pages: Sequence[int] | int,
     stored_warnings: Sequence[str] = (),
     remaining: PageSet | None = None,
+    failed_locally: bool = False,
 ) -> Completeness:
     """What a result lacks, in numbers and in words.
 
@@ -40,6 +41,7 @@ def completeness(
         failed_pages: their numbers, or their count if the numbers are unknown.
         stored_warnings: those recorded with the result, about parts that could not be fetched.
         remaining: the pages that a job which runs in ranges has not parsed.
+        failed_locally: the failed pages were read by the local parser, not by the provider.
     """
     warnings = [_truncation_warning(parsed_pages)] if truncated else []
     if truncated and remaining:
@@ -48,7 +50,7 @@ def completeness(
             "pay for only these."
         ]
     if failed_pages:
-        warnings.append(_failed_pages_warning(failed_pages))
+        warnings.append(_failed_pages_warning(failed_pages, failed_locally))
     numbers = None if failed_pages else list[int]()
     if not isinstance(failed_pages, int):
         numbers = list(failed_pages)
@@ -74,11 +76,16 @@ def _truncation_warning(parsed_pages: int | None) -> str:
     )
 
 
-def _failed_pages_warning(failed_pages: Sequence[int] | int) -> str:
+def _failed_pages_warning(failed_pages: Sequence[int] | int, failed_locally: bool) -> str:
     if isinstance(failed_pages, int):
         count, ranges = failed_pages, []
     else:
         count, ranges = len(failed_pages), page_ranges(failed_pages)
+    if failed_locally:
+        return (
+            f"{_pages(count)} failed in the local parser; the JSON result has each page's error. To re-parse fallback "
+            "pages with LlamaParse, run 'parsegate jobs redo --provenance mock'."
+        )
     if 0 < len(ranges) <= MAX_LISTED_RANGES:
         target = f'"{",".join(ranges)}"'
     else:

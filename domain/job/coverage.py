@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import math
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Any, Final
 
 from domain.job.change import Row
 from domain.job.documents import ParsedPage
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
 from domain.settings import Routing
+
+DEFAULT_FAILURE_RATIO: Final = 0.05
+"""The share of pages that may fail before the provider fails a job."""
 
 
 def is_spreadsheet(job: Row) -> bool:
@@ -61,6 +66,24 @@ def requested_pages_of(job: Row, attempt: Row) -> PageSet | None:
     if attempt.page_limit is None and runs_in_ranges(job):
         return None
     return PageSet.selected_by(job.options).first(attempt.page_limit or job.pages)
+
+
+def options_for_range(job: Row, asked: PageSet) -> Mapping[str, Any]:
+    """A job's options for some of its pages.
+
+    The provider applies `allowed_page_failure_ratio` to the pages that it is sent. It is raised so that as many may
+    fail as in one request for the whole document.
+    """
+    options = {**job.options, "page_ranges": {"target_pages": str(asked)}}
+    control = options.get("processing_control") or {}
+    conditions = control.get("job_failure_conditions") or {}
+    ratio = conditions.get("allowed_page_failure_ratio")
+    ratio = DEFAULT_FAILURE_RATIO if ratio is None else ratio
+    allowed = job.pages * ratio - len(PageSet.of(job.failed_pages or ()) - asked)
+    if allowed < 1 or allowed <= len(asked) * ratio:
+        return options
+    scaled = {"allowed_page_failure_ratio": min(1.0, math.ceil(10_000 * allowed / len(asked)) / 10_000)}
+    return {**options, "processing_control": {**control, "job_failure_conditions": {**conditions, **scaled}}}
 
 
 def document_numbers(attempt: Row, pages: Sequence[ParsedPage]) -> dict[int, int]:

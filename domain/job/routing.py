@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Any, Final
@@ -40,8 +39,6 @@ _COMPATIBLE_VALUES: Final[Mapping[str, Any]] = {
 }
 _READER_PREFIXES: Final = ("hide_", "page_header_", "page_footer_")
 """The reader's options that need the headers and footers which the provider detects."""
-DEFAULT_FAILURE_RATIO: Final = 0.05
-"""The share of pages that may fail before the provider fails a job."""
 
 
 class Unrouted(StrEnum):
@@ -87,18 +84,6 @@ def why_unrouted(
     if provider_option(options, reader_format) is not None:
         return Unrouted.PROVIDER_OPTION
     return Unrouted.UNREADABLE if count.guessed else None
-
-
-def with_scaled_tolerance(options: Mapping[str, Any], pages: int, local_pages: int) -> Mapping[str, Any]:
-    """Let as many pages fail as without routing. The provider applies its ratio only to the pages that it is sent."""
-    control = options.get("processing_control") or {}
-    conditions = control.get("job_failure_conditions") or {}
-    ratio = conditions.get("allowed_page_failure_ratio")
-    allowed = pages * (DEFAULT_FAILURE_RATIO if ratio is None else ratio)
-    if not 0 < local_pages < pages or allowed < 1:
-        return options
-    scaled = {"allowed_page_failure_ratio": min(1.0, math.ceil(10_000 * allowed / (pages - local_pages)) / 10_000)}
-    return {**options, "processing_control": {**control, "job_failure_conditions": {**conditions, **scaled}}}
 
 
 def routing_note(reason: Unrouted, options: Mapping[str, Any], reader_format: Mapping[str, Any] | None = None) -> str:

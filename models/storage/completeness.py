@@ -8,7 +8,7 @@ from uuid import UUID
 from domain.job.completeness import Completeness, completeness
 from domain.job.coverage import has_readable_result
 from domain.job.page_sets import PageSet
-from domain.job.states import JobState
+from domain.job.states import JobState, Provenance
 from models.db.database import reading
 from models.tables import Job, Result
 
@@ -34,8 +34,15 @@ def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
             failed_pages=job.failed_pages or counts.get(job.job_id, 0),
             stored_warnings=job.warnings or (),
             remaining=PageSet.parse(job.remaining_pages),
+            failed_locally=_failed_locally(job),
         )
         if has_readable_result(job)
         else completeness(truncated=False, parsed_pages=None, failed_pages=0)
         for job in jobs
     }
+
+
+def _failed_locally(job: Job) -> bool:
+    if job.provenance == Provenance.MOCK:
+        return True
+    return bool(job.failed_pages) and not PageSet.of(job.failed_pages or ()) - PageSet.parse(job.fallback_pages)

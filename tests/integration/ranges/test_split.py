@@ -1,5 +1,7 @@
 """`split`: a document is parsed in ranges as the budget allows."""
 
+import pytest
+
 from domain.job.states import JobState
 from domain.settings import Mode
 from models.admin.tokens import Scope
@@ -10,6 +12,7 @@ from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, partial_files, result, retry, run, submit
 from tests.support.provider.proxy import PARSE
 from tests.support.provider.simulator_control import make_pdf
+from tests.support.samples.mixed_pdfs import mixed_pdf
 
 
 def test_a_document_above_the_daily_budget_is_parsed_over_several_days(site, asked):
@@ -143,6 +146,24 @@ def test_redo_pays_only_for_the_fallback_pages(site, asked):
     assert (redo["pages"], redo["credits"]) == (3, 9)
     assert run(site, redo["jobs"][0]["job_id"])["provenance"] == "real"
     assert (asked, result(site, job_id)["provenance"]) == (["1-4", "5-7"], "real")
+
+
+@pytest.mark.parametrize(("last_page", "state"), [("p", "completed"), ("S", "failed")])
+def test_the_share_of_pages_that_may_fail_refers_to_the_whole_document(site, last_page, state):
+    daily_budget(site, 10)
+    job_id = submit(site, mixed_pdf("S" + "p" * 18 + last_page), split="true")  # The simulator fails a scan.
+    assert run(site, job_id)["state"] == "deferred"
+    next_day(site)
+    job = run(site, job_id)
+    assert (job["state"], job["failed_pages"]) == (state, [1])
+
+
+def test_a_page_that_the_local_parser_failed_on_points_to_redo(site):
+    site.world.mode = Mode.MOCK
+    job = run(site, submit(site, mixed_pdf("pS")))
+    assert job["failed_pages"] == [2]
+    assert "jobs redo" in job["warnings"][0]
+    assert "pay" not in job["warnings"][0]
 
 
 def test_a_spreadsheet_is_never_split(site, asked):
