@@ -120,8 +120,9 @@ def detect_bomless_utf16(raw: bytes) -> str | None:
     Text in any script has spaces, digits or line ends, which are ASCII in only one byte order.
     """
     head = raw[:HEAD_BYTES]
-    # Single-byte text with a few stray null bytes decodes too, as Chinese.
-    is_ascii = head.isascii() and _BINARY.search(head.replace(b"\0", b"")) is None
+    # UTF-8 or single-byte text with a few stray null bytes decodes too, as Chinese.
+    is_utf8_like = head.decode(errors="replace").count("\ufffd") * 20 <= len(head)
+    is_8_bit = is_utf8_like and _BINARY.search(head.replace(b"\0", b"")) is None
     best, best_count = None, 0
     for encoding in ("utf-16-le", "utf-16-be") if b"\0" in head else ():
         try:
@@ -129,7 +130,7 @@ def detect_bomless_utf16(raw: bytes) -> str | None:
         except UnicodeDecodeError:
             continue
         ascii_part = text.encode("ascii", errors="ignore")
-        if len(ascii_part) > max(best_count, len(text) * (0.5 if is_ascii else 0.01)) and not _is_binary(ascii_part):
+        if len(ascii_part) > max(best_count, len(text) * (0.5 if is_8_bit else 0.01)) and not _is_binary(ascii_part):
             best, best_count = encoding, len(ascii_part)
     return best
 

@@ -340,6 +340,13 @@ def test_letters_survive_legacy_encodings(text, encoding, name):
     assert one_page(text.encode(encoding), name).text == text
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "cp1252"])
+def test_a_stray_null_byte_does_not_make_text_utf16(encoding):
+    raw = "policy,city\nHH-1\0,Genève\nMV-2,Lausanne\n".encode(encoding)
+    for content in (raw, raw + b"\n"):
+        assert "Genève" in one_page(content, "a.csv").markdown
+
+
 @pytest.mark.parametrize("line", ["sep=;\r\n", "\ufeffSEP=;\n", '"sep=;"\n'])
 def test_excels_separator_line_sets_the_delimiter(line):
     assert one_page(f"{line}a,b,c;d\n1,2,3;4\n", "a.csv").text == "a,b,c\td\n1,2,3\t4"
