@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -173,3 +173,13 @@ def form_fields(fields: Mapping[str, Any]) -> dict[str, str]:
         name: ",".join(value) if name == "tags" else value if isinstance(value, str) else json.dumps(value)
         for name, value in fields.items()
     }
+
+
+def estimate_notes(files: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a note if a quote is no upper bound: without the caller's own limit, an estimated document continues."""
+    has_own_limit = (fields.get("options") or {}).get("page_ranges")
+    if not has_own_limit and any(file["pages_guessed"] and "sheets" not in file for file in files):
+        yield (
+            "A document that is longer than its estimated page limit continues within the budget, and costs more. "
+            "--max-pages prevents that."
+        )

@@ -20,7 +20,7 @@ from domain.money.budgets import parse_budget_key
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.formatting import format_dollars, pluralize
-from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
+from parsegate.cli.submission_options import check_document_id, estimate_notes, form_fields, submission_options
 from parsegate_client import Client
 
 MAX_FILES_PER_REQUEST: Final = 50
@@ -58,7 +58,8 @@ def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) 
         from parsegate.cli.tables import print_table
 
         print_table(quote_table(response))
-        for line in quote_notes(response):
+        estimated = () if response["mode"] == "mock" else estimate_notes(response["files"], fields)
+        for line in (*quote_notes(response), *estimated):
             click.echo(line)
     if any("error" in file for file in response["files"]):
         raise click.exceptions.Exit(1)

@@ -11,7 +11,7 @@ from typing import Any, Final
 from domain.money.amounts import format_usd
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.report import count, format_time
-from parsegate.cli.submission_options import form_fields
+from parsegate.cli.submission_options import estimate_notes, form_fields
 from parsegate_client import APIError, Client, ConnectionFailed
 
 BATCH_FILES: Final = 25
@@ -36,6 +36,9 @@ def same_routings(client: Client, fields: Mapping[str, Any]) -> list[str | None]
 
 def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> Iterator[str]:
     """Yield the maximum cost, and what happens if it exceeds the budget."""
+    if _price(client, [{"pages": 1}] * 2, fields)["mode"] == "mock":
+        yield f"Quote: {count(len(tasks), 'document')}, at no cost."
+        return
     priced, pages, usd, tier = 0, 0, Decimal(0), ""
     counts: list[dict[str, Any]] = []
     local_pages, saved_usd, notes = 0, Decimal(0), Counter[str]()
@@ -56,6 +59,7 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
                 f"which saves {format_usd(saved_usd)}."
             )
         yield from (f"{count(number, 'document')}: {note}" for note, number in notes.items())
+        yield from estimate_notes(counts, fields)
         yield from _budget_lines(_price(client, counts, fields))
     if unpriced := len(tasks) - priced:
         yield (
@@ -70,7 +74,7 @@ def _price(client: Client, counts: Sequence[Mapping[str, Any]], fields: Mapping[
 
 def _budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
     over = [file for file in quote["files"] if not file["fits"]]
-    if quote["mode"] == "mock" or not over:
+    if not over:
         return
     starts = [file["starts_at"] for file in over if file["starts_at"] != "never"]
     outcome = {"mock": "parsed locally", "reject": "rejected"}.get(quote["on_budget_exhausted"])

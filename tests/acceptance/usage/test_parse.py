@@ -254,6 +254,14 @@ def test_a_document_that_the_server_has_deleted_is_quoted_before_it_is_parsed_ag
     assert "no longer has 1 document" in output
 
 
+def test_the_quote_says_that_an_estimated_document_can_cost_more(site):
+    pdf("a.pdf")
+    Path("b.txt").write_text(uuid4().hex)
+    assert "--max-pages" not in site.parse("a.pdf", "-o", "out", "--dry-run")
+    assert "--max-pages" in site.parse("b.txt", "-o", "out", "--dry-run")
+    assert "--max-pages" not in site.parse("b.txt", "-o", "out", "--dry-run", "--max-pages", "3")
+
+
 def test_a_job_that_completes_between_two_runs_counts_towards_the_second_runs_cost(site):
     pdf("a.pdf", pages=8)
     user = uuid4().hex
@@ -315,10 +323,11 @@ def test_a_dry_run_and_invalid_options_submit_nothing(site):
 
 def test_a_fallback_result_is_replaced_once_the_provider_is_available(site):
     pdf("a.pdf")
-    before = len(site.jobs())
+    before, outputs = len(site.jobs()), []
     for mode in ("mock", "real", "real", "mock"):
         site.http.put("/v1/mode", json={"mode": mode}).raise_for_status()
-        site.parse("a.pdf", "-o", "out", "--format", "json")
+        outputs.append(site.parse("a.pdf", "-o", "out", "--format", "json"))
+    assert ["at most $" in output for output in outputs] == [False, True, False, False]
     assert json.loads(Path("out/a.json").read_text())["provenance"] == "real"
     assert len(site.jobs()) == before + 2
 
