@@ -37,7 +37,7 @@ def insert_backlog(count: int, raw: StoredFile, raw_path: str) -> None:
             make_submission(tenant="busy", filename="note.txt"), who="test", now=now, due_at=now, content=raw
         ).job
         Document.update(raw_path=raw_path).where(Document.document_id == job.document_id).execute()
-        arrange.enqueue(job, pages=1, pages_guessed=True, estimate=Millicredits(1000), work_key=None, due_at=now)
+        arrange.enqueue(job, pages=1, pages_guessed=False, estimate=Millicredits(1000), work_key=None, due_at=now)
         document, first = (row_of(Document, job.document_id), row_of(Job, job.job_id))
         ids = [uuid4() for _ in range(count - 1)]
         documents = [document | {"document_id": one, "order_sha256": f"test {one}"} for one in ids]
