@@ -12,8 +12,8 @@ from typing import Any, Final
 import structlog
 
 from domain.errors import CallRefused, Misconfigured, OddAnswer, Transient
-from domain.job.artifacts import LINK_FIELD, Artifact, describe, find_links, has_links
 from domain.job.documents import ParsedDocument, ParsedPage
+from domain.result.artifacts import LINK_FIELD, Artifact, describe, find_links, has_links
 from llamaparse.downloads import Downloader, media_type
 from llamaparse.expansions import ResultRequest
 from llamaparse.provider import Download, DownloadFailed, NoPages, ProviderJob

@@ -11,11 +11,11 @@ from typing import Any, BinaryIO, Protocol
 from uuid import UUID
 
 from domain.errors import CallRefused, OddAnswer, ParsegateError
-from domain.job.artifacts import Artifact
 from domain.job.documents import ParsedDocument
 from domain.job.page_sets import PageSet
 from domain.money.amounts import Millicredits
 from domain.ratelimit.policy import Route
+from domain.result.artifacts import Artifact
 
 
 class Missing(CallRefused):

@@ -11,8 +11,8 @@ from typing import Final
 
 from actors.context import LEASE, Context, log
 from domain.errors import ProviderBusy
-from domain.job.artifacts import Artifact
 from domain.job.documents import ParsedDocument, StagedArchive
+from domain.result.artifacts import Artifact
 from llamaparse.provider import DownloadFailed, ProviderResult
 from models.jobs import attempts, records
 from models.storage.result_archive import ArchiveWriter, ResultArchive, write_archive

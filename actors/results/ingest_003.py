@@ -9,9 +9,9 @@ from actors.transitions import apply
 from domain.errors import DocumentRefused, NotFound
 from domain.job import events
 from domain.job.coverage import runs_in_ranges
-from domain.job.results import decode_pages
 from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.settlement import Bill
+from domain.result.stored import decode_pages
 from domain.wire.messages import Event003Message
 from domain.wire.webhook_003 import Status003
 from models.jobs.snapshot import Snapshot, find_snapshot

@@ -12,9 +12,9 @@ from domain.errors import ResultLost
 from domain.job.coverage import document_numbers, join_pages
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.page_sets import PageSet
-from domain.job.results import pages_of
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
+from domain.result.stored import pages_of
 from models.storage.archive_merge import Side, merge_archives, relink, rename_clashes
 from models.storage.result_archive import ResultArchive, open_archive_at, write_archive
 from models.storage.results import read_pages

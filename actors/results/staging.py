@@ -10,9 +10,9 @@ from typing import Any
 from actors.results.merging import with_provenance
 from domain.job.coverage import pages_from, provenance_of
 from domain.job.documents import ParsedDocument
-from domain.job.results import page_chunks
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
+from domain.result.stored import page_chunks
 from models.jobs.records import StoredFile
 from models.storage.placement import placing
 from models.storage.store import Store, staged_path

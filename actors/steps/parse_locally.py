@@ -14,10 +14,10 @@ from actors.transitions import apply
 from domain.errors import Permanent, StoreUnavailable, Waiting
 from domain.job import events
 from domain.job.documents import ParsedDocument, StagedArchive
-from domain.job.items import encode_items
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
+from domain.result.items import encode_items
 from models.jobs import records
 from models.jobs.snapshot import Snapshot, find_snapshot
 from models.storage.result_archive import write_archive

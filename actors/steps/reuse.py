@@ -17,11 +17,11 @@ from domain.errors import NotFound
 from domain.job import events
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.duplicates import keyed_options, work_key_for
-from domain.job.results import decode_pages
 from domain.job.states import JobState, Provenance
 from domain.job.submission import archive_path
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
+from domain.result.stored import decode_pages
 from models.db.database import reading, transaction
 from models.jobs import duplicates, records
 from models.jobs.duplicates import Duplicates

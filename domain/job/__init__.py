@@ -1,1 +1,1 @@
-"""Submissions, job states and results."""
+"""Submissions, job states and the pages that a job covers."""

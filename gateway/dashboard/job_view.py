@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Final
 from uuid import UUID
 
-from domain.job.completeness import Completeness
 from domain.job.coverage import shows_result
 from domain.job.states import JobState
+from domain.result.completeness import Completeness
 from gateway.dashboard.money import Amount, Formatter
 from models.tables import Job
 

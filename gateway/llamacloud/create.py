@@ -15,9 +15,9 @@ from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.errors import OrderRefused
-from domain.job.reader_format import ReaderFormat
 from domain.job.submission import Submission
 from domain.money.pricing import OPTIONS_SCHEMA, TIERS
+from domain.result.reader_format import ReaderFormat
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import parse_json_body

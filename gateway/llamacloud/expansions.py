@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final
 
 from pydantic import Field
 
-from domain.job.artifacts import FILES_PART, IMAGES_PART, LINK_FIELD, Artifact, has_links
+from domain.result.artifacts import FILES_PART, IMAGES_PART, LINK_FIELD, Artifact, has_links
 from gateway.http.problems import Problem
 from gateway.llamacloud.job_metadata import identifies_job, job_metadata, sanitize_metadata
 from gateway.v1.results.parts import OPTIONAL_ON_FAST_TIER, ResultParts, is_missing_on_fast_tier

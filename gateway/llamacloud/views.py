@@ -9,10 +9,10 @@ from uuid import NAMESPACE_URL, UUID, uuid5
 
 from typing_extensions import TypedDict
 
-from domain.job.completeness import Completeness
 from domain.job.coverage import shows_result
 from domain.job.states import JobState
 from domain.money.amounts import to_credits
+from domain.result.completeness import Completeness
 from gateway.http.serializers import Id, Time, time_text
 from models.tables import Job, UploadFile
 

@@ -19,8 +19,8 @@ from typing_extensions import TypedDict
 from domain.clock import format_utc
 from domain.errors import NotFound
 from domain.ids import UUID_TEXT
-from domain.job.results import encode_pages
 from domain.job.states import FINAL, Provenance
+from domain.result.stored import encode_pages
 from domain.wire.messages import STAGED_003, Message
 from domain.wire.signatures import HEX_SIGNATURE_PATTERN, BadSignature, check_003_format, verify_003
 from domain.wire.webhook_003 import Event003, Malformed003, parse_003

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from domain.job.reader_format import ReaderFormat
+from domain.result.reader_format import ReaderFormat
 from models.db.database import transaction
 from models.tables import Job
 

@@ -15,11 +15,11 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final
 
-from domain.job.artifacts import FILES_PART, IMAGE, IMAGES_PART, Artifact, has_links, unique_name
 from domain.job.documents import ParsedPage
 from domain.job.page_sets import PageSet
-from domain.job.rebuilt_parts import PART_BUILDERS
-from domain.job.results import page_fields
+from domain.result.artifacts import FILES_PART, IMAGE, IMAGES_PART, Artifact, has_links, unique_name
+from domain.result.rebuilt_parts import PART_BUILDERS
+from domain.result.stored import page_fields
 from models.storage.result_archive import ArchiveWriter, ResultArchive
 
 _WHOLE_TEXTS: Final = {"markdown_full": "markdown_full", "text_full": "text_full", "fullText": "text_full"}

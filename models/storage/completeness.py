@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from uuid import UUID
 
-from domain.job.completeness import Completeness, completeness
 from domain.job.coverage import has_readable_result
 from domain.job.page_sets import PageSet
 from domain.job.states import JobState, Provenance
+from domain.result.completeness import Completeness, completeness
 from models.db.database import reading
 from models.tables import Job, Result
 

@@ -9,10 +9,10 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any, Final, Literal
 
-from domain.job.artifacts import IMAGE, Artifact
-from domain.job.completeness import Completeness
-from domain.job.reader_format import with_notice
-from domain.job.results import pages_of
+from domain.result.artifacts import IMAGE, Artifact
+from domain.result.completeness import Completeness
+from domain.result.reader_format import with_notice
+from domain.result.stored import pages_of
 from models.jobs.reader_jobs import format_of
 from models.jobs.redo import job_with_result
 from models.storage.completeness import completeness_of

@@ -18,8 +18,8 @@ from typing import IO, Any, Final, cast
 from uuid import UUID
 
 from domain.errors import NotFound, ResultLost
-from domain.job.artifacts import LINK_FIELD, Artifact
 from domain.job.submission import result_paths
+from domain.result.artifacts import LINK_FIELD, Artifact
 from models.storage.errors import store_errors
 from models.storage.store import CHUNK_BYTES, Store, Writer
 from models.tables import Job

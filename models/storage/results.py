@@ -10,9 +10,9 @@ from typing import Any
 from uuid import UUID
 
 from domain.errors import NotFound, ResultLost
-from domain.job.results import pages_of
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
+from domain.result.stored import pages_of
 from models.storage.result_archive import open_archive
 from models.storage.store import Store
 from models.tables import Job

@@ -20,8 +20,8 @@ from hypothesis import strategies as st
 from pydantic import BaseModel
 
 from domain.errors import ParsegateError
-from domain.job.results import decode_pages, encode_pages
 from domain.job.states import Provenance
+from domain.result.stored import decode_pages, encode_pages
 from domain.wire.messages import ACTORS, QUEUES, Message, validate_message
 from domain.wire.signatures import job_secret, lc_signature
 from domain.wire.webhook_003 import Malformed003, parse_003

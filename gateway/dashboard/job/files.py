@@ -9,7 +9,7 @@ import falcon
 import falcon.asgi
 
 from domain.errors import DocumentRefused, NotFound
-from domain.job.artifacts import BINARY
+from domain.result.artifacts import BINARY
 from gateway.dashboard.frame import NO_OPERATIONS, Page
 from gateway.dashboard.job.renderer import Renderer
 from gateway.dependencies import Dependencies

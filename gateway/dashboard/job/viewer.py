@@ -8,11 +8,11 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from domain.errors import DocumentRefused, NotFound, ResultLost, StoreUnavailable, Waiting
-from domain.job.artifacts import IMAGE, Artifact
 from domain.job.coverage import has_readable_result
 from domain.job.documents import ParsedPage
-from domain.job.rebuilt_parts import PART_BUILDERS
-from domain.job.results import pages_of
+from domain.result.artifacts import IMAGE, Artifact
+from domain.result.rebuilt_parts import PART_BUILDERS
+from domain.result.stored import pages_of
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
 from gateway.http.urls import url

@@ -11,8 +11,8 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, create_model
 
 from domain.errors import OrderRefused
-from domain.job.completeness import Completeness
 from domain.job.states import JobState
+from domain.result.completeness import Completeness
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, media_type, read_body

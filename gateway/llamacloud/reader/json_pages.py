@@ -7,7 +7,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from domain.job.rebuilt_parts import PART_BUILDERS
+from domain.result.rebuilt_parts import PART_BUILDERS
 from models.storage.reader_results import ReaderResult, by_page
 
 Json = dict[str, Any]

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from domain.job.reader_format import FAILED_PAGE_MODES
 from domain.money.pricing import TIERS
+from domain.result.reader_format import FAILED_PAGE_MODES
 from gateway.llamacloud.reader import values
 
 Converter = Callable[[str], Any]

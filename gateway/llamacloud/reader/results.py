@@ -9,8 +9,8 @@ from uuid import UUID
 
 import falcon.asgi
 
-from domain.job.artifacts import IMAGE
 from domain.job.states import JobState
+from domain.result.artifacts import IMAGE
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem

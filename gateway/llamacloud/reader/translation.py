@@ -11,8 +11,8 @@ from typing import Any, Final
 from domain.errors import OrderRefused
 from domain.job.options import check_options
 from domain.job.page_ranges import take_target_pages
-from domain.job.reader_format import ReaderFormat
 from domain.money.pricing import DEFAULT_TIER
+from domain.result.reader_format import ReaderFormat
 from gateway.llamacloud.parameters import NON_OPTION_FIELDS
 from gateway.llamacloud.reader.options import (
     AUTO_MODE,

@@ -13,11 +13,11 @@ import falcon.asgi
 from typing_extensions import TypedDict
 
 from domain.config.storage_quotas import StorageQuotas
-from domain.job.completeness import Completeness
 from domain.job.coverage import shows_result
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
+from domain.result.completeness import Completeness
 from domain.settings import Mode, Routing, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of

@@ -10,7 +10,7 @@ from urllib.parse import quote
 import falcon.asgi
 
 from domain.errors import NotFound, ResultLost
-from domain.job.artifacts import BINARY, KNOWN_FILES, Artifact
+from domain.result.artifacts import BINARY, KNOWN_FILES, Artifact
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
 from models.storage.result_archive import open_archive

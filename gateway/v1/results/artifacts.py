@@ -10,8 +10,8 @@ from uuid import UUID
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.job.artifacts import Artifact
-from domain.job.completeness import Completeness
+from domain.result.artifacts import Artifact
+from domain.result.completeness import Completeness
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.serializers import Id

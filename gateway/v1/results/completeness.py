@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import Final
 
-from domain.job.completeness import Completeness, page_ranges
+from domain.result.completeness import Completeness, page_ranges
 
 MAX_RANGES: Final = 50
 MAX_WARNINGS_BYTES: Final = 2000

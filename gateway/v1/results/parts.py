@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
-from domain.job.rebuilt_parts import PART_BUILDERS
 from domain.job.states import Provenance
+from domain.result.rebuilt_parts import PART_BUILDERS
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import read_pages
 from models.storage.store import Store
@@ -27,7 +27,7 @@ class ResultParts:
 
     @property
     def pages(self) -> dict[str, Any]:
-        """The result in Parsegate's own form (`domain.job.results`)."""
+        """The result in Parsegate's own form (`domain.result.stored`)."""
         # Python 3.11's `cached_property` has one lock for all instances, which a slow store would hold.
         if self._pages is None:
             self._pages = read_pages(self._store, self.job)

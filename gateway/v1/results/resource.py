@@ -12,10 +12,10 @@ from uuid import UUID
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.job.completeness import Completeness
 from domain.job.coverage import has_readable_result
-from domain.job.results import pages_of
 from domain.job.states import FINAL, Provenance
+from domain.result.completeness import Completeness
+from domain.result.stored import pages_of
 from domain.spelling import canonical_name
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of

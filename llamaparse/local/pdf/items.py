@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from liteparse.types import LayoutBlock
 
-from domain.job.items import table_item
+from domain.result.items import table_item
 from llamaparse.local.clean_text import clean
 from llamaparse.local.pdf.blocks import block_markdown, table_rows, to_markdown
 

@@ -12,7 +12,7 @@ from typing import Final
 from liteparse.types import LayoutBlock
 
 from domain.job.documents import ParsedPage
-from domain.job.items import UNKNOWN_SIZE, encode_page_items
+from domain.result.items import UNKNOWN_SIZE, encode_page_items
 from llamaparse.local.clean_text import clean, escape_markdown_line
 from llamaparse.local.pdf.blocks import letters, page_blocks, to_markdown
 from llamaparse.local.pdf.engine import Layout

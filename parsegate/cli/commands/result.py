@@ -14,7 +14,7 @@ from urllib.parse import quote
 import click
 
 from domain.errors import OddAnswer
-from domain.job.artifacts import safe_name
+from domain.result.artifacts import safe_name
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call, connect
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id

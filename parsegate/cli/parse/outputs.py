@@ -14,7 +14,7 @@ from typing import Any, Final
 from urllib.parse import quote, unquote
 from uuid import uuid4
 
-from domain.job.artifacts import safe_name
+from domain.result.artifacts import safe_name
 from parsegate.cli.parse.manifest import Entry, Manifest
 from parsegate.cli.parse.names import FILES_SUFFIX, FORMATS
 from parsegate_client import Client, NotFound

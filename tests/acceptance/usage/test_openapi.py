@@ -17,13 +17,13 @@ from uuid import UUID, uuid4
 import httpx
 import pytest
 
-from domain.job.artifacts import IMAGE, IMAGES_PART, Artifact
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
 from domain.job.submission import archive_path
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from domain.money.settlement import DriftKind
+from domain.result.artifacts import IMAGE, IMAGES_PART, Artifact
 from gateway.dependencies import host_now
 from models.admin.tokens import Scope
 from models.db.database import transaction

@@ -14,8 +14,8 @@ import httpx
 import pytest
 
 from domain.clock import parse_utc
-from domain.job.results import decode_pages
 from domain.job.states import JobState
+from domain.result.stored import decode_pages
 from domain.wire.signatures import signature_003
 from gateway.dependencies import host_now
 from gateway.webhooks.rejections import MAX_HEADER_CHARACTERS

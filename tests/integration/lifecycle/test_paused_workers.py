@@ -23,11 +23,11 @@ from actors.transitions import apply
 from domain.errors import OddAnswer, SourceUnavailable
 from domain.job import events
 from domain.job.documents import ParsedDocument, ParsedPage
-from domain.job.results import encode_pages
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from domain.money.settlement import Bill
+from domain.result.stored import encode_pages
 from domain.wire.messages import STAGED_003, Event003Message, EventMessage
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator

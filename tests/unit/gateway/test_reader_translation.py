@@ -9,7 +9,7 @@ import pytest
 from llama_cloud.types.parsing_create_params import ParsingCreateParams
 
 from domain.errors import OrderRefused
-from domain.job.reader_format import ReaderFormat
+from domain.result.reader_format import ReaderFormat
 from gateway.llamacloud.reader.options import OPTIONS, RULE_OPTIONS, Combined, Copied, Refused
 from gateway.llamacloud.reader.translation import translate
 

@@ -13,8 +13,8 @@ import pytest
 from actors.results.ingest_003 import ingest_003
 from actors.steps.erase import erase_document
 from domain.job.documents import ParsedDocument, ParsedPage
-from domain.job.results import encode_pages
 from domain.job.states import AttemptState, JobState, Provenance
+from domain.result.stored import encode_pages
 from domain.wire.messages import STAGED_003, Event003Message
 from llamaparse.simulator import RunningSimulator
 from models.admin import rejected_webhooks

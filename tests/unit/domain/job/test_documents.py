@@ -7,8 +7,8 @@ import json
 import pytest
 
 from domain.job.documents import ParsedDocument, ParsedPage
-from domain.job.results import decode_pages, encode_pages
 from domain.job.states import Provenance
+from domain.result.stored import decode_pages, encode_pages
 
 FAILED = ParsedPage(3, markdown="# not this", text="nor this", success=False, error="it is blurred")
 PARSED = ParsedDocument(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from domain.job.artifacts import IMAGES_PART, describe, find_links, has_links, safe_name
+from domain.result.artifacts import IMAGES_PART, describe, find_links, has_links, safe_name
 
 
 @pytest.mark.parametrize("name", ["image_0.png", "page 1 (full).jpg", "схема-1.png"])

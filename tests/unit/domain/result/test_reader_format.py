@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from domain.job.documents import ParsedPage
-from domain.job.reader_format import DEFAULT_SEPARATOR, ReaderFormat
+from domain.result.reader_format import DEFAULT_SEPARATOR, ReaderFormat
 
 
 def test_splitting_at_the_default_separator_gives_one_part_for_each_page():

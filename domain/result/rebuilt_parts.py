@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from domain.job.items import UNKNOWN_SIZE, table_item
+from domain.result.items import UNKNOWN_SIZE, table_item
 
 Json = dict[str, Any]
 

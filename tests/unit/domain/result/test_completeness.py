@@ -2,7 +2,7 @@
 
 import json
 
-from domain.job.completeness import completeness
+from domain.result.completeness import completeness
 from gateway.v1.results.completeness import completeness_headers
 
 

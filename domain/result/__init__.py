@@ -1,0 +1,1 @@
+"""Results: their stored form, items, artifacts and completeness."""
