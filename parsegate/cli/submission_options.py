@@ -175,6 +175,12 @@ def form_fields(fields: Mapping[str, Any]) -> dict[str, str]:
     }
 
 
+def without_page_selection(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """The fields for pricing an earlier quote's page counts, to which the selection has already been applied."""
+    options = {name: value for name, value in fields.get("options", {}).items() if name != "page_ranges"}
+    return {**fields, "options": options}
+
+
 def estimate_notes(files: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> Iterator[str]:
     """Yield a note if a quote is no upper bound: without the caller's own limit, an estimated document continues."""
     has_own_limit = (fields.get("options") or {}).get("page_ranges")

@@ -20,7 +20,13 @@ from domain.money.budgets import parse_budget_key
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.formatting import format_dollars, pluralize
-from parsegate.cli.submission_options import check_document_id, estimate_notes, form_fields, submission_options
+from parsegate.cli.submission_options import (
+    check_document_id,
+    estimate_notes,
+    form_fields,
+    submission_options,
+    without_page_selection,
+)
 from parsegate_client import Client
 
 MAX_FILES_PER_REQUEST: Final = 50
@@ -70,7 +76,8 @@ def _combine_quotes(client: Client, parts: Sequence[Mapping[str, Any]], fields: 
     files = [file for part in parts for file in part["files"]]
     names = ("filename", "pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages")
     counted = [{name: file[name] for name in names if name in file} for file in files if "error" not in file]
-    response = call(client, "POST", "/v1/quote", json={"documents": counted, **fields}) if counted else parts[0]
+    body = {"documents": counted, **without_page_selection(fields)}
+    response = call(client, "POST", "/v1/quote", json=body) if counted else parts[0]
     priced = iter(response["files"])
     # Only the request that had the file knows why routing is off for it.
     notes = ({"routing_note": file["routing_note"]} if "routing_note" in file else {} for file in files)

@@ -11,7 +11,7 @@ from typing import Any, Final
 from domain.money.amounts import format_usd
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.report import count, format_time
-from parsegate.cli.submission_options import estimate_notes, form_fields
+from parsegate.cli.submission_options import estimate_notes, form_fields, without_page_selection
 from parsegate_client import APIError, Client, ConnectionFailed
 
 BATCH_FILES: Final = 25
@@ -60,7 +60,7 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
             )
         yield from (f"{count(number, 'document')}: {note}" for note, number in notes.items())
         yield from estimate_notes(counts, fields)
-        yield from _budget_lines(_price(client, counts, fields))
+        yield from _budget_lines(_price(client, counts, without_page_selection(fields)))
     if unpriced := len(tasks) - priced:
         yield (
             f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "

@@ -312,6 +312,12 @@ def test_a_permanent_failure_is_retried_only_on_request(site):
         assert len(site.jobs()) == before + jobs
 
 
+def test_pages_from_the_middle_of_a_document_are_quoted_and_parsed(site):
+    pdf("a.pdf", pages=8)
+    assert "up to 3 pages" in site.parse("a.pdf", "-o", "out", "--pages", "5-7")
+    assert re.findall(r"on page (\d)", Path("out/a.md").read_text()) == ["4", "5", "6"]
+
+
 def test_a_dry_run_and_invalid_options_submit_nothing(site):
     pdf("a.pdf", pages=4)
     before = len(site.jobs())
