@@ -184,7 +184,7 @@ def test_rejecting_one_job_does_not_reject_the_next(make: WorldFactory) -> None:
     world = make(10, PARSEGATE_ON_BUDGET_EXHAUSTED="reject")
     submit(world, "a", pages=2)
     large, small = (world.submit_file(write_pdf(world, name, pages)) for name, pages in (("b", 2), ("c", 1)))
-    pricing = budget_check._price(world.services, records.get_job(large.job_id))
+    _, pricing = budget_check._price(world.services, get_snapshot(large.job_id))
     assert apply(world.services, large.job_id, Priced(pricing))
     check_budget(world.services, get_snapshot(small.job_id))
     world.drain()
