@@ -111,7 +111,7 @@ def test_every_job_is_on_one_page_of_the_list(gateway: Gateway, visitor: Visitor
 @pytest.mark.parametrize(
     ("known", "words"),
     [({}, ""), ({"pages": 7}, "7"), ({"pages": 7, "pages_guessed": True}, "at most 7"),
-     ({"pages": 7, "pages_guessed": True, "parsed_pages": 3}, "3")],
+     ({"pages": 7, "pages_guessed": True, "parsed_pages": 3, "paid_pages": 3}, "3")],
 )  # fmt: skip
 def test_job_list_shows_best_known_page_count(
     gateway: Gateway, visitor: Visitor, known: dict[str, Any], words: str
