@@ -47,9 +47,9 @@ def test_the_sdk_sees_the_same_result_as_for_a_document_parsed_whole(site):
 
 
 def test_images_with_the_same_name_stay_apart_and_linked(site, hands):
-    def number_from_one(said):
-        text = json.dumps(said).replace("(page_3_figure_1.png)", "(page_1_figure_1.png)")
-        said.update(json.loads(text.replace('"page_3_figure_1.png"', '"page_1_figure_1.png"')))
+    def number_from_one(payload):
+        text = json.dumps(payload).replace("(page_3_figure_1.png)", "(page_1_figure_1.png)")
+        payload.update(json.loads(text.replace('"page_3_figure_1.png"', '"page_1_figure_1.png"')))
 
     hands.tell = changing_results(number_from_one)
     job_id = in_two_ranges(site, pdf(4), 2 * site.http.post("/v1/quote", json=_quote()).json()["credits"])
@@ -72,12 +72,14 @@ def test_a_lost_result_is_fetched_again_range_by_range(site):
 
 
 def test_a_retry_pays_only_for_the_failed_pages(site, hands, asked):
-    def fail_two(said):
+    def fail_two(payload):
         for name in ("markdown", "items"):
             for index in (1, 3):
-                said[name]["pages"][index] = {"page_number": index + 1, "success": False, "error": "Unreadable."}
+                payload[name]["pages"][index] = {"page_number": index + 1, "success": False, "error": "Unreadable."}
 
-    hands.tell = changing_results(lambda said: fail_two(said) if len(asked) == 1 and said.get("items") else None)
+    hands.tell = changing_results(
+        lambda payload: fail_two(payload) if len(asked) == 1 and payload.get("items") else None
+    )
     job_id = submit(site, 5, tier="cost_effective")
     assert run(site, job_id)["failed_pages"] == [2, 4]
     again = retry(site, job_id)
