@@ -49,10 +49,20 @@ def _print_rejected(response: Mapping[str, Any]) -> None:
     table = text_table("time", "reason", "job", "body")
     table.columns[2].no_wrap = True  # keep the id on one line so that it can be copied
     for item in response["items"]:
-        body = "-" if item["body_sha256"] is None else f"{item['body_bytes']:,} bytes, {item['body_sha256'][:12]}"
+        body = _describe_body(item)
         at = format_time(item["at"])
         table.add_row(*text_cells(at, item["reason"].replace("_", " "), item["job_id"] or "-", body))
     print_table(table)
+
+
+def _describe_body(item: Mapping[str, Any]) -> str:
+    """A body that was not read has no hash, and the size is not recorded for an event that a worker rejected."""
+    parts = []
+    if item["body_bytes"] is not None:
+        parts.append(f"{item['body_bytes']:,} bytes")
+    if item["body_sha256"] is not None:
+        parts.append(item["body_sha256"][:12])
+    return ", ".join(parts) or "-"
 
 
 @webhooks.command("deliveries")
