@@ -49,6 +49,11 @@ def find_missing_setting(mode: Mode, settings: Settings) -> str | None:
 
 def check_startup_settings(settings: Settings) -> None:
     """Raise `BadSetting` for settings that would fail or overspend later."""
+    if settings.amqp_url is not None and settings.database_url is None:
+        raise BadSetting(
+            "PARSEGATE_DATABASE_URL is not set, and RabbitMQ needs a shared database. "
+            "Set it, or unset PARSEGATE_AMQP_URL to use in-process queues and SQLite."
+        )
     mode = settings.effective_mode
     if mode is Mode.MOCK:
         return
@@ -95,9 +100,12 @@ def open_checked_database(settings: Settings) -> None:
 
 def open_shared_database(settings: Settings) -> None:
     """Check the settings that a distributed process needs, then call `open_checked_database`."""
-    for name, url in (("AMQP", settings.amqp_url), ("DATABASE", settings.database_url)):
-        if url is None:
-            raise BadSetting(f"PARSEGATE_{name}_URL is not set. Set it, or use 'parsegate up', which does not need it.")
+    if settings.amqp_url is None:
+        raise BadSetting("PARSEGATE_AMQP_URL is not set. Set it, or use 'parsegate up', which does not need it.")
+    if settings.database_url is None:
+        raise BadSetting(
+            "PARSEGATE_DATABASE_URL is not set. Set it, or unset PARSEGATE_AMQP_URL and use 'parsegate up'."
+        )
     check_startup_settings(settings)
     open_checked_database(settings)
 

@@ -172,8 +172,9 @@ def _check_settings(settings: Settings, errors: list[str]) -> Iterator[Finding]:
 
 
 def _check_required_settings(settings: Settings) -> str:
-    uses_key_file = settings.amqp_url is None and not settings.secret_key
-    # In embedded mode, `up` uses the key in the data folder and creates it on first start.
+    # `up` uses the key in the data folder, also with RabbitMQ. In embedded mode it is enough that it will create one.
+    has_key_file = (settings.data_dir / SECRET_KEY_FILE).exists()
+    uses_key_file = not settings.secret_key and (has_key_file or settings.amqp_url is None)
     check_startup_settings(settings.model_copy(update={"public_url": None}) if uses_key_file else settings)
     return "all required settings are present"
 
@@ -186,7 +187,8 @@ def _check_secret_key(settings: Settings) -> Finding:
     if settings.secret_key:
         return Finding("secret key", True, f"from PARSEGATE_SECRET_KEY ({len(settings.secret_key)} active)")
     if path.exists():
-        return _run_check("secret key", lambda: f"from {path} ({len(read_secret_keys(path))} active)", "")
+        note = "" if settings.amqp_url is None else "; processes other than 'up' need it in PARSEGATE_SECRET_KEY"
+        return _run_check("secret key", lambda: f"from {path} ({len(read_secret_keys(path))} active){note}", "")
     if settings.amqp_url is None:
         return Finding("secret key", True, f"none yet; the first 'parsegate up' creates {path}")
     fix = f"generate one key for all processes with: {NEW_KEY_COMMAND}"

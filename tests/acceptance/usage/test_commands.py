@@ -439,3 +439,12 @@ def test_public_url_needs_no_extra_settings_in_embedded_mode(start_program: Star
     began = time.monotonic()
     output_of(start_program("submit", LETTER, "--wait"))
     assert time.monotonic() - began < 30, "it was polled a minute later"
+
+
+def test_up_with_a_broker_but_no_database_names_both_remedies(start_program: Start, tmp_path: Path) -> None:
+    environment = {"PARSEGATE_AMQP_URL": "amqp://user:password@127.0.0.1:1/vhost"}
+    output = output_of(start_program("up", "--port", "0", environment=environment), 1)
+    assert "PARSEGATE_DATABASE_URL" in output
+    assert "unset PARSEGATE_AMQP_URL" in output
+    assert "parsegate up" not in output
+    assert not list(tmp_path.glob("**/parsegate.db"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from itertools import islice
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from models.jobs.records import accept_submission
 from models.recovery.checkpoint import mark_restored
 from parsegate.doctor import broker_checks, checks
 from parsegate.doctor.checks import Finding, run_checks
+from parsegate.runtime.data_folder import with_secret_key
 from tests.support.database import make_submission, state_of
 
 
@@ -90,3 +92,28 @@ def test_outdated_broker_and_unchecked_policies_are_reported(
     assert "99.0" in broker.message
     assert policies.ok
     assert "--management" in policies.message
+
+
+@pytest.mark.parametrize("has_key_file", [True, False])
+def test_findings_agree_about_the_secret_key_of_a_distributed_up(tmp_path: Path, has_key_file: bool) -> None:
+    environment = {
+        "PARSEGATE_AMQP_URL": "amqp://user:password@127.0.0.1:1/vhost",
+        "PARSEGATE_DATABASE_URL": "postgresql://user:password@127.0.0.1:1/name",
+        "PARSEGATE_PUBLIC_URL": "https://parsegate.example",
+        "PARSEGATE_DATA_DIR": str(tmp_path),
+        "PARSEGATE_DAILY_BUDGET_USD": "5",
+        "LLAMA_CLOUD_API_KEY": "llx-any",
+    }
+    settings = read_settings(environment, None)
+    if has_key_file:
+        with_secret_key(settings)
+    findings = {finding.name: finding.ok for finding in islice(run_checks(settings, []), 2)}
+    assert findings == {"settings": has_key_file, "secret key": has_key_file}
+
+
+def test_broker_without_a_database_is_reported_without_advising_up() -> None:
+    settings = read_settings({"PARSEGATE_AMQP_URL": "amqp://user:password@127.0.0.1:1/vhost"}, None)
+    finding = next(run_checks(settings, []))
+    assert not finding.ok
+    assert "PARSEGATE_DATABASE_URL" in finding.message
+    assert "parsegate up" not in finding.message
