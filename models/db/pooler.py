@@ -25,6 +25,8 @@ KEEP_S: Final = 1.0
 
 In session mode an open connection occupies a server connection, and other processes wait for it.
 """
+_ISOLATION: Final = "ISOLATION LEVEL READ COMMITTED"
+"""Must precede the first query. Setting `default_transaction_isolation` would only affect later transactions."""
 
 
 def configure(connection: Connection[Any], settings: Mapping[str, str | None]) -> bool:
@@ -83,9 +85,11 @@ class Pooler:
             # Statements in one message share a transaction, but cannot have server-side parameters.
             cursor = ClientCursor(link.connection)
             if statement == "BEGIN":
-                cursor.execute(f"BEGIN ISOLATION LEVEL READ COMMITTED; {self._set_local}").nextset()
+                cursor.execute(f"BEGIN {_ISOLATION}; {self._set_local}")
             else:
-                cursor.execute(f"{self._set_local.replace('%', '%%')}; {statement}", _typed(parameters))
+                set_local = self._set_local.replace("%", "%%")
+                cursor.execute(f"SET TRANSACTION {_ISOLATION}; {set_local}; {statement}", _typed(parameters))
+            cursor.nextset()
             [(process_id, *_)] = cursor.fetchall()
             cursor.nextset()
         except BaseException:

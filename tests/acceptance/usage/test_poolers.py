@@ -86,6 +86,34 @@ def test_settings_are_in_effect_in_and_outside_transactions(url, admin):
 
 
 @every_route
+@pytest.mark.parametrize("default", ["serializable", "repeatable read"])
+def test_statements_run_at_read_committed_whatever_the_default(url, admin, default):
+    admin.execute(f"ALTER DATABASE {admin.info.dbname} SET default_transaction_isolation = '{default}'")
+    admin.execute("CREATE TABLE counter AS SELECT 0 AS value")
+
+    def increment():
+        try:
+            with writing():
+                cursor = database.execute_sql("UPDATE counter SET value = value + 1 RETURNING value")
+                return cursor.fetchone()
+        finally:
+            close_connection()
+
+    def is_blocked():
+        return admin.execute("SELECT FROM pg_locks WHERE pg_backend_pid() = ANY(pg_blocking_pids(pid))").rowcount
+
+    with opened(url), ThreadPoolExecutor(1) as pool:
+        with admin.transaction():
+            admin.execute("UPDATE counter SET value = value + 1")
+            concurrent = pool.submit(increment)
+            until(is_blocked)
+        assert concurrent.result() == (2,)
+        for block in (reading, writing, transaction):
+            with block():
+                assert row("SELECT current_setting('transaction_isolation')") == ("read committed",)
+
+
+@every_route
 @pytest.mark.parametrize("timeout", ["lock", "statement"])
 def test_waiting_for_a_lock_times_out(url, admin, timeout):
     admin.execute("CREATE TABLE shared AS SELECT 1")
