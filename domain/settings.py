@@ -43,7 +43,17 @@ from domain.config.values import (
     split_commas,
 )
 from domain.errors import BadSetting
-from domain.money.prices import Override, Prices, parse_prices, parse_usd_per_credit, price_change_days, prices_at
+from domain.money.prices import (
+    PROVIDER_LISTS,
+    Override,
+    Plan,
+    PriceList,
+    Prices,
+    parse_prices,
+    parse_usd_per_credit,
+    price_change_days,
+    prices_at,
+)
 from domain.spelling import spelled_as
 
 SIMULATOR_KEY: Final = "llx-simulator"
@@ -195,15 +205,17 @@ class Settings(BaseModel):
     """Percentages of a budget that are reported once per day or month, as a log line and, with RabbitMQ, a
     `budget.threshold` event. `none` turns this off.
     """
+    plan: Annotated[Plan, spelled_as(Plan)] = _setting("PARSEGATE_PLAN", default=Plan.PAY_AS_YOU_GO)
+    """The plan of your LlamaCloud account: `pay_as_you_go` or `pro`. It chooses the list price of a credit."""
     prices: Annotated[tuple[Override, ...], BeforeValidator(parse_prices)] = _setting("PARSEGATE_PRICES", default=())
     """Overrides of the list prices, in credits. Name only what differs. Per page:
-    `fast=1,cost_effective=3,agentic=10,agentic_plus=45,high_confidence=5,forms=10`. For spreadsheets: `sheet` and
+    `fast=1,cost_effective=3,agentic=10,agentic_plus=25,high_confidence=5,forms=10`. For spreadsheets: `sheet` and
     `thousand_cells`, which default to the price of one page. Unset: the list prices.
     """
     usd_per_credit: Annotated[tuple[Override, ...], BeforeValidator(parse_usd_per_credit)] = _setting(
         "PARSEGATE_USD_PER_CREDIT", default=()
     )
-    """Dollars per credit. Unset: the provider's list price, 0.00125."""
+    """Dollars per credit. Unset: the list price of `PARSEGATE_PLAN`."""
     parse_limit: RateLimit = _setting("PARSEGATE_PARSE_LIMIT", default=(Rate(50, 10),))
     """Rate limit for creating parse jobs, as COUNT/SECONDS. Combine windows with commas: `50/10,200/60`. `parsegate
     limits set` overrides it until `parsegate limits set parse default`.
@@ -289,12 +301,10 @@ class Settings(BaseModel):
         """Whether a daily budget was configured, even as `unlimited`."""
         return "daily_budget_usd" in self.model_fields_set
 
-    def prices_at(self, at: datetime) -> Prices:
-        return self.prices_on(at.astimezone(self.budget_timezone).date())
-
-    def prices_on(self, day: date) -> Prices:
-        """Return the prices that apply on a day in the budget's time zone."""
-        return prices_at(day, (*self.prices, *self.usd_per_credit))
+    def prices_at(self, at: datetime, price_list: PriceList = PROVIDER_LISTS[-1]) -> Prices:
+        """Return the prices for now or a later time. An earlier time may need an older `price_list`."""
+        day = at.astimezone(self.budget_timezone).date()
+        return prices_at(day, (*self.prices, *self.usd_per_credit), price_list.for_plan(self.plan))
 
     @property
     def price_change_days(self) -> list[date]:

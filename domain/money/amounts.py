@@ -1,6 +1,6 @@
 """Money amounts: integer millicredits internally, dollars only for display.
 
-1 credit is 1,000 millicredits. At the provider's list price, 1,000 credits cost 1.25 US dollars.
+1 credit is 1,000 millicredits. The dollar price of a credit is in `domain.money.prices`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from typing import Final, NewType
 Millicredits = NewType("Millicredits", int)
 
 MILLI = 1000
-USD_PER_CREDIT = Decimal("0.00125")
 CENT = Decimal("0.01")
 ZERO = Millicredits(0)
 MAX_USD: Final = Decimal(1_000_000)
@@ -47,7 +46,7 @@ class Amount:
     value: Decimal
     unit: Unit
 
-    def millicredits(self, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits:
+    def millicredits(self, usd_per_credit: Decimal) -> Millicredits:
         """Convert the amount to a limit, rounding down."""
         if self.unit is Unit.USD:
             return from_usd(self.value, usd_per_credit)
@@ -118,7 +117,7 @@ def from_credits(credits_amount: int | str | Decimal) -> Millicredits:
     return Millicredits(int((amount * MILLI).to_integral_value(rounding="ROUND_CEILING")))
 
 
-def from_usd(usd: Decimal, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits:
+def from_usd(usd: Decimal, usd_per_credit: Decimal) -> Millicredits:
     """Convert dollars to millicredits, rounding down so that a limit never exceeds the amount granted."""
     return Millicredits(int((usd / usd_per_credit * MILLI).to_integral_value(rounding="ROUND_FLOOR")))
 
@@ -128,7 +127,7 @@ def to_credits(amount: int) -> Decimal:
     return Decimal(amount) / MILLI
 
 
-def to_usd(amount: int, usd_per_credit: Decimal = USD_PER_CREDIT) -> Decimal:
+def to_usd(amount: int, usd_per_credit: Decimal) -> Decimal:
     """Convert millicredits to US dollars, exactly."""
     return to_credits(amount) * usd_per_credit
 

@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from domain.money.amounts import USD_PER_CREDIT, ZERO, Millicredits, format_credits_with_unit, format_usd, to_usd
+from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit, format_usd, to_usd
 from domain.money.budgets import BudgetKey, window_at
 
 HORIZON: Final = timedelta(days=3653)
@@ -64,7 +64,7 @@ class BudgetProjection:
     budgets: Sequence[BudgetCapacity]
     now: datetime
     zone: ZoneInfo
-    usd_per_credit: Decimal = USD_PER_CREDIT
+    usd_per_credit: Decimal
     _used: dict[tuple[BudgetKey, str], int] = field(init=False)
     _lower_bounds: list[tuple[int, datetime]] = field(init=False, default_factory=list)
     """(amount, time) pairs, ascending in both: nothing of that size or larger fits before that time."""
@@ -146,7 +146,7 @@ def fit_all(
     *,
     now: datetime,
     zone: ZoneInfo,
-    usd_per_credit: Decimal = USD_PER_CREDIT,
+    usd_per_credit: Decimal,
 ) -> list[Fit]:
     """Predict each amount's start in order, counting the earlier amounts against the budgets."""
     projection = BudgetProjection(budgets, now, zone, usd_per_credit)

@@ -19,7 +19,7 @@ from zoneinfo import ZoneInfo
 
 from domain.errors import OrderRefused
 from domain.ids import DEFAULT_TENANT, ID_RULE, CallerId, internal_id, is_derived, loose_uuid, parse_caller_id
-from domain.money.amounts import USD_PER_CREDIT, Millicredits, parse_amount_or_unlimited
+from domain.money.amounts import Millicredits, parse_amount_or_unlimited
 from domain.spelling import canonical_name
 
 
@@ -170,7 +170,7 @@ def _window(period: Period, first: date, zone: ZoneInfo) -> Window:
     return Window(name, _midnight(first, zone), _midnight(_next_first_day(period, first), zone))
 
 
-def parse_limit(text: str, usd_per_credit: Decimal = USD_PER_CREDIT) -> Millicredits | None:
+def parse_limit(text: str, usd_per_credit: Decimal) -> Millicredits | None:
     """Parse a limit: dollars (``12.50``, ``$12.50``), credits (``8000credits``) or ``unlimited`` (None).
 
     Raises:

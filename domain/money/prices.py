@@ -1,7 +1,7 @@
 """Dated price lists: credits per page and dollars per credit.
 
-`PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` override the provider's lists and may have start dates of their own. A
-later list never changes the prices of an earlier day.
+The provider's newest list applies, for the plan in `PARSEGATE_PLAN`. Older lists price what an installation did before
+it was upgraded. `PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` override every list and may have start dates.
 """
 
 from __future__ import annotations
@@ -12,9 +12,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import date
 from decimal import Decimal
+from enum import StrEnum
 from typing import Any, Final
 
-from domain.money.amounts import USD_PER_CREDIT, Millicredits, Unit, from_credits, parse_amount, to_credits
+from domain.money.amounts import Millicredits, Unit, from_credits, parse_amount, to_credits
 from domain.spelling import canonical_name
 
 MAX_CREDITS_PER_PAGE: Final = 1_000_000
@@ -31,12 +32,42 @@ _NUMBER: Final = re.compile(r"[0-9]{1,15}(?:\.[0-9]{1,15})?")
 _DATED: Final = re.compile(r"(?:([0-9]{4}-[0-9]{2}-[0-9]{2})\s*:)?(.*)", re.DOTALL)
 
 
+class Plan(StrEnum):
+    """The plan of the provider account, which decides the list price of a credit."""
+
+    PAY_AS_YOU_GO = "pay_as_you_go"
+    PRO = "pro"
+
+
 @dataclass(frozen=True)
-class Prices:
-    """A price list, in millicredits except for `usd_per_credit`.
+class CreditRate:
+    """The assumed dollar price of a credit. The provider reports only credits, so no bill can confirm it.
 
     Args:
-        since: the first day on which it applies.
+        plan: the plan whose list price this is; None if `PARSEGATE_USD_PER_CREDIT` sets it.
+        dated: the date of the price list, or the setting's start date if it has one.
+    """
+
+    usd_per_credit: Decimal
+    plan: Plan | None
+    dated: date | None
+
+    def __str__(self) -> str:
+        dollars = (self.usd_per_credit * 1000).normalize()
+        decimals = max(2, -int(dollars.as_tuple().exponent))
+        price = f"${dollars:,.{decimals}f} per 1,000 credits"
+        if self.plan is not None:
+            return f"{price} (the {self.plan} list price as of {self.dated})"
+        if self.dated is not None:
+            return f"{price} (set by PARSEGATE_USD_PER_CREDIT from {self.dated})"
+        return f"{price} (set by PARSEGATE_USD_PER_CREDIT)"
+
+
+@dataclass(frozen=True)
+class Prices:
+    """The effective prices, in millicredits except for `rate`.
+
+    Args:
         tiers: the price per page, by tier.
         high_confidence: the surcharge per page for ``confidence_score_effort: high``.
         forms: the surcharge for ``forms: enrich``, per page that contains a form.
@@ -44,13 +75,29 @@ class Prices:
             None means the page price, because the provider's rate is not known.
     """
 
-    since: date
     tiers: Mapping[str, Millicredits]
     high_confidence: Millicredits
-    usd_per_credit: Decimal = USD_PER_CREDIT
+    rate: CreditRate
     forms: Millicredits = FORMS_PRICE
     sheet: Millicredits | None = None
     thousand_cells: Millicredits | None = None
+
+    @property
+    def usd_per_credit(self) -> Decimal:
+        return self.rate.usd_per_credit
+
+
+@dataclass(frozen=True)
+class PriceList:
+    """The provider's published prices as they were read on the day `dated`. See `Prices` for the other fields."""
+
+    dated: date
+    tiers: Mapping[str, Millicredits]
+    high_confidence: Millicredits
+    usd_per_credit: Mapping[Plan, Decimal]
+
+    def for_plan(self, plan: Plan) -> Prices:
+        return Prices(self.tiers, self.high_confidence, CreditRate(self.usd_per_credit[plan], plan, self.dated))
 
 
 @dataclass(frozen=True)
@@ -73,10 +120,9 @@ class Override:
         return ("" if self.since == date.min else f"{self.since}:") + ",".join(parts)
 
 
-PROVIDER_LISTS: Final[Sequence[Prices]] = (
-    # The oldest known list also covers all earlier dates.
-    Prices(
-        since=date.min,
+PROVIDER_LISTS: Final[Sequence[PriceList]] = (
+    PriceList(
+        dated=date(2026, 10, 13),
         tiers={
             "fast": from_credits(1),
             "cost_effective": from_credits(3),
@@ -84,32 +130,42 @@ PROVIDER_LISTS: Final[Sequence[Prices]] = (
             "agentic_plus": from_credits(45),
         },
         high_confidence=from_credits(5),
+        usd_per_credit={Plan.PAY_AS_YOU_GO: Decimal("0.00125"), Plan.PRO: Decimal("0.00125")},
+    ),
+    PriceList(
+        dated=date(2026, 11, 25),
+        tiers={
+            "fast": from_credits(1),
+            "cost_effective": from_credits(3),
+            "agentic": from_credits(10),
+            "agentic_plus": from_credits(25),
+        },
+        high_confidence=from_credits(5),
+        usd_per_credit={Plan.PAY_AS_YOU_GO: Decimal("0.0015"), Plan.PRO: Decimal("0.00125")},
     ),
 )
 """The provider's price lists, oldest first. Append new lists; never edit an old one."""
 
-LATEST_PRICES: Final = PROVIDER_LISTS[-1]
+LATEST_PRICES: Final = PROVIDER_LISTS[-1].for_plan(Plan.PAY_AS_YOU_GO)
 TIER_NAMES: Final = tuple(LATEST_PRICES.tiers)
 
 
-def prices_at(day: date, overrides: Iterable[Override] = (), lists: Sequence[Prices] = PROVIDER_LISTS) -> Prices:
-    """Return the provider's prices for a day, with that day's overrides applied.
+def prices_at(day: date, overrides: Iterable[Override] = (), listed: Prices = LATEST_PRICES) -> Prices:
+    """Return the `listed` prices with the overrides that have started by `day`.
 
     Args:
         overrides: in any order. If two set the same price, the later one wins.
-        lists: oldest first, starting at `date.min`.
     """
-    effective = [prices for prices in lists if prices.since <= day][-1]
+    effective = listed
     for override in sorted(overrides, key=lambda override: override.since):
         if override.since <= day:
             effective = _apply_override(effective, override)
     return effective
 
 
-def price_change_days(overrides: Iterable[Override] = (), lists: Sequence[Prices] = PROVIDER_LISTS) -> list[date]:
-    """Return the days on which the dollar price of a credit may change, oldest first, excluding `date.min`."""
-    days = {prices.since for prices in lists}
-    days |= {override.since for override in overrides if override.usd_per_credit is not None}
+def price_change_days(overrides: Iterable[Override]) -> list[date]:
+    """Return the days on which an override changes the dollar price of a credit, oldest first."""
+    days = {override.since for override in overrides if override.usd_per_credit is not None}
     return sorted(days - {date.min})
 
 
@@ -126,13 +182,11 @@ def parse_usd_per_credit(text: object) -> tuple[Override, ...]:
 def _apply_override(prices: Prices, override: Override) -> Prices:
     tiers = {name: amount for name, amount in override.credits.items() if name not in OTHER_PRICES}
     others: dict[str, Any] = {name: amount for name, amount in override.credits.items() if name in OTHER_PRICES}
-    return replace(
-        prices,
-        since=max(prices.since, override.since),
-        tiers={**prices.tiers, **tiers},
-        usd_per_credit=override.usd_per_credit or prices.usd_per_credit,
-        **others,
-    )
+    rate = prices.rate
+    if override.usd_per_credit is not None:
+        dated = None if override.since == date.min else override.since
+        rate = CreditRate(override.usd_per_credit, plan=None, dated=dated)
+    return replace(prices, tiers={**prices.tiers, **tiers}, rate=rate, **others)
 
 
 def _parse_dated(text: object, make: Callable[[date, str], Override]) -> tuple[Override, ...]:

@@ -78,8 +78,12 @@ class Calendar:
     @classmethod
     def from_settings(cls, settings: Settings) -> Calendar:
         """Return the calendar of the configured time zone and prices."""
-        prices_on = settings.prices_on
-        return cls(settings.budget_timezone, lambda day: prices_on(day).usd_per_credit, settings.price_change_days)
+
+        def usd_per_credit(day: date) -> Decimal:
+            noon = datetime(max(day.year, 2), day.month, day.day, 12, tzinfo=settings.budget_timezone)
+            return settings.prices_at(noon).usd_per_credit
+
+        return cls(settings.budget_timezone, usd_per_credit, settings.price_change_days)
 
 
 @dataclass

@@ -21,7 +21,7 @@ from llamaparse.estimates.page_count import count_pages
 from tests.support.samples.documents import TestDocument, make_documents
 from tests.support.samples.fifty_documents import submit_message, tier_of
 
-PRICES: Final = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 45}
+PRICES: Final = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 25}
 """Credits a page, from the provider's price list."""
 PAUSE_S: Final = 0.2
 PATIENCE_S: Final = 900.0

@@ -38,6 +38,7 @@ from tests.simulation.people import People
 from tests.simulation.processes import INSTANCE, KEY, Host, SharedEnvironment, next_sweep_at
 from tests.simulation.profile import BILL, Profile, draw
 from tests.simulation.provider import BASE_URL, Provider, ProviderJob
+from tests.support.plan import PRO_PLAN
 
 SHARED_MEMORY: Final = Path("/dev/shm")
 FAULTY_S: Final = 900.0
@@ -313,6 +314,7 @@ def _settings(profile: Profile, folder: Path) -> Settings:
             "PARSEGATE_DOUBT_SECONDS": "120",
             "PARSEGATE_CREDITS_WAIT_SECONDS": "30",
             "PARSEGATE_DAILY_BUDGET_USD": usd,
+            **PRO_PLAN,
             "PARSEGATE_MODE": profile.mode.value,
             "PARSEGATE_ON_BUDGET_EXHAUSTED": profile.on_exhausted.value,
             "PARSEGATE_REUSE_SECONDS": "172800" if profile.reuses else "0",

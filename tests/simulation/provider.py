@@ -25,7 +25,7 @@ from tests.simulation.profile import Profile
 
 BASE_URL: Final = "https://provider.example"
 PROJECT: Final = "project-1"
-PAGE_CREDITS: Final = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 45}
+PAGE_CREDITS: Final = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 25}
 PAGE_FAILS: Final = 0.05
 """The share of a long document's pages that fail."""
 CREATED_PAGE: Final = 5

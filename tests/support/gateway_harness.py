@@ -39,6 +39,7 @@ from models.ratelimit.limiter import Granted, RateLimiter
 from models.storage.store import Store
 from models.tables import Job
 from tests.support.arrange import step
+from tests.support.plan import PRO_PLAN
 from tests.support.samples.parsers import shared_parsers
 
 SECRET_KEY: Final = "0f" * 32
@@ -125,9 +126,8 @@ def sign(job_id: str, body: bytes, key: str = SECRET_KEY) -> str:
 
 def settings_of(**environment: str) -> Settings:
     """Settings by their environment names, over a secret key."""
-    return Settings.model_validate(
-        {"PARSEGATE_SECRET_KEY": SECRET_KEY, "PARSEGATE_DAILY_BUDGET_USD": "10"} | environment
-    )
+    values = {"PARSEGATE_SECRET_KEY": SECRET_KEY, "PARSEGATE_DAILY_BUDGET_USD": "10"} | PRO_PLAN | environment
+    return Settings.model_validate({name: value for name, value in values.items() if value})
 
 
 @contextmanager

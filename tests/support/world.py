@@ -41,6 +41,7 @@ from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 from models.tables import Job
 from parsegate.demo.documents import SAMPLES, sample_path
+from tests.support.plan import PRO_PLAN
 from tests.support.samples.parsers import shared_parsers
 from tests.support.time_zone import noon_zone
 from tests.support.waiting import poll_ticks, until
@@ -177,6 +178,7 @@ def world_of(
             "PARSEGATE_BUDGET_TIMEZONE": noon_zone(),
             "LLAMA_CLOUD_API_KEY": KEY,
             "LLAMA_CLOUD_BASE_URL": simulator.base_url,
+            **PRO_PLAN,
             **environment,
         },
         None,

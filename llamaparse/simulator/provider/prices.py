@@ -11,7 +11,7 @@ from typing import Final, Literal
 
 Tier = Literal["fast", "cost_effective", "agentic", "agentic_plus"]
 
-CREDITS_PER_PAGE: Final[Mapping[Tier, int]] = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 45}
+CREDITS_PER_PAGE: Final[Mapping[Tier, int]] = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 25}
 HIGH_CONFIDENCE_CREDITS_PER_PAGE: Final = 5
 FORM_CREDITS_PER_PAGE: Final = 10
 CELLS_PER_PAGE: Final = 1000

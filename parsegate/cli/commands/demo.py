@@ -58,7 +58,9 @@ def demo(verbose: bool) -> None:
         click.echo(line)
     for line in highlights:
         click.echo(line)
-    billed, reserved = format_usd(to_usd(spent.billed)), format_usd(to_usd(spent.open))
+    usd_per_credit = settings.prices_at(datetime.now(UTC)).usd_per_credit
+    billed = format_usd(to_usd(spent.billed, usd_per_credit))
+    reserved = format_usd(to_usd(spent.open, usd_per_credit))
     click.echo(
         f"\nSpent {billed} of a simulated daily budget of {format_usd(SIMULATOR_BUDGET_USD)}. Reserved: {reserved}."
     )

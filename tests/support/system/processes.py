@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Self
 
+from tests.support.plan import PRO_PLAN
 from tests.support.system.servers import tail
 
 OWN_SETTINGS = ("PARSEGATE_", "LLAMA_CLOUD_", "LLAMAPARSE_", "SERVICE_MODE", "OTEL_", "COLUMNS", "LINES")
@@ -47,7 +48,7 @@ class Program:
     Args:
         arguments: the command and its options, such as ``"gateway", "--port", "0"``.
         folder: its working folder, where its `.env` and data would be; its output goes to a file there.
-        environment: its settings, over an environment that has none.
+        environment: its settings, over an environment that has only the tests' plan.
         executable: another program than the installed ``parsegate``.
     """
 
@@ -66,7 +67,7 @@ class Program:
             self.process = subprocess.Popen(
                 command,
                 cwd=folder,
-                env=environment_without_settings() | {"PYTHONUNBUFFERED": "1"} | (environment or {}),
+                env=environment_without_settings() | PRO_PLAN | {"PYTHONUNBUFFERED": "1"} | (environment or {}),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,

@@ -12,7 +12,7 @@ from domain.clock import parse_deadline
 from domain.errors import BadSetting, OrderRefused
 from domain.job.states import JobState
 from domain.job.submission import Submission
-from domain.money.amounts import USD_PER_CREDIT, Amount, Unit, parse_amount
+from domain.money.amounts import Amount, Unit, parse_amount
 from domain.money.budgets import parse_budget_key, parse_limit
 from domain.settings import read_settings
 from domain.spelling import canonical_name
@@ -20,6 +20,8 @@ from domain.time_ranges import parse_bound
 from gateway.v1.money.budget_change import parse_budget_change
 
 NOW = datetime(2026, 11, 25, 18, tzinfo=UTC)
+
+USD_PER_CREDIT = Decimal("0.00125")
 
 
 @pytest.mark.parametrize("tier", ["Cost Effective", "cost-effective", " COST_EFFECTIVE\n", "cost\u2011effective"])
@@ -46,7 +48,11 @@ def test_local_is_another_name_for_mock():
 @pytest.mark.parametrize("text", ["$5", "5 USD", " usd 5.00 ", "US$5", "5$", "5\u00a0Dollars", "$5 USD", "$ 5"])
 def test_dollars_mean_the_same_in_settings_limits_and_requests(text):
     assert read_settings({"PARSEGATE_DAILY_BUDGET_USD": text}, None).daily_budget_usd == 5
-    assert parse_limit(text) == parse_budget_change({"limit_usd": text}, USD_PER_CREDIT).amount == 4_000_000
+    assert (
+        parse_limit(text, USD_PER_CREDIT)
+        == parse_budget_change({"limit_usd": text}, USD_PER_CREDIT).amount
+        == 4_000_000
+    )
 
 
 @pytest.mark.parametrize(

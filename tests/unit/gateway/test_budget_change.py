@@ -10,10 +10,10 @@ from uuid import UUID
 import pytest
 
 from domain.errors import OrderRefused
-from domain.money.amounts import USD_PER_CREDIT
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key, parse_limit
 from gateway.v1.money.budget_change import BudgetChange, parse_budget_change
 
+USD_PER_CREDIT = Decimal("0.00125")
 UNTIL = "2026-11-25T19:00:00+01:00"
 ACME = parse_budget_key("tenant:acme/month")
 INVALID_AMOUNTS: list[Any] = [

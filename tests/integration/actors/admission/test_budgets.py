@@ -40,6 +40,7 @@ from models.money import budgets, ledger, ledger_check
 from models.tables import Attempt, BudgetWindow, Delivery, Drift, Job, LedgerEntry
 from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
+from tests.support.plan import PRO_PLAN
 from tests.support.samples.documents import new_pdf
 from tests.support.world import KEY, World, world_of
 
@@ -681,7 +682,7 @@ def test_process_without_a_budget_setting_leaves_the_budget_unchanged(make: Worl
     """A scheduler without an API key needs no budget setting. The workers' setting stays in effect."""
     world = make(6)
     configured, day = world.services.settings, (world.now(), ZONE)
-    unconfigured = read_settings({}, None)
+    unconfigured = read_settings(PRO_PLAN, None)
     assert not unconfigured.budget_is_set
     configure_budget(unconfigured, world.now())
     assert budgets.get_balance(GLOBAL_DAY, *day).amount == 6000

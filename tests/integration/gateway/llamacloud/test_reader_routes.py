@@ -99,7 +99,7 @@ def test_translated_options_reach_the_provider(reader):
     job_id = reader.parse(path="/api/v1/parsing/upload", premium_mode="true", target_pages="0,2", language="de,fr")
     first, second = reader.documents(job_id)
     assert ("apple" in first, "cherry" in second) == (True, True)
-    assert reader.world.stats()["credits_billed"] == 2 * 45
+    assert reader.world.stats()["credits_billed"] == 2 * 25
 
 
 def test_formatting_is_kept_per_job_and_paid_once(reader):

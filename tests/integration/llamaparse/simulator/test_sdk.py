@@ -144,7 +144,7 @@ def test_latencies_cluster_around_the_median_and_are_seeded(pdf: Path) -> None:
         ({"tier": "fast"}, 3),
         ({"tier": "cost_effective"}, 9),
         ({"tier": "agentic"}, 30),
-        ({"tier": "agentic_plus"}, 135),
+        ({"tier": "agentic_plus"}, 75),
         ({"tier": "cost_effective", "processing_options": {"confidence_score_effort": "high"}}, 24),
     ],
 )
@@ -162,7 +162,7 @@ def test_each_tier_has_its_price(
 def test_auto_mode_moves_single_pages_to_a_more_expensive_tier(sdk: LlamaCloud, pdf: Path) -> None:
     rules = [{"text_in_page": "banana", "parsing_conf": {"tier": "agentic_plus", "version": "latest"}}]
     job = parse(sdk, upload(sdk, pdf), processing_options={"auto_mode_configuration": rules})
-    assert credits_of(sdk, job) == 3 + 45 + 3
+    assert credits_of(sdk, job) == 3 + 25 + 3
     metadata = finished(sdk, job, ["metadata"]).metadata
     assert metadata is not None
     assert [page.triggered_auto_mode for page in metadata.pages] == [False, True, False]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import date
 from typing import Any, get_args
 
 import pytest
@@ -111,7 +112,7 @@ def test_a_free_option_is_accepted_at_the_tier_price(path: str, value: Any) -> N
 )
 def test_a_mixed_bill_is_priced_at_its_ceiling(processing: dict[str, Any], setting: str, credits: int) -> None:
     options = {"processing_options": processing}
-    assert price(1, "agentic", options, prices_at(LATEST_PRICES.since, parse_prices(setting))).amount == credits * 1000
+    assert price(1, "agentic", options, prices_at(date.min, parse_prices(setting))).amount == credits * 1000
     assert has_mixed_prices(options)
 
 

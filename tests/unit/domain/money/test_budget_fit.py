@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime, timedelta
+from decimal import Decimal
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -32,7 +33,9 @@ def month(amount: int, taken: int = 0) -> BudgetCapacity:
 
 
 def fits(amounts: list[int], *rooms: BudgetCapacity) -> list[Fit]:
-    return fit_all([Millicredits(amount) for amount in amounts], rooms, now=NOW, zone=ZONE)
+    return fit_all(
+        [Millicredits(amount) for amount in amounts], rooms, now=NOW, zone=ZONE, usd_per_credit=Decimal("0.00125")
+    )
 
 
 def test_document_within_budget_starts_now() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from decimal import Decimal
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -88,7 +89,7 @@ def test_applicable_budgets_are_listed_in_a_fixed_order() -> None:
     ],
 )
 def test_limit_is_parsed_from_dollars_or_credits(text: str, limit: int | None) -> None:
-    assert parse_limit(text) == limit
+    assert parse_limit(text, Decimal("0.00125")) == limit
 
 
 @pytest.mark.parametrize(
@@ -104,7 +105,7 @@ def test_limit_is_parsed_from_dollars_or_credits(text: str, limit: int | None) -
 )
 def test_invalid_limit_is_rejected(text: str, hint: str) -> None:
     with pytest.raises(OrderRefused) as refused:
-        parse_limit(text)
+        parse_limit(text, Decimal("0.00125"))
     assert repr(text) in str(refused.value)
     assert hint in str(refused.value)
 

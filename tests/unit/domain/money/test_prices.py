@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime
 from decimal import Decimal
 
 import pytest
@@ -13,10 +13,8 @@ from domain.errors import BadSetting
 from domain.money.prices import (
     HIGH_CONFIDENCE,
     LATEST_PRICES,
-    PROVIDER_LISTS,
     TIER_NAMES,
     Override,
-    Prices,
     parse_prices,
     parse_usd_per_credit,
     price_change_days,
@@ -26,6 +24,7 @@ from domain.money.pricing import price
 from domain.settings import read_settings
 
 DAY = date(2026, 11, 24)
+NOON = datetime(2027, 1, 15, 12, tzinfo=UTC)
 days = st.dates(date(2020, 1, 1), date(2035, 12, 31))
 millicredits = st.integers(0, 10**9)
 named = st.dictionaries(st.sampled_from([*TIER_NAMES, HIGH_CONFIDENCE]), millicredits)
@@ -37,20 +36,14 @@ def overrides(draw: st.DrawFn, since: st.SearchStrategy[date] = days) -> Overrid
     return Override(draw(since), draw(named), usd)  # type: ignore[arg-type]
 
 
-def test_first_price_list_applies_to_all_earlier_dates() -> None:
-    assert PROVIDER_LISTS[0].since == date.min
-    assert [prices.since for prices in PROVIDER_LISTS] == sorted({prices.since for prices in PROVIDER_LISTS})
-    assert prices_at(date(1999, 12, 31)) == PROVIDER_LISTS[0]
-
-
 def test_latest_prices_match_the_providers() -> None:
     assert dict(LATEST_PRICES.tiers) == {
         "fast": 1000,
         "cost_effective": 3000,
         "agentic": 10_000,
-        "agentic_plus": 45_000,
+        "agentic_plus": 25_000,
     }
-    assert (LATEST_PRICES.high_confidence, LATEST_PRICES.usd_per_credit) == (5000, Decimal("0.00125"))
+    assert (LATEST_PRICES.high_confidence, LATEST_PRICES.usd_per_credit) == (5000, Decimal("0.0015"))
 
 
 @given(st.lists(overrides(), max_size=5), overrides(), days)
@@ -67,7 +60,6 @@ def test_tiers_without_an_override_keep_the_provider_price(changes: list[Overrid
         if not any(tier in change.credits for change in effective):
             assert prices.tiers[tier] == amount
     assert set(prices.tiers) == set(TIER_NAMES)
-    assert prices.since <= day
 
 
 @given(st.lists(overrides(), max_size=5), days, days)
@@ -77,19 +69,27 @@ def test_credit_price_is_constant_between_change_days(changes: list[Override], f
         assert prices_at(first, changes).usd_per_credit == prices_at(second, changes).usd_per_credit
 
 
-def test_new_price_list_applies_from_its_start_date() -> None:
-    newer = Prices(
-        DAY,
-        {**LATEST_PRICES.tiers, "fast": LATEST_PRICES.tiers["agentic"]},
-        LATEST_PRICES.high_confidence,
-        Decimal("0.002"),
-    )
-    lists = [*PROVIDER_LISTS, newer]
-    assert prices_at(DAY - timedelta(days=1), lists=lists) == LATEST_PRICES
-    assert prices_at(DAY, lists=lists) == newer
-    own = parse_prices("fast=2")
-    assert prices_at(DAY, own, lists).tiers["fast"] == 2000, "settings go on top"
-    assert price_change_days(lists=lists) == [DAY]
+@pytest.mark.parametrize(
+    ("environment", "rate"),
+    [
+        ({}, "$1.50 per 1,000 credits (the pay_as_you_go list price as of 2026-11-25)"),
+        (
+            {"PARSEGATE_PLAN": "Pay-as-you-go"},
+            "$1.50 per 1,000 credits (the pay_as_you_go list price as of 2026-11-25)",
+        ),
+        ({"PARSEGATE_PLAN": "pro"}, "$1.25 per 1,000 credits (the pro list price as of 2026-11-25)"),
+        (
+            {"PARSEGATE_PLAN": "pro", "PARSEGATE_USD_PER_CREDIT": "0.001125"},
+            "$1.125 per 1,000 credits (set by PARSEGATE_USD_PER_CREDIT)",
+        ),
+        (
+            {"PARSEGATE_USD_PER_CREDIT": "2027-01-01: 0.01; 2027-02-01: 0.02"},
+            "$10.00 per 1,000 credits (set by PARSEGATE_USD_PER_CREDIT from 2027-01-01)",
+        ),
+    ],
+)
+def test_the_plan_chooses_the_rate_unless_a_setting_overrides_it(environment, rate):
+    assert str(read_settings(environment, None).prices_at(NOON).rate) == rate
 
 
 @given(st.lists(overrides(since=st.just(date.min) | days), min_size=1, max_size=4, unique_by=lambda one: one.since))
@@ -118,7 +118,7 @@ def test_price_settings_accept_a_start_date() -> None:
     assert (before.tiers["fast"], before.high_confidence, before.usd_per_credit) == (1500, 4000, Decimal("0.00125"))
     assert (after.tiers["fast"], after.high_confidence, after.usd_per_credit) == (2000, 4000, Decimal("0.0015"))
     assert settings.price_change_days == [date(2026, 11, 25)]
-    assert read_settings({}, None).prices_on(DAY) == LATEST_PRICES
+    assert read_settings({}, None).prices_at(NOON) == LATEST_PRICES
 
 
 def test_a_fraction_of_a_credit_is_priced_to_the_millicredit() -> None:
@@ -144,6 +144,7 @@ FORM = ["TIER=CREDITS"]
             ("PARSEGATE_PRICES", f"fast={number}", ["fast", "1,000,000"])
             for number in ("-1", "NaN", "inf", "Infinity", "1e9", "1000001", "", "one", "1_0", "１", "0x1", "9" * 40)
         ],
+        ("PARSEGATE_PLAN", "enterprise", ["pay_as_you_go", "pro"]),
         ("PARSEGATE_PRICES", "gold=1", ["'gold'", TIERS]),
         ("PARSEGATE_PRICES", "fast", FORM),
         ("PARSEGATE_PRICES", "3", FORM),

@@ -31,9 +31,11 @@ from domain.money.pricing import (
     take_target_pages,
 )
 
+RATE = LATEST_PRICES.usd_per_credit
+
 
 @pytest.mark.parametrize(
-    ("tier", "credits_a_page"), [("fast", 1), ("cost_effective", 3), ("agentic", 10), ("agentic_plus", 45)]
+    ("tier", "credits_a_page"), [("fast", 1), ("cost_effective", 3), ("agentic", 10), ("agentic_plus", 25)]
 )
 def test_each_tier_has_its_price(tier: str, credits_a_page: int) -> None:
     assert price(7, tier, {}).amount == 7 * credits_a_page * 1000
@@ -43,7 +45,7 @@ def test_each_tier_has_its_price(tier: str, credits_a_page: int) -> None:
     ("options", "credits_a_page"),
     [
         ({"processing_options": {"confidence_score_effort": "high"}}, 8),
-        ({"processing_options": {"auto_mode_configuration": [{"parsing_conf": {"tier": "agentic_plus"}}]}}, 45),
+        ({"processing_options": {"auto_mode_configuration": [{"parsing_conf": {"tier": "agentic_plus"}}]}}, 25),
         ({"processing_options": {"auto_mode_configuration": [{"parsing_conf": {"tier": "fast"}}]}}, 3),
         (
             {
@@ -153,13 +155,13 @@ def test_no_more_pages_are_asked_for_than_were_reserved(
 @given(st.integers(0, 10**9))
 def test_money_keeps_every_millicredit(amount: int) -> None:
     assert from_credits(to_credits(amount)) == amount
-    assert from_usd(to_usd(amount)) == amount
+    assert from_usd(to_usd(amount, RATE), RATE) == amount
 
 
 def test_fractional_millicredits_round_up_for_costs_and_down_for_limits() -> None:
     assert from_credits("0.0001") == 1
-    assert from_usd(Decimal("0.0000019")) == 1
-    assert (format_credits(1_234_500), format_usd(to_usd(3000))) == ("1,234.5", "$0.00375")
+    assert from_usd(Decimal("0.0000019"), RATE) == 1
+    assert (format_credits(1_234_500), format_usd(to_usd(3000, RATE))) == ("1,234.5", "$0.0045")
     assert [format_credits_with_unit(amount) for amount in (1000, 500, 0, 1_000_000)] == [
         "1 credit",
         "0.5 credits",
@@ -176,4 +178,4 @@ def test_invalid_amount_is_rejected(amount: str) -> None:
 
 
 def test_the_tiers_are_the_providers() -> None:
-    assert dict(TIERS) == {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 45}
+    assert dict(TIERS) == {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 25}
