@@ -18,6 +18,7 @@
     │   ├── DocumentRefused          the provider or the local parser cannot read the document
     │   ├── CallRefused              the provider rejected the request (400, 404, 413, 415, 422; 403 for one file)
     │   └── NotFound                 no such job, document or result
+    │       ├── FileArchived         an object is in an archive storage class and must be restored first
     │       └── ResultLost           the result file is missing or damaged; the provider may still have it
     └── Misconfigured            an operator must act; sending stops
         ├── BadSetting               a setting is missing or invalid
@@ -172,13 +173,19 @@ class NotFound(Permanent):
     reason = "not_found"
 
 
+class FileArchived(NotFound):
+    """An object cannot be read until it is restored from an archive storage class, such as S3 Glacier."""
+
+    reason = "file_archived"
+
+
 class ResultLost(NotFound):
     """A completed job's stored result is missing or damaged."""
 
     reason = "result_gone"
 
-    def __init__(self, message: str, *, job_id: UUID) -> None:
-        super().__init__(message)
+    def __init__(self, message: str, *, job_id: UUID, reason: str | None = None) -> None:
+        super().__init__(message, reason=reason)
         self.job_id = job_id
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from actors.steps.source import DEADLINE_S
 from domain.clock import boot_seconds
-from domain.errors import BadSetting, NotFound, OrderRefused, SourceUnavailable, StoreUnavailable, Waiting
+from domain.errors import BadSetting, FileArchived, NotFound, OrderRefused, SourceUnavailable, StoreUnavailable, Waiting
 from domain.settings import Settings
 from models.storage.remote.files import RemoteFiles
 from models.storage.remote.urls import resolve
@@ -20,7 +20,7 @@ def read_s3_source(source: str, settings: Settings, raw_path: str) -> Iterator[b
     """Stream an object. `raw_path` is the document's own path in the store.
 
     Raises:
-        OrderRefused: the object is missing, forbidden or outside the roots.
+        OrderRefused: the object is missing, archived, forbidden or outside the roots.
         SourceUnavailable: the download took too long.
         Waiting: the service is unavailable or misconfigured, which is not the document's fault.
     """
@@ -31,6 +31,8 @@ def read_s3_source(source: str, settings: Settings, raw_path: str) -> Iterator[b
             if boot_seconds() > deadline:
                 raise SourceUnavailable(f"Downloading {source} took more than {DEADLINE_S:.0f} s.")
             yield chunk
+    except FileArchived as error:
+        raise OrderRefused(str(error), reason=error.reason) from None
     except NotFound:
         raise OrderRefused(f"Object {source} not found.", reason="source_missing") from None
     except (StoreUnavailable, BadSetting) as error:

@@ -17,7 +17,7 @@ from hashlib import sha256
 from typing import IO, Any, Final, cast
 from uuid import UUID
 
-from domain.errors import NotFound, ResultLost
+from domain.errors import FileArchived, NotFound, ResultLost
 from domain.job.submission import result_paths
 from domain.result.artifacts import LINK_FIELD, Artifact
 from models.storage.errors import store_errors
@@ -131,6 +131,8 @@ def open_archive_at(store: Store, path: str, job_id: UUID) -> Iterator[ResultArc
     with ExitStack() as stack:
         try:
             file = stack.enter_context(store.open_lazily(path))
+        except FileArchived as error:
+            raise ResultLost(str(error), job_id=job_id, reason=error.reason) from None
         except NotFound:
             raise _lost(job_id) from None
         yield ResultArchive(file, job_id)

@@ -9,7 +9,7 @@ from hashlib import sha256
 from typing import Any
 from uuid import UUID
 
-from domain.errors import NotFound, ResultLost
+from domain.errors import FileArchived, NotFound, ResultLost
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
 from domain.result.stored import pages_of
@@ -64,6 +64,8 @@ def _verify_checksum(job: Job, markdown: bytes) -> None:
 def _as_result_lost(job_id: UUID) -> Iterator[None]:
     try:
         yield
+    except FileArchived as error:
+        raise ResultLost(str(error), job_id=job_id, reason=error.reason) from None
     except (NotFound, ValueError):
         raise ResultLost(
             f"The stored result of job {job_id} is missing or damaged. "

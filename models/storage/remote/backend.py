@@ -32,7 +32,10 @@ class Backend(Protocol):
         """Make one cheap request, and raise unless the store can be used."""
 
     def get(self, path: str, start: int = 0, version: str | None = None) -> Download:
-        """Start a download. A negative `start` counts from the end. Fails if the object no longer has `version`."""
+        """Start a download. A negative `start` counts from the end.
+
+        Fails if the object no longer has `version`, and raises `FileArchived` if it must be restored first.
+        """
 
     def put(self, path: str, content: IO[bytes]) -> None:
         """Create or replace an object atomically."""

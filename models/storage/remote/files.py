@@ -17,6 +17,7 @@ from uuid import uuid4
 
 import structlog
 
+from domain.errors import FileArchived
 from models.storage.errors import must_exist, store_errors
 from models.storage.remote.backend import Backend
 from models.storage.remote.ranged_file import RangedFile
@@ -118,10 +119,13 @@ class RemoteFiles:
 
     def exists(self, path: str) -> bool:
         def look() -> bool:
-            with suppress(FileNotFoundError):
+            try:
                 self._backend.get(path, -1).body.close()
+            except FileNotFoundError:
+                return False
+            except FileArchived:
                 return True
-            return False
+            return True
 
         return self._read(path, look)
 

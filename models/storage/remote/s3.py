@@ -5,9 +5,11 @@ Requests are made with botocore rather than s3fs, which adds listings and bucket
 
 from __future__ import annotations
 
+import hashlib
 import io
 import os
 import re
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime
@@ -18,12 +20,15 @@ import botocore.session
 import fsspec.config
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
 
+from domain.errors import FileArchived
 from models.storage.remote.backend import Download
 
 SOCKET_TIMEOUT_S: Final = 25
 """For one silent connection to a store that answers others. Two attempts must fit in `placement.LEASE`."""
 MAX_IDLE_CONNECTIONS: Final = 32
+_HASH_CHUNK_BYTES: Final = 256 * 1024
 _BUCKET: Final = re.compile(r"[A-Za-z0-9._-]{1,255}|arn:.+")
+_DIRECTORY_BUCKET_SUFFIX: Final = "--x-s3"
 _S3FS_TRANSPORT_OPTIONS: Final = {"connector_args", "http_session_cls", "warm_up_loader_caches"}
 
 
@@ -65,15 +70,39 @@ class S3Backend:
                 raise
             raise FileNotFoundError(path) from None
         except ClientError as error:
-            if start < 0 and error.response["Error"].get("Code") == "InvalidRange":
+            if error.response["Error"].get("Code") == "InvalidObjectState":
+                raise FileArchived(
+                    f"The object {key} is in an archive storage class, such as Glacier. "
+                    "Restore it with 'aws s3api restore-object', and try again when that has finished."
+                ) from None
+            if start < 0 and error.response["ResponseMetadata"].get("HTTPStatusCode") == 416:
                 return Download(io.BytesIO(), 0)
             raise
-        size = int(response["ContentRange"].rpartition("/")[2]) if start else response["ContentLength"]
+        if "ContentRange" in response:
+            size = int(response["ContentRange"].rpartition("/")[2])
+        elif start <= 0:
+            # The whole object. This is also how Amazon answers a request for the end of an empty one.
+            size = response["ContentLength"]
+        else:
+            response["Body"].close()
+            raise OSError("the store ignored the requested range")
         return Download(response["Body"], size, response.get("ETag"))
 
     def put(self, path: str, content: IO[bytes]) -> None:
         # One request takes up to 5 GB, streams from the file, and leaves no parts behind if it is interrupted.
-        self._call("put_object", Key=self._prefix + path, Body=content)
+        checksum = {"ContentMD5": _content_md5(content)} if self._needs_md5() else {}
+        self._call("put_object", Key=self._prefix + path, Body=content, **checksum)
+
+    def _needs_md5(self) -> bool:
+        """Object Lock requires a checksum, and Content-MD5 is the one that compatible stores accept too.
+
+        Directory buckets support neither, and some stores reject it beside another checksum.
+        """
+        return not (
+            self._bucket.endswith(_DIRECTORY_BUCKET_SUFFIX)
+            or self._client.meta.config.request_checksum_calculation == "when_supported"
+            or "ChecksumAlgorithm" in self._common_parameters("put_object")
+        )
 
     def delete(self, path: str) -> None:
         self._call("delete_object", Key=self._prefix + path)
@@ -128,6 +157,16 @@ class S3Backend:
                 case "NoSuchBucket":
                     raise NoSuchBucket(f"The bucket {self._bucket} does not exist.") from None
             raise
+
+
+def _content_md5(content: IO[bytes]) -> str:
+    """Hash the rest of a file, and leave its position unchanged."""
+    position = content.tell()
+    digest = hashlib.md5(usedforsecurity=False)
+    while chunk := content.read(_HASH_CHUNK_BYTES):
+        digest.update(chunk)
+    content.seek(position)
+    return b64encode(digest.digest()).decode()
 
 
 def _is_true(option: object) -> bool:

@@ -21,6 +21,7 @@ ADVICE_BY_CLASS: Final[Mapping[str, str]] = {
     "DocumentRefused": "Fix the document and submit it with a new `document_id`.",
     "CallRefused": "Fix the problem that the provider reports, and submit with a new `document_id`.",
     "NotFound": "Check the id and the token's tenant.",
+    "FileArchived": "Restore the object that the message names. Then repeat the request, or retry the job.",
     "ResultLost": "Try again in a minute. If the result is still missing, submit with a new `document_id`.",
     "Misconfigured": "Run `parsegate doctor`, and fix the setting, key or account that it reports.",
 }
