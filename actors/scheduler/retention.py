@@ -28,6 +28,7 @@ def run_cleanup(context: Context, stop: Event) -> None:
     while not stop.is_set():
         try:
             has_more = apply_retention(context)
+            files.purge_deleted(context.clock())
         except StoreUnavailable as error:
             log.warning("could not delete expired data", error=str(error))
             has_more = False
@@ -52,6 +53,13 @@ def apply_retention(context: Context) -> bool:
     if days is None:
         return False
     cutoff, why = now - timedelta(days=days), f"{days}-day retention period ended"
+    # Uploads go first: one has the name of the document that was made from it, and must not outlast its erasure.
+    removed = 0
+    for file in files.find_expired(cutoff, BATCH):
+        if _remove_upload(context, file, days):
+            removed += 1
+        elif context.store.remote:
+            break  # In an outage, every further file would take as long.
     # Each erasure calls the provider, and competes with result downloads for its rate limit.
     capacity, opened = BATCH - erasures.count_due(context.after(SOON_S), BATCH), 0
     expired = erasures.find_expired(cutoff, capacity) if capacity else ()
@@ -59,12 +67,6 @@ def apply_retention(context: Context) -> bool:
         if erasures.open_expired_erasure(document_id, cutoff, why=why, now=now):
             context.enqueue("erase_document", document_id=document_id)
             opened += 1
-    removed = 0
-    for file in files.find_expired(cutoff, BATCH):
-        if _remove_upload(context, file, days):
-            removed += 1
-        elif context.store.remote:
-            break  # In an outage, every further file would take as long.
     deliveries.delete_old(cutoff)
     endpoints.delete_old(min(cutoff, now - endpoints.MIN_RETENTION))
     return opened > 0 or not capacity or removed == BATCH

@@ -31,6 +31,9 @@ def erase_document(context: Context, document_id: UUID) -> None:
     blocker = _remove_at_provider(context, erasure) or _blank_payloads(document_id, context.clock())
     if blocker is None and context.store.remote and has_pending_writes(document_id):
         blocker = "A write of one of the document's files may still be in progress."
+    if blocker is None and (delay := erasures.purge_database(document_id, context.clock())) is not None:
+        erasures.postpone_erasure(document_id, delay.until, why=delay.why)
+        return
     if blocker is None and not erasures.finish_erasure(document_id, context.clock()):
         blocker = "More data for this document arrived during the deletion and will be removed next."
     if blocker is None:

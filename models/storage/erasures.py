@@ -19,6 +19,7 @@ from domain.job.states import FINAL
 from domain.job.submission import archive_path, pages_path, parsed_path
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.database import is_postgres, reading, transaction
+from models.db.purge import Delay, needs_purging, purge, request_purge
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
 from models.jobs.records import lock_document, message_columns
@@ -263,6 +264,25 @@ def blank_deliveries(document_id: UUID) -> bool:
         return True
 
 
+def purge_database(document_id: UUID, now: datetime) -> Delay | None:
+    """Remove the remains of a document from SQLite's files, or say when to try again. Its attempts must be settled."""
+    if not needs_purging():
+        return None
+    with transaction():
+        for job in Job.select(Job.options, Job.message, Job.warnings).where(Job.document == document_id):
+            if job.options or job.warnings or job.message != DELETED_MESSAGE:
+                request_purge(document_id)
+        _blank_remaining(document_id)
+    return purge(document_id, now)
+
+
+def _blank_remaining(document_id: UUID) -> None:
+    # Unsettled attempts needed the options until now.
+    Job.update(options={}).where(Job.document == document_id).execute()
+    # Again: a call that was in flight at the deletion may have recorded an error since.
+    _blank_texts(document_id)
+
+
 def finish_erasure(document_id: UUID, now: datetime) -> bool:
     """Mark the erasure finished. Return False if more has appeared; the row lock excludes a concurrent reopening."""
     with transaction():
@@ -272,10 +292,7 @@ def finish_erasure(document_id: UUID, now: datetime) -> bool:
             Erasure.select().where(Erasure.document == document_id).for_update().get()
         if remaining_at_provider(document_id) or has_unsettled_attempts(document_id):
             return False
-        # Unsettled attempts needed the options until now.
-        Job.update(options={}).where(Job.document == document_id).execute()
-        # Again: a call that was in flight at the deletion may have recorded an error since.
-        _blank_texts(document_id)
+        _blank_remaining(document_id)
         Erasure.update(finished_at=now, due_at=None, last_error=None).where(
             Erasure.document == document_id, Erasure.due_at.is_null(False)
         ).execute()

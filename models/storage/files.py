@@ -11,10 +11,13 @@ from uuid import UUID
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound
 from models.db.database import reading, transaction
+from models.db.purge import is_purge_pending, purge, request_purge
 from models.storage.usage import enforce_quota
 from models.tables import UploadFile
 
 SORT_KEYS: Final = ("created_at", "name", "id")
+_PURGE_KEY: Final = UUID(int=0)
+"""One purge covers all deleted files."""
 
 
 @dataclass(frozen=True)
@@ -57,6 +60,13 @@ def delete_file(file: UploadFile) -> None:
     """Delete a file's row. The caller deletes its content; documents created from it have their own copies."""
     with transaction():
         UploadFile.delete().where(UploadFile.file_id == file.file_id).execute()
+        request_purge(_PURGE_KEY)
+
+
+def purge_deleted(now: datetime) -> None:
+    """Remove the names of deleted files from SQLite's files. If that must wait, a later call does it."""
+    if is_purge_pending(_PURGE_KEY):
+        purge(_PURGE_KEY, now)
 
 
 def find_expired(until: datetime, limit: int) -> Sequence[UploadFile]:
