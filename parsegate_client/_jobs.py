@@ -88,9 +88,10 @@ def submit(connection: Connection, source: Source, fields: Mapping[str, Any]) ->
     return (yield from _with_details(connection, job))
 
 
-def retry(connection: Connection, job_id: JobId) -> Operation[Job]:
+def retry(connection: Connection, job_id: JobId, tier: str | None) -> Operation[Job]:
     # The server answers a repeated retry with the same new job.
-    job = yield from connection.json("POST", f"{job_path(job_id)}/retry", Job.from_json, repeatable=True)
+    body: dict[str, Any] = {} if tier is None else {"json": {"tier": tier}}
+    job = yield from connection.json("POST", f"{job_path(job_id)}/retry", Job.from_json, repeatable=True, **body)
     return (yield from _with_details(connection, job))
 
 

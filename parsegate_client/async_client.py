@@ -133,9 +133,9 @@ class AsyncClient:
         """Cancel a job. Raises `Conflict` if it has already ended."""
         return await self._run(_jobs.cancel(self._connection, job_id))
 
-    async def retry(self, job_id: JobId) -> Job:
-        """Create a new job (billable) for a document whose job ended without a result."""
-        return await self._run(_jobs.retry(self._connection, job_id))
+    async def retry(self, job_id: JobId, *, tier: str | None = None) -> Job:
+        """Create a new job (billable) for a document whose job ended without a result, optionally on another tier."""
+        return await self._run(_jobs.retry(self._connection, job_id, tier))
 
     async def result(self, job_id: JobId, *, include: Collection[Part] = ()) -> Result:
         """Get a job's result. `include` adds any of `items`, `metadata`, `forms` and the list of `artifacts`."""

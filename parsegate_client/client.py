@@ -163,9 +163,9 @@ class Client:
         """Cancel a job. Raises `Conflict` if it has already ended."""
         return self._run(_jobs.cancel(self._connection, job_id))
 
-    def retry(self, job_id: JobId) -> Job:
-        """Create a new job (billable) for a document whose job ended without a result."""
-        return self._run(_jobs.retry(self._connection, job_id))
+    def retry(self, job_id: JobId, *, tier: str | None = None) -> Job:
+        """Create a new job (billable) for a document whose job ended without a result, optionally on another tier."""
+        return self._run(_jobs.retry(self._connection, job_id, tier))
 
     def result(self, job_id: JobId, *, include: Collection[Part] = ()) -> Result:
         """Get a job's result. `include` adds any of `items`, `metadata`, `forms` and the list of `artifacts`.

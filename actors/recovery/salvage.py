@@ -134,7 +134,8 @@ def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: S
     doubt is about to be resolved.
     """
     if _has_earlier_attempts(salvage.job, salvage.attempt):
-        yield from attempts.paid_without_result(salvage.job.document_id)
+        paid = attempts.paid_without_result(salvage.job.document_id)
+        yield from (attempt for attempt in paid if attempt.job.tier == salvage.job.tier)
     for other in abandoned:
         if other.borrowed:
             continue  # it paid nothing, and the provider's cache will answer again

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
 
 from actors.context import Context, log
 from actors.results.merging import NO_PAGES, merged, read_stored
@@ -18,6 +20,8 @@ from domain.money.amounts import Millicredits
 from models.jobs.redo import last_job_with_pages
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.storage.results import read_reasons
+
+_TIER_REASON: Final = "parsed_on_"
 
 
 def keep_pages(
@@ -73,8 +77,19 @@ def carry_over(context: Context, snapshot: Snapshot) -> Snapshot:
             with merged(context.store, job.job_id, read_stored(context.store, source), NO_PAGES, PageSet()) as parsed:
                 why = f"{len(parsed.pages):,} pages taken over from job {source.job_id}"
                 remaining, reasons = PageSet.parse(job.remaining_pages), read_reasons(context.store, source)
-                return keep_pages(context, snapshot, parsed, remaining, why=why, reasons=reasons)
+                kept = parsed if source.tier == job.tier else _with_tier(parsed, source.tier)
+                return keep_pages(context, snapshot, kept, remaining, why=why, reasons=reasons)
         except ResultLost:
             log.error("earlier pages are lost", job_id=str(job.job_id), source_job_id=str(source.job_id))
     # Before anything is paid, the job still looks for the earlier results at the provider.
     return apply(context, snapshot, events.PagesLost()).snapshot
+
+
+def _with_tier(parsed: ParsedDocument, tier: str) -> ParsedDocument:
+    """Name the tier in the reason of each paid page, since it is not the tier of the job that takes the page over."""
+    pages = []
+    for page in parsed.pages:
+        is_paid = page.success and page.provenance not in {Provenance.LOCAL, Provenance.MOCK}
+        is_named = (page.reason or "").startswith(_TIER_REASON)
+        pages.append(replace(page, reason=_TIER_REASON + tier) if is_paid and not is_named else page)
+    return replace(parsed, pages=tuple(pages))

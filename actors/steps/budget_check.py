@@ -21,6 +21,7 @@ from domain.job.states import WAITING, JobState
 from domain.money.page_limits import plan_pages
 from domain.money.pricing import pricing_terms
 from models.jobs import records
+from models.jobs.redo import mixes_tiers
 from models.jobs.schedule import claim_waiting
 from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
@@ -83,7 +84,8 @@ def _price(context: Context, snapshot: Snapshot) -> tuple[Snapshot, events.Prici
     plan = plan_pages(count, pricing_terms(job.tier, job.options, prices))
     page_count = asdict(count) if count.guessed else None
     snapshot = route_pages(context, snapshot, count, plan)
-    work_key = work_key_of(context, snapshot.job)
+    # A result from two tiers must not be given to a duplicate that asked for one of them.
+    work_key = None if mixes_tiers(snapshot.job) else work_key_of(context, snapshot.job)
     return snapshot, events.Pricing(plan.wanted, count.guessed, page_count, plan.amount(plan.minimum), work_key)
 
 

@@ -14,6 +14,11 @@ _DEFAULT_OPTIONS: Final = (("version", None), ("version", "latest"), ("disable_c
 """Values that mean the same as omitting the option. The official SDK always sends a version."""
 
 
+def effective_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    """The options without those that only spell out a default."""
+    return {name: value for name, value in options.items() if (name, value) not in _DEFAULT_OPTIONS}
+
+
 def keyed_options(options: Mapping[str, Any], *, is_routed: bool) -> Mapping[str, Any]:
     """The options to build a key from. Routed work gets other keys, so that no unrouted job ever takes its result."""
     return {**options, "routing": "auto"} if is_routed else options
@@ -32,8 +37,7 @@ def work_key(
     """
     if options.get("disable_cache"):
         return None
-    effective = {name: value for name, value in options.items() if (name, value) not in _DEFAULT_OPTIONS}
-    return _digest(content_sha256, extension(filename), tier, effective, base_url, tenant)
+    return _digest(content_sha256, extension(filename), tier, effective_options(options), base_url, tenant)
 
 
 def submission_tag(content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str) -> str:

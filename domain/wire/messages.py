@@ -15,6 +15,7 @@ from uuid import UUID, uuid4
 from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
 
 from domain.errors import OrderRefused
+from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission
 from domain.ratelimit.policy import Route
 from domain.wire.strict_json import parse_json, write_json
@@ -234,7 +235,20 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
         raise MessageRefused("message_id must be a string of at most 200 characters")
     if not isinstance(timestamp, int) or isinstance(timestamp, bool):
         raise MessageRefused("message_timestamp must be a whole number of milliseconds")
-    return Message(str(actor_name), check_payload(spec, fields.get("kwargs")), message_id, timestamp)
+    kwargs = check_payload(spec, fields.get("kwargs"))
+    if spec.payload is Submission:
+        _check_envelope(fields, Submission.model_validate(kwargs))
+    return Message(str(actor_name), kwargs, message_id, timestamp)
+
+
+def _check_envelope(fields: Mapping[str, Any], submission: Submission) -> None:
+    """Refuse a price field beside `kwargs`. Dramatiq's `options` are easily mistaken for the parse options."""
+    outside = [(name, value) for name, value in fields.items() if name != "options"]
+    outside += fields.get("options", {}).items()
+    try:
+        refuse_ignored(outside, submission_terms(submission), "Put it in kwargs, and parse options in kwargs.options.")
+    except OrderRefused as error:
+        raise MessageRefused(str(error)) from None
 
 
 def check_payload(spec: ActorSpec, kwargs: object) -> dict[str, Any]:

@@ -10,6 +10,7 @@ import falcon.asgi
 
 from domain.clock import parse_utc
 from domain.errors import OrderRefused
+from domain.job.price_fields import refuse_ignored
 from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode
@@ -19,9 +20,10 @@ from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
+from gateway.http.loose_fields import query_fields
 from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
-from gateway.v1.admin.dead_letters import DeadLetterService
+from gateway.v1.admin.dead_letters import REPLAY_IS_UNCHANGED, DeadLetterService
 from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.operations import ModeResource, check_mode
 from gateway.webhooks.rejections import RejectionLog
@@ -126,6 +128,8 @@ class DeadLettersPage(Page):
         action = {"replay": self._dead_letters.replay, "drop": self._dead_letters.drop}.get(fields.get("do", ""))
         if action is None:
             raise Problem(422, "unknown_action", "Unknown action. Use 'replay' or 'drop'.")
+        if fields["do"] == "replay":
+            refuse_ignored([*query_fields(req), *fields.items()], {}, REPLAY_IS_UNCHANGED)
         await run_in(self._dependencies.pool, action, fields.get("letter", ""), bearer_of(req))
         redirect(resp, f"/dashboard/dead-letters?done={'replayed' if fields['do'] == 'replay' else 'dropped'}")
 

@@ -62,6 +62,7 @@ class Operation:
     errors: Sequence[int] = ()
     parameters: Sequence[Parameter] = ()
     body: Mapping[str, Any] = field(default_factory=dict)
+    is_body_required: bool = True
 
 
 def json_response(shape: Any, **headers: str) -> ResponseSpec:

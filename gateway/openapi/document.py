@@ -151,7 +151,8 @@ def _operation(route: RouteOperation, name: str, schemas: Schemas) -> Json:
     if parameters:
         spec["parameters"] = parameters
     if route.operation.body:
-        spec["requestBody"] = {"required": True, "content": _content(route.operation.body, schemas, REQUEST_MODE)}
+        content = _content(route.operation.body, schemas, REQUEST_MODE)
+        spec["requestBody"] = {"required": route.operation.is_body_required, "content": content}
     return spec
 
 

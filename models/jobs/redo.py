@@ -11,6 +11,7 @@ from peewee import fn
 
 from domain.errors import OrderConflict
 from domain.job.coverage import retryable_pages
+from domain.job.options import check_options
 from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
 from domain.settings import Mode
@@ -88,17 +89,27 @@ def redoable_pages(job: Job) -> PageSet:
 
 
 def create_retry(
-    job: Job, *, who: str, token: str | None, now: datetime, due_at: datetime, only_once: bool = False
+    job: Job,
+    *,
+    who: str,
+    token: str | None,
+    now: datetime,
+    due_at: datetime,
+    tier: str | None = None,
+    only_once: bool = False,
 ) -> Job:
     """Create a job that retries a document, or return the later job that already does.
 
     Args:
         token: the name of the token whose budget the new job uses; None for a message.
+        tier: for the pages that the document lacks. By default, that of its latest job.
         only_once: return the later job even if it has ended without a result too.
 
     Raises:
         OrderConflict: the job is running, has every page or was malformed, its document was deleted, or its last
-            attempt is still open at the provider, so that a retry could be billed twice.
+            attempt is still open at the provider, so that a retry could be billed twice. Also if the later job
+            is on another tier than `tier`.
+        OrderRefused: the tier is unknown, or does not offer one of the job's options.
     """
     check_retryable(job)
     with transaction():
@@ -108,12 +119,19 @@ def create_retry(
             )
         last = latest_job(job.document_id) or job
         if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):
+            _check_same_tier(last, tier)
             return get_job(last.job_id)
         _check_no_open_attempt(last)
         mode = None if job.mode is None else Mode(job.mode)
         why = f"retry of job {last.job_id}"
+        pages = retryable_pages(last)
+        if tier is not None and tier != last.tier:
+            check_options(tier, last.options)
+            why = f"{why}, on {tier} instead of {last.tier}"
+            if not _has_kept_pages(last.document_id):
+                pages = PageSet()  # Routing starts again, because it depends on the tier.
         retry = _resubmit(
-            last, mode, retryable_pages(last), last=last, who=who, token=token, why=why, now=now, due_at=due_at
+            last, mode, pages, last=last, who=who, token=token, why=why, now=now, due_at=due_at, tier=tier
         )
         add_webhooks(retry, webhooks_of(last.job_id), now)
         return get_job(retry.job_id)
@@ -129,6 +147,30 @@ def check_retryable(job: Job) -> None:
             "The submit message was malformed and cannot be retried. Fix it and submit it again.",
             reason="nothing_to_retry",
         )
+
+
+def _check_same_tier(later: Job, tier: str | None) -> None:
+    if tier not in (None, later.tier):
+        raise OrderConflict(
+            f"The job was already retried on {later.tier}, as job {later.job_id}. For another tier, retry that job "
+            "once it has ended or been cancelled.",
+            reason="nothing_to_retry",
+        )
+
+
+def _has_kept_pages(document_id: UUID) -> bool:
+    """Whether a document has a result, or pages that were paid for."""
+    has_pages = (Job.paid_pages > 0) | (Job.state == JobState.COMPLETED)
+    return bool(Job.select().where(Job.document == document_id, has_pages).exists())
+
+
+def mixes_tiers(job: Job) -> bool:
+    """Whether a job takes over pages that an earlier job paid for on another tier."""
+    if job.redoes is None or job.remaining_pages is None:
+        return False
+    query = Job.select().where(Job.document == job.document_id, Job.tier != job.tier, Job.paid_pages > 0)
+    with reading():
+        return bool(query.exists())
 
 
 def _check_no_open_attempt(job: Job) -> None:
@@ -150,9 +192,11 @@ def _resubmit(
     why: str,
     now: datetime,
     due_at: datetime,
+    tier: str | None = None,
 ) -> Job:
     """Create the job. With `pages`, it parses only those, and takes the others over from `last_job_with_pages`."""
     columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
+    columns["tier"] = tier or job.tier
     columns["remaining_pages"] = str(pages) or None
     if pages:
         columns |= {"unrouted_reason": job.unrouted_reason, "routing_note": job.routing_note}

@@ -30,6 +30,7 @@ from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_or_deleted_job
+from gateway.http.loose_fields import query_fields
 from gateway.http.threads import run_in
 from gateway.v1.documents.actions import JobCancel, JobRetry
 from models.admin.tokens import Scope
@@ -138,6 +139,7 @@ class RetryJobAction(Page):
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        await read_form(req, current_session(req))
-        job = await JobRetry(self._dependencies).retry(job_id, bearer_of(req))
+        form = await read_form(req, current_session(req))
+        fields = [*query_fields(req), *form.items()]
+        job = await JobRetry(self._dependencies).retry(job_id, bearer_of(req), fields=fields)
         redirect(resp, f"{JOBS_PATH}/{job.job_id}?done=retried")

@@ -13,6 +13,7 @@ import falcon.asgi
 
 from domain.errors import OrderConflict, OrderRefused
 from domain.job.coverage import retryable_pages
+from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
 from domain.money.page_limits import replan_again
 from domain.money.prices import Prices
@@ -25,6 +26,7 @@ from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
+from gateway.http.loose_fields import query_fields
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.v1.documents.actions import JobCancel, JobRetry
@@ -75,6 +77,9 @@ class BulkAction(Page):
         """Show the review. Once it is confirmed, act on exactly the jobs that it listed."""
         fields = await read_form(req, current_session(req), max_fields=MAX_JOBS + MAX_OTHER_FIELDS)
         action, job_ids = parse_choice("The action", fields.get("do", ""), Action), _selected(fields)
+        if action is Action.RETRY:
+            advice = "A bulk retry repeats each job as it was. For another tier, use 'parsegate jobs retry --tier'."
+            refuse_ignored([*query_fields(req), *fields.items()], {}, advice)
         search = {name: fields.get(name, "") for name in PARAMETERS}
         if "confirmed" in fields:
             outcomes = [await self._act(action, job_id, bearer_of(req)) for job_id in job_ids]

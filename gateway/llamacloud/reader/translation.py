@@ -11,6 +11,7 @@ from typing import Any, Final
 from domain.errors import OrderRefused
 from domain.job.options import check_options
 from domain.job.page_ranges import take_target_pages
+from domain.job.price_fields import PRICE_FIELDS
 from domain.money.pricing import DEFAULT_TIER
 from domain.result.reader_format import ReaderFormat
 from gateway.llamacloud.parameters import NON_OPTION_FIELDS
@@ -77,6 +78,8 @@ def _convert(fields: Mapping[str, Sequence[str]]) -> Values:
     for name, option in OPTIONS.items():
         if name not in fields:
             continue
+        if name in PRICE_FIELDS and len(set(filter(None, fields[name])) | {fields[name][-1]}) > 1:
+            raise OrderRefused(f"Option {name} was given several times with different values. Send it once.")
         text = ",".join(fields[name]) if name == "language" else fields[name][-1]
         # Older readers send every option, empty if it is unset. Only an empty separator has a meaning.
         if text or name == "page_separator":

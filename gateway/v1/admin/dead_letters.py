@@ -14,6 +14,7 @@ from typing_extensions import TypedDict
 
 from domain.errors import NotFound
 from domain.ids import CallerId
+from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
 from domain.money.amounts import ZERO, Millicredits
@@ -21,6 +22,7 @@ from domain.wire.dead_letters import DEAD_SUBMISSION, DeadLetter
 from domain.wire.messages import QUEUES, Message
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
+from gateway.http.loose_fields import read_loose_fields
 from gateway.http.parameters import IntParameter
 from gateway.http.serializers import GivenId, Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
@@ -33,6 +35,7 @@ from models.jobs.records import find_job, latest_job
 LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of dead letters to return per queue.")
 FREE_QUEUES: Final = frozenset({"result-ingest", "notify"})
 PAID_STATES: Final = FINAL | {JobState.PARSING, JobState.INGESTING}
+REPLAY_IS_UNCHANGED: Final = "A replay sends the message unchanged. To change it, publish a new message."
 _EARLIEST: Final = datetime.min.replace(tzinfo=UTC)
 
 
@@ -289,7 +292,7 @@ class DeadLetterReplay:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("replayDeadLetter", {202: json_response(DeadLetterResponse)}, errors=(404,))
+        "POST": Operation("replayDeadLetter", {202: json_response(DeadLetterResponse)}, errors=(400, 404, 413, 422))
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -302,6 +305,8 @@ class DeadLetterReplay:
 
         Raises:
             NotFound: there is none with this id.
+            OrderRefused: 422, the request has a field that would change the price.
         """
+        refuse_ignored(await read_loose_fields(req), {}, REPLAY_IS_UNCHANGED)
         resp.media = await run_in(self._pool, self._service.replay, letter_id, bearer_of(req))
         resp.status = falcon.HTTP_202

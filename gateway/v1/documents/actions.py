@@ -3,25 +3,44 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 from uuid import UUID
 
 import falcon.asgi
+from pydantic import BaseModel, Field
 
+from domain.errors import OrderRefused
+from domain.job.price_fields import Fields, field_name, price_terms, refuse_ignored
 from domain.job.states import JobState
+from domain.money.pricing import TIERS
+from domain.spelling import canonical_name
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
+from gateway.http.loose_fields import read_loose_fields
 from gateway.http.serializers import Id
 from gateway.http.threads import run_in
 from gateway.http.urls import url
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import JSON, Operation, json_response
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY, LOCATION, JobResponse, SubmissionResponse, job_view
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
 from models.jobs.cancel import cancel_job
+from models.jobs.records import latest_job
 from models.jobs.redo import create_retry
 from models.storage.completeness import completeness_of
 from models.tables import Job
+
+ONLY_THE_TIER: Final = (
+    "A retry can change only the tier. To change the file or options, submit the document again: with the same "
+    "document_id if it has no result, or else with a new one."
+)
+
+
+class RetryRequest(BaseModel):
+    """The tier for the new job. By default it is that of the document's latest job."""
+
+    tier: str | None = Field(None, json_schema_extra={"enum": [*TIERS, None]})
 
 
 class RetryResponse(SubmissionResponse):
@@ -65,7 +84,13 @@ class JobRetry:
 
     scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
     operations: Mapping[str, Operation] = {
-        "POST": Operation("retryJob", {202: json_response(RetryResponse, Location=LOCATION)}, errors=(404, 409, 410))
+        "POST": Operation(
+            "retryJob",
+            {202: json_response(RetryResponse, Location=LOCATION)},
+            errors=(404, 409, 410, 422),
+            body={JSON: RetryRequest},
+            is_body_required=False,
+        )
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -76,13 +101,15 @@ class JobRetry:
         """Retry a job (billable).
 
         Creates a new job for a document whose job ended without a result, or with failed or missing pages. It pays only
-        for the pages that the document lacks. Repeating the request returns the same new job.
+        for the pages that the document lacks, on `tier` if that is given. Repeating the request returns the same
+        new job.
 
         Raises:
             NotFound: the token cannot see such a job.
             OrderConflict: 409, there is nothing to retry, or not yet.
+            OrderRefused: 422, the tier is invalid, or another field would change the price.
         """
-        job = await self.retry(job_id, bearer_of(req))
+        job = await self.retry(job_id, bearer_of(req), fields=await read_loose_fields(req))
         resp.status = falcon.HTTP_202
         resp.location = url("/v1/documents", job.job_id)
         response: RetryResponse = {
@@ -93,15 +120,30 @@ class JobRetry:
         }
         resp.media = response
 
-    async def retry(self, job_id: UUID, bearer: Bearer, *, only_once: bool = False) -> Job:
-        """Create and enqueue the new job. For `only_once`, see `create_retry`."""
-        job = await run_in(self._pool, self._create_retry, job_id, bearer, only_once)
+    async def retry(self, job_id: UUID, bearer: Bearer, *, fields: Fields = (), only_once: bool = False) -> Job:
+        """Create and enqueue the new job. `fields` are the request's. For `only_once`, see `create_retry`."""
+        job = await run_in(self._pool, self._create_retry, job_id, bearer, fields, only_once)
         actor = "fetch_source" if job.document.raw_sha256 is None else "check_budget"
         await self._enqueue(actor, job)
         return job
 
-    def _create_retry(self, job_id: UUID, bearer: Bearer, only_once: bool) -> Job:
+    def _create_retry(self, job_id: UUID, bearer: Bearer, fields: Fields, only_once: bool) -> Job:
         job, now = changeable_job(job_id, bearer), self._clock()
-        return create_retry(
-            job, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY, only_once=only_once
+        tier = _requested_tier(fields)
+        last = latest_job(job.document_id) or job
+        terms = price_terms(
+            tier=tier or last.tier, options=last.options, split=last.split, routing=last.routing, mode=last.mode
         )
+        refuse_ignored(fields, terms | dict.fromkeys(("source", "source_url"), last.document.source), ONLY_THE_TIER)
+        due_at = now + FIRST_CHECK_DELAY
+        return create_retry(
+            job, who=bearer.name, token=bearer.name, now=now, due_at=due_at, tier=tier, only_once=only_once
+        )
+
+
+def _requested_tier(fields: Fields) -> str | None:
+    given = [value for name, value in fields if field_name(name) == "tier" and value not in (None, "")]
+    tiers = {str(canonical_name(value, TIERS)) for value in given}
+    if len(tiers) > 1:
+        raise OrderRefused("tier was given several times with different values. Send it once.")
+    return next(iter(tiers), None)

@@ -12,6 +12,7 @@ from pydantic import BaseModel, ConfigDict, StrictBool, ValidationError
 from typing_extensions import TypedDict
 
 from domain.errors import OrderRefused
+from domain.job.price_fields import PRICE_FIELDS, refuse_ignored
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, applicable_budgets
@@ -21,6 +22,7 @@ from domain.settings import Mode
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
+from gateway.http.loose_fields import query_fields
 from gateway.http.serializers import credits_number, usd_number
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, json_response
@@ -36,6 +38,10 @@ MAX_JSON: Final = 64 * 1024
 MAX_JOBS: Final = 1000
 """Per request. Repeat the request for the rest."""
 USAGE: Final = 'Send JSON such as {"provenance": "mock"}. Add "dry_run": true to get only the price.'
+SELECTING_FIELDS: Final = frozenset(
+    {"provenance", "tenant", "user_id", "document_id", "batch_id", "job_id", "job_ids", "since", "until", "limit"}
+)
+"""A caller who sends one of these expects to pay for only some of the documents."""
 
 
 class RedoRequest(BaseModel):
@@ -87,6 +93,8 @@ class Redo:
             OrderRefused: 422.
         """
         dry_run = await _read_dry_run(req)
+        terms = {"dry_run": dry_run, "provenance": "mock", "mode": Mode.REAL}
+        refuse_ignored(query_fields(req), terms, USAGE, names=PRICE_FIELDS | SELECTING_FIELDS)
         check_mode(Mode.REAL, self._settings)
         response, created = await run_in(self._pool, self._redo, bearer_of(req), dry_run)
         for job_id in created:

@@ -12,6 +12,7 @@ from pydantic import BaseModel, ConfigDict, FailFast, Field, ValidationError, cr
 from pydantic.fields import FieldInfo
 
 from domain.errors import OrderRefused
+from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import MAX_CALLBACK_BYTES, Submission, UrlText
 from domain.money.pricing import check_options
 from domain.settings import Settings
@@ -19,6 +20,7 @@ from domain.wire.messages import describe_validation_error
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, parse_json, parse_json_body
 from gateway.http.idempotency import derived_id
+from gateway.http.loose_fields import query_fields
 from gateway.http.middleware import correlation_id
 from gateway.http.problems import Problem
 from gateway.openapi.description import documented_arguments
@@ -115,7 +117,7 @@ class SubmissionValidator:
         """Build a submission from JSON values. None means omitted.
 
         Raises:
-            OrderRefused: a field is unknown or invalid.
+            OrderRefused: a field is unknown or invalid, or the query has one that would change the price.
             Problem: 403, the token may not use this tenant, user or mode.
         """
         values = {name: value for name, value in fields.items() if value is not None}
@@ -145,6 +147,7 @@ class SubmissionValidator:
         if submission.callback_url is not None:
             self._guard.check_url(submission.callback_url)
         check_options(submission.tier, submission.options)
+        refuse_ignored(query_fields(req), submission_terms(submission), "Send it in the request body.")
         if submission.mode is not None:
             check_mode(submission.mode, self._settings)
         return submission

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import click
 
+from domain.money.pricing import TIERS
 from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
@@ -31,6 +32,7 @@ REFUSALS: Final = (Conflict, InvalidRequest, NotFound, PermissionDenied)
 )
 @click.option("--since", metavar="TIME", help="With --state: only jobs submitted since an age (7d), a date or a time.")
 @click.option("--tenant", help="With --state: only this tenant's jobs. An admin token retries all tenants' jobs.")
+@click.option("--tier", type=Choice(list(TIERS)), help="Parse on this tier instead of the job's own.")
 @click.option("--dry-run", is_flag=True, help="With --state: show the cost without retrying.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation that --state asks for on a terminal.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
@@ -39,6 +41,7 @@ def retry_jobs(
     states: Sequence[str],
     since: str | None,
     tenant: str | None,
+    tier: str | None,
     dry_run: bool,
     yes: bool,
     as_json: bool,
@@ -58,7 +61,7 @@ def retry_jobs(
         if job_ids:
             selected = resolve_job_ids(client, job_ids)
         else:
-            estimates = _find_unretried(client, states, since, tenant)
+            estimates = _find_unretried(client, states, since, tenant, tier)
             click.echo(_describe_cost(client, list(estimates.values())), err=True)
             selected = list(estimates)
             if dry_run:
@@ -67,17 +70,20 @@ def retry_jobs(
                 return
             if selected and not yes and sys.stdin.isatty() and not confirm("Retry?"):
                 raise click.Abort
-        if not _retry_all(client, selected, as_json):
+        if not _retry_all(client, selected, tier, as_json):
             sys.exit(1)
 
 
 def _find_unretried(
-    client: Client, states: Sequence[str], since: str | None, tenant: str | None
+    client: Client, states: Sequence[str], since: str | None, tenant: str | None, tier: str | None
 ) -> dict[str, float | None]:
     """Return the estimated credits by job id, oldest first. The list is complete before any retry can join it."""
     jobs = client.jobs(state=states, latest=True, since=since, tenant=tenant, limit=PAGE_SIZE)
-    # The estimate of a job that runs in ranges is that of one range.
-    estimates = [(job.job_id, None if job.split or job.remaining_pages else job.estimate_credits) for job in jobs]
+    estimates = []
+    for job in jobs:
+        # The estimate of a job that runs in ranges is that of one range.
+        is_known = not job.split and not job.remaining_pages and tier in (None, job.tier)
+        estimates.append((job.job_id, job.estimate_credits if is_known else None))
     return dict(reversed(estimates))
 
 
@@ -95,13 +101,14 @@ def _describe_cost(client: Client, estimates: Sequence[float | None]) -> str:
     return " ".join([*sentences, "Budgets apply."])
 
 
-def _retry_all(client: Client, job_ids: Sequence[str], as_json: bool) -> bool:
+def _retry_all(client: Client, job_ids: Sequence[str], tier: str | None, as_json: bool) -> bool:
     """Retry every job that can be retried. Return False if any was refused."""
     created: list[dict[str, Any]] = []
+    body = None if tier is None else {"tier": tier}
     try:
         for job_id in job_ids:
             try:
-                created.append(call(client, "POST", f"/v1/documents/{job_id}/retry"))
+                created.append(call(client, "POST", f"/v1/documents/{job_id}/retry", json=body))
             except REFUSALS as error:
                 click.echo(f"parsegate: {job_id}: {error}", err=True)
                 continue

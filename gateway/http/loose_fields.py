@@ -1,0 +1,54 @@
+"""Reads the fields of a request's query, and of a body that its route does not require."""
+
+from __future__ import annotations
+
+import io
+import re
+from typing import Any, Final
+from urllib.parse import parse_qsl
+
+import falcon
+import falcon.asgi
+from falcon.media.multipart import MultipartFormHandler
+
+from domain.job.price_fields import PRICE_FIELDS
+from gateway.http.bodies import media_type, parse_json, read_body
+from gateway.http.middleware import header_text
+from gateway.http.problems import Problem
+
+MAX_BODY_BYTES: Final = 1024 * 1024
+_PRICE_FIELD: Final = re.compile(rf"\b(?:{'|'.join(sorted(PRICE_FIELDS))})\b", re.IGNORECASE)
+
+
+def query_fields(req: falcon.asgi.Request) -> list[tuple[str, Any]]:
+    """The query's names and values, with one pair for each value of a repeated name."""
+    return list(parse_qsl(req.query_string))
+
+
+async def read_loose_fields(req: falcon.asgi.Request) -> list[tuple[str, Any]]:
+    """The fields of the query, and of a body that is a JSON object or a form.
+
+    Any other body has no fields, because clients send ``null``, ``[]`` and the like where a route needs none.
+
+    Raises:
+        Problem: 400, the body cannot be read and seems to name a price field; 413.
+    """
+    body = await read_body(req, MAX_BODY_BYTES)
+    fields = _body_fields(req, body)
+    if fields is None and _PRICE_FIELD.search(body.decode(errors="replace").replace("\0", "")):
+        raise Problem(400, "malformed_json", "Invalid request body. Send a JSON object or a form.")
+    return query_fields(req) + (fields or [])
+
+
+def _body_fields(req: falcon.asgi.Request, body: bytes) -> list[tuple[str, Any]] | None:
+    try:
+        if media_type(req) == "multipart/form-data":
+            form = MultipartFormHandler().deserialize(io.BytesIO(body), header_text(req, "Content-Type"), len(body))
+            return [(part.name or "", part.stream.read().decode(errors="replace")) for part in form]
+        # The declared type is no guide: `curl -d` calls JSON a form.
+        if re.match(rb"\s*[\w.%\[\]-]+=", body):
+            return list(parse_qsl(body.decode().strip()))
+        parsed = parse_json(body)
+    except (ValueError, falcon.HTTPError):
+        return None
+    return list(parsed.items()) if isinstance(parsed, dict) else None

@@ -1,0 +1,1 @@
+"""Corrected submissions and retries."""
