@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from domain.job.documents import ParsedPage
+
 _REPLACEMENTS: Final = str.maketrans(
     {
         "\ufb00": "ff",
@@ -41,6 +43,12 @@ def escape_markdown_line(line: str) -> str:
     """Escape a line of plain text so that Markdown does not read it as a heading, quote or rule."""
     marker = _BLOCK_START.match(line)
     return f"{marker[0]}\\{line[marker.end() :]}" if marker else line
+
+
+def text_page(number: int, text: str) -> ParsedPage:
+    """Return a page of plain text. Its Markdown is the same text with block markers escaped."""
+    text = text.strip("\n")
+    return ParsedPage(number, markdown="\n".join(escape_markdown_line(line) for line in text.split("\n")), text=text)
 
 
 def markdown_table(rows: list[list[str]]) -> str:

@@ -9,11 +9,14 @@ from domain.errors import PERMANENT_FAILURES, DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.page_ranges import parse_target_pages
 from llamaparse.local.file_kind import FileKind, file_kind
+from llamaparse.local.mail import read_mail
 from llamaparse.local.office.reader import PageSelector, read_office
+from llamaparse.local.office.xml_workbook import read_xml_workbook
 from llamaparse.local.pdf.images import read_image
 from llamaparse.local.pdf.reader import read_pdf
 from llamaparse.local.steps import Steps
 from llamaparse.local.text import read_csv, read_html, read_markdown, read_text
+from llamaparse.local.text_kind import text_kind
 
 _ALL_PAGES: Final = 10**9
 _REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
@@ -72,7 +75,11 @@ def parse_locally(
 
 
 def _read(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
-    match kind:
+    match text_kind(content, filename, kind):
+        case "mail":
+            return _filter_pages(read_mail(content), select_pages)
+        case "xml_workbook":
+            return _filter_pages(read_xml_workbook(content), select_pages)
         case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
             return read_office(content, kind, select_pages)
         case "html":

@@ -6,7 +6,7 @@ Anydoc's own renderer takes only whole documents, and has no plain text.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import Final
 
@@ -14,6 +14,7 @@ from anydoc import Block, Inline, List, Note, Table
 
 from domain.job.documents import ParsedPage
 from llamaparse.local.clean_text import clean, escape_markdown_line, markdown_table, plain_table
+from llamaparse.local.inline_marks import Marks, marks_to_markdown, marks_to_plain
 
 TAB: Final = "\ufdd0"
 """A noncharacter that stands in for a tab, which anydoc would turn into a space."""
@@ -33,20 +34,21 @@ def render_page(
 ) -> ParsedPage:
     """Render blocks as a page, followed by the notes that they refer to. A page with only images is a failed page."""
     plain = _Renderer(notes, markdown=False)
-    text = plain.page(blocks, title)
+    text = marks_to_plain(plain.page(blocks, title))
     if plain.has_images and not text:
         error = f"Page {number} contains only images. Convert the file to PDF, so that they can be read with OCR."
         return ParsedPage(number, success=False, error=error)
-    return ParsedPage(number, markdown=_Renderer(notes, markdown=True).page(blocks, title), text=text)
+    markdown = marks_to_markdown(_Renderer(notes, markdown=True).page(blocks, title))
+    return ParsedPage(number, markdown=markdown, text=text)
 
 
 def plain_text(blocks: Sequence[Block]) -> str:
     """Return the text of blocks."""
-    return _Renderer((), markdown=False).blocks(blocks)
+    return marks_to_plain(_Renderer((), markdown=False).blocks(blocks))
 
 
 def table_rows(table: Table) -> list[list[str]]:
-    """Return the text of each cell. A merged cell has its text in its first position."""
+    """Return the text of each cell, with its inline marks. A merged cell has its text in its first position."""
     return _Renderer((), markdown=False).rows(table)
 
 
@@ -83,7 +85,7 @@ class _Renderer:
         if table := block.table:
             return self._table(table)
         quoted: Sequence[Block] | None = block.blocks
-        text = self.blocks(quoted) if quoted else clean(block.text or "").replace(TAB, "\t")
+        text = self.blocks(quoted) if quoted else marks_to_plain(clean(block.text or "")).replace(TAB, "\t")
         if not self._markdown or not text:
             return text
         if block.kind == "block_quote":
@@ -132,11 +134,21 @@ class _Renderer:
 
     def _inlines(self, inlines: Sequence[Inline], *, emphasis: bool = True) -> str:
         parts = []
-        for mark, run in groupby(inlines, _emphasis if emphasis and self._markdown else lambda _: ""):
+        for is_struck, group in groupby(inlines, _is_struck):
+            run = list(group)
+            text = clean(self._emphasized(run) if emphasis and self._markdown else "".join(map(self._inline, run)))
+            parts.append(Marks(is_struck=is_struck).wrap(text.replace(TAB, "\t")))
+        return "".join(parts)
+
+    def _emphasized(self, inlines: Iterable[Inline]) -> str:
+        parts = []
+        for mark, run in groupby(inlines, _emphasis):
             text = "".join(map(self._inline, run))
+            if mark == "`":  # tags have no effect in code
+                text = marks_to_plain(text)
             core = text.strip()
-            parts.append(text.replace(core, f"{mark}{core}{mark[::-1]}", 1) if mark and core else text)
-        return clean("".join(parts)).replace(TAB, "\t")
+            parts.append(text.replace(core, f"{mark}{core}{mark}", 1) if mark and core else text)
+        return "".join(parts)
 
     def _inline(self, inline: Inline) -> str:
         match inline.kind:
@@ -166,11 +178,15 @@ class _Renderer:
         return f"[{'^' if self._markdown else ''}{self._note_numbers[note_id]}]"
 
 
+def _is_struck(inline: Inline) -> bool:
+    return inline.style is not None and inline.style.strike
+
+
 def _emphasis(inline: Inline) -> str:
     style = inline.style
     if style is None:
         return ""
-    return "`" if style.code else "~~" * style.strike + "**" * style.bold + "*" * style.italic
+    return "`" if style.code else "**" * style.bold + "*" * style.italic
 
 
 def _indent(text: str, width: int) -> str:

@@ -9,6 +9,7 @@ from anydoc import to_document
 
 from domain.job.documents import ParsedPage
 from llamaparse.local.office.markdown import render_page
+from llamaparse.local.office.opendocument_styles import apply_styles
 from llamaparse.local.office.package import Package, attribute, child, descendants, local_name
 from llamaparse.local.office.slides import SEPARATOR, split_slides
 
@@ -19,13 +20,13 @@ _NAMESPACE: Final = "urn:oasis:names:tc:opendocument:xmlns:{}:1.0"
 
 def read_odt(package: Package) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
-    styles = package.read(_STYLES) if _STYLES in package.parts else Element("styles")
-    headers, footers = _margin_elements(styles, "header"), _margin_elements(styles, "footer")
-    if headers or footers:
-        root = package.read(_CONTENT)
+    root, styles = package.read_optional(_CONTENT), _read_styles(package)
+    if root is not None:
+        apply_styles(root, [styles, root])
+        apply_styles(styles, [styles])
         root.attrib = styles.attrib | root.attrib  # the namespaces of the moved elements
         if (text := child(root, "body", "text")) is not None:
-            text[:] = [*headers, *text, *footers]
+            text[:] = [*_margin_elements(styles, "header"), *text, *_margin_elements(styles, "footer")]
         package.write(_CONTENT, root)
     document = to_document(package.pack(), "odt")
     return render_page(1, document.blocks, document.notes)
@@ -34,6 +35,7 @@ def read_odt(package: Package) -> ParsedPage:
 def read_odp(package: Package) -> list[ParsedPage]:
     """Return one page per visible slide."""
     root = package.read(_CONTENT)
+    apply_styles(root, [_read_styles(package), root])
     hidden = {
         attribute(style, "name")
         for style in descendants(root, "style")
@@ -47,6 +49,18 @@ def read_odp(package: Package) -> list[ParsedPage]:
     presentation[:] = [entry for slide in slides for entry in (slide, separator)]
     package.write(_CONTENT, root)
     return split_slides(to_document(package.pack(), "odp"), list(range(1, len(slides) + 1)))
+
+
+def mark_sheets(package: Package) -> None:
+    """Apply a spreadsheet's text styles, and empty its hidden sheets."""
+    if (root := package.read_optional(_CONTENT)) is not None:
+        apply_styles(root, [_read_styles(package), root])
+        package.write(_CONTENT, root)
+
+
+def _read_styles(package: Package) -> Element:
+    styles = package.read_optional(_STYLES)
+    return Element("styles") if styles is None else styles
 
 
 def _margin_elements(styles: Element, kind: str) -> list[Element]:

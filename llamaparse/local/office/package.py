@@ -51,12 +51,15 @@ class Package:
         return output.getvalue()
 
     def read(self, name: str) -> Element:
-        """Parse a part. Tags keep their prefixes, because attribute values such as ``Requires`` refer to them."""
-        builder, parser = TreeBuilder(), xml_parser()
-        parser.StartElementHandler, parser.EndElementHandler = builder.start, builder.end
-        parser.CharacterDataHandler = builder.data
-        parser.Parse(self.parts[name], True)
-        return builder.close()
+        """Parse a part."""
+        return parse_xml(self.parts[name])
+
+    def read_optional(self, name: str) -> Element | None:
+        """Parse a part, or return None if it is missing or malformed. Anydoc can do without it, or repair it."""
+        try:
+            return self.read(name)
+        except (KeyError, expat.ExpatError):
+            return None
 
     def write(self, name: str, root: Element) -> None:
         """Add or replace a part."""
@@ -75,6 +78,15 @@ class Package:
     def related(self, source: str, *kinds: str) -> list[str]:
         """Return the parts of these kinds that `source` links to."""
         return [link.part for link in self.relationships(source) if link.kind in kinds]
+
+
+def parse_xml(xml: bytes) -> Element:
+    """Parse XML. Tags keep their prefixes, because attribute values such as ``Requires`` refer to them."""
+    builder, parser = TreeBuilder(), xml_parser()
+    parser.StartElementHandler, parser.EndElementHandler = builder.start, builder.end
+    parser.CharacterDataHandler = builder.data
+    parser.Parse(xml, True)
+    return builder.close()
 
 
 def xml_parser() -> expat.XMLParserType:

@@ -30,9 +30,11 @@ from llamaparse.local.archives import (
     open_archive,
 )
 from llamaparse.local.file_kind import FileKind, file_size
+from llamaparse.local.office.epub import mark_chapters
 from llamaparse.local.office.markdown import plain_text, render_page, table_rows
-from llamaparse.local.office.opendocument import read_odp, read_odt
+from llamaparse.local.office.opendocument import mark_sheets, read_odp, read_odt
 from llamaparse.local.office.package import Package, descendants, relationships_xml
+from llamaparse.local.office.rtf import mark_rtf
 from llamaparse.local.office.slides import read_slides, visible_slides
 from llamaparse.local.office.word import read_word
 from llamaparse.local.office.workbook import read_sheets, sheet_page, visible_sheets
@@ -42,6 +44,7 @@ _READ_ERRORS: Final = (ConvertError, ExpatError, LookupError, StopIteration, Val
 """Raised for missing or malformed parts."""
 _MAIN_PARTS: Final = {"docx": "word/document.xml", "xlsx": "xl/workbook.xml", "pptx": "ppt/presentation.xml"}
 _ENCRYPTED_STREAM: Final = "EncryptedPackage".encode("utf-16-le")
+_OUTLOOK_STREAM: Final = "__substg1.0_".encode("utf-16-le")
 _MANIFEST: Final = "META-INF/manifest.xml"
 _PACKAGE_MARKERS: Final = frozenset({"_rels/.rels", "mimetype", "content.xml", "META-INF/container.xml"})
 
@@ -69,7 +72,9 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
         data = content.read()
         format_name = format_from_bytes(data)
         if format_name is None:
-            raise _encrypted_error() if _ENCRYPTED_STREAM in data else _unsupported_error()
+            raise _unknown_container_error(data)
+        if format_name == "rtf":
+            data = mark_rtf(data)
         return list(_select(_read_whole(data, format_name), select_pages).values())
     except UnsupportedError as error:
         raise _unsupported_error() from error
@@ -114,6 +119,10 @@ def _read_package(package: Package, format_name: Format, select_pages: PageSelec
         case "odp":
             pages = read_odp(package)
         case _:
+            if format_name == "ods":
+                mark_sheets(package)
+            elif format_name == "epub":
+                mark_chapters(package)
             pages = _read_whole(package.pack(), format_name)
     return list(_select(pages, select_pages).values())
 
@@ -135,6 +144,15 @@ def _read_whole(data: bytes, format_name: Format) -> list[ParsedPage]:
 
 def _select(items: Sequence[_Item], select_pages: PageSelector) -> dict[int, _Item]:
     return {number: items[number - 1] for number in select_pages(len(items))}
+
+
+def _unknown_container_error(data: bytes) -> DocumentRefused:
+    if _OUTLOOK_STREAM in data:
+        return DocumentRefused(
+            "The local parser does not support Outlook messages (.msg). Save the e-mail as .eml or PDF.",
+            reason=_UNSUPPORTED,
+        )
+    return _encrypted_error() if _ENCRYPTED_STREAM in data else _unsupported_error()
 
 
 def _unsupported_error() -> DocumentRefused:

@@ -12,11 +12,13 @@ from xml.etree.ElementTree import Element
 from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
+from llamaparse.local.inline_marks import Marks
 from llamaparse.local.office.markdown import plain_text, render_page
 from llamaparse.local.office.package import (
     RELATIONSHIP_TYPES,
     Package,
     attribute,
+    child,
     descendants,
     local_name,
     relationships_part,
@@ -32,6 +34,7 @@ _SEPARATOR_SLIDE: Final = (
 _HIDDEN: Final = re.compile(rb"""<(?:\w+:)?sld\s[^>]*?\bshow=["'](?:0|false)["']""")
 _FOOTER: Final = re.compile(rb'<(?:\w+:)?ph\s[^<>]*?\btype="(?:ftr|dt)"[^<>]*/>')
 """Anydoc skips shapes that are marked as a footer or date."""
+_FORMATTING: Final = re.compile(rb"""\b(?:baseline=["']-?[1-9]|hidden=["'][1t])""")
 
 
 def visible_slides(package: Package, main: str) -> list[str]:
@@ -48,6 +51,9 @@ def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[Par
         return []
     for part in package.related(main, "slide"):
         package.parts[part] = _FOOTER.sub(b"", package.parts[part])
+        for name in (part, *package.related(part, "notesSlide", "diagramData")):
+            if _FORMATTING.search(package.parts[name]):
+                package.write(name, _apply_formatting(package.read(name)))
     links, presentation = package.read(relationships_part(main)), package.read(main)
     link = {"Id": SEPARATOR, "Type": f"{RELATIONSHIP_TYPES}/slide", "Target": f"/{_SEPARATOR_PART}"}
     links.append(Element(links[0].tag, link))
@@ -61,6 +67,23 @@ def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[Par
     package.write(relationships_part(main), links)
     package.write(main, presentation)
     return split_slides(to_document(package.pack(), "pptx"), list(slides))
+
+
+def _apply_formatting(root: Element) -> Element:
+    """Remove hidden shapes, and mark raised and lowered text."""
+    for group in descendants(root, "spTree", "grpSp"):
+        group[:] = [shape for shape in group if not _is_hidden(shape)]
+    for run in descendants(root, "r", "fld"):
+        properties, text = child(run, "rPr"), child(run, "t")
+        baseline = "" if properties is None else properties.get("baseline", "")
+        if text is not None and baseline.strip("-0.%"):
+            text.text = Marks("sub" if baseline.startswith("-") else "sup").wrap(text.text or "")
+    return root
+
+
+def _is_hidden(shape: Element) -> bool:
+    properties = child(shape[0], "cNvPr") if len(shape) else None
+    return properties is not None and properties.get("hidden") in {"1", "true"}
 
 
 def split_slides(document: Document, numbers: list[int]) -> list[ParsedPage]:

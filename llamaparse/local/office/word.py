@@ -20,6 +20,7 @@ from llamaparse.local.office.package import (
     relationships_part,
     relationships_xml,
 )
+from llamaparse.local.office.word_runs import RunFormatter
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]|\0")
@@ -40,10 +41,12 @@ _SYMBOLS: Final = {
 
 def read_word(package: Package, main: str) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
+    formatter = RunFormatter(package, main)
     for name in (main, *package.related(main, "footnotes", "endnotes", "header", "footer")):
-        if _NEEDS_SIMPLIFYING.search(package.parts[name]):
+        if _NEEDS_SIMPLIFYING.search(package.parts[name]) or formatter.may_change(package.parts[name]):
             root = package.read(name)
             _simplify(root)
+            formatter.apply(root)
             package.write(name, root)
         package.parts[name] = _TAB.sub(rb"<\1t>%s</\1t>" % TAB.encode(), package.parts[name])
     document = to_document(package.pack(), "docx")

@@ -150,7 +150,7 @@ def test_ligatures_and_control_characters_are_normalized() -> None:
         ("a|b\r\n1|2\r\n", [["a", "b"], ["1", "2"]]),
         ('a,b\n"x, ""y""",z\n', [["a", "b"], ['x, "y"', "z"]]),
         ("a,b\n\n,\n1,2,3\n4\n", [["a", "b"], ["1", "2", "3"], ["4"]]),
-        ('a,b\n1,"it never ends\n2,3\n', [["a", "b"], ["1", "it never ends 2,3"]]),
+        ('a,b\n1,"it never ends\n2,3\n', [["a", "b"], ["1", '"it never ends'], ["2", "3"]]),
         ("only\none\ncolumn", [["only"], ["one"], ["column"]]),
     ],
 )

@@ -1,0 +1,89 @@
+"""Splits CSV and TSV into rows.
+
+Python's reader takes every quote at the start of a cell as an opening one, and then reads on to the next quote,
+however many rows away. Here a quote that does not enclose a whole cell is an ordinary character.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+_DELIMITERS: Final = ",;\t|"
+_SEPARATOR_LINE: Final = re.compile(r'"?sep=([^"\n])"?[,;\t ]*\n', re.I)
+"""Excel reads this first line as the delimiter."""
+_SEPARATING_COMMA: Final = re.compile(r"(?<!\d),|,(?!\d)")
+"""A comma that cannot be a decimal separator."""
+_QUOTED_CELL: Final = re.compile(r'(?<![^,;\t|\n])"(?:[^"]++|"")*+"(?![^,;\t|\n])')
+_SAMPLE_ROWS: Final = 50
+_SAMPLE_CHARS: Final = 64 * 1024
+
+
+def read_rows(text: str, default_delimiter: str) -> Iterator[list[str]]:
+    """Yield the rows of a text whose lines end in a line feed. The delimiter is declared in it, or detected."""
+    if declared := _SEPARATOR_LINE.match(text):
+        return _rows(text[declared.end() :], declared[1])
+    return _rows(text, _detect_delimiter(text[:_SAMPLE_CHARS], default_delimiter))
+
+
+def _detect_delimiter(sample: str, default: str) -> str:
+    """Return the delimiter that splits the most rows into the same number of fields, or `default` if none does."""
+    best, best_score = default, (0.0, False, 0)
+    is_decimal = _SEPARATING_COMMA.search(sample) is None
+    unquoted = _QUOTED_CELL.sub(lambda cell: cell[0] if "\n" in cell[0] else "", sample)
+    for delimiter in sorted(_DELIMITERS, key=lambda candidate: candidate != default):
+        if delimiter not in unquoted:
+            continue
+        widths = Counter(len(row) for row in islice(_rows(sample, delimiter), _SAMPLE_ROWS))
+        width, rows = max(((w, n) for w, n in widths.items() if w > 1), key=lambda item: item[1], default=(0, 0))
+        score = (rows / max(1, widths.total()), is_decimal and delimiter != ",", width)
+        if score > best_score:
+            best, best_score = delimiter, score
+    return best
+
+
+def _rows(text: str, delimiter: str) -> Iterator[list[str]]:
+    escaped = re.escape(delimiter)
+    cell = re.compile(rf'"((?:[^"]++|"")*+)" *?(?={escaped}|\n|\Z)|([^{escaped}\n]*)')
+    position = width = 0
+    while position < len(text):
+        line_end = text.find("\n", position)
+        if line_end < 0:
+            line_end = len(text)
+        line = text[position:line_end]
+        row, end = _record(cell, text, position) if '"' in line else (line.split(delimiter), line_end)
+        if end > line_end:
+            lines = [_record(cell, each, 0)[0] for each in text[position:end].split("\n") if each]
+            if _are_rows(lines, row, width, delimiter):
+                row, end = lines[0], line_end
+        width = max(width, len(row))
+        position = end + 1
+        yield row
+
+
+def _record(cell: re.Pattern[str], text: str, position: int) -> tuple[list[str], int]:
+    """Return the cells of the record that starts at a position, and where it ends."""
+    row = []
+    while match := cell.match(text, position):
+        row.append(match[2] if match[1] is None else match[1].replace('""', '"'))
+        position = match.end()
+        if position == len(text) or text[position] == "\n":
+            break
+        position += 1
+    return row, position
+
+
+def _are_rows(lines: list[list[str]], record: list[str], width: int, delimiter: str) -> bool:
+    """Whether the lines between two quotes are rows of their own, and the quotes are stray, such as an inch mark.
+
+    Each line must have the table's width. A real cell with line breaks can have as many commas by chance, so with
+    commas the one record must not fit the table, or there must be three lines or more that do not read like prose.
+    """
+    if width < 2 or any(len(line) != width for line in lines):
+        return False
+    if delimiter == "\t" or len(record) != width:
+        return True
+    return len(lines) > 2 and not any(cell.startswith(" ") for line in lines for cell in line)

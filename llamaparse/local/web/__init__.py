@@ -1,0 +1,1 @@
+"""Reads web pages, and the HTML inside e-mails and e-books."""

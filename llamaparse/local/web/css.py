@@ -1,0 +1,103 @@
+"""Finds the CSS properties of an element that decide whether its text is visible, raised or struck out."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from bs4.element import Tag
+from soupsieve import SelectorSyntaxError
+
+_PROPERTIES: Final = {
+    **{name: name for name in ("display", "visibility", "opacity", "color", "position", "vertical-align")},
+    **{name: name for name in ("font-size", "overflow", "height", "max-height", "left", "top", "text-indent")},
+    **dict.fromkeys(("text-decoration", "text-decoration-line"), "text-decoration"),
+    **dict.fromkeys(("background", "background-color"), "background"),
+    "background-image": "background-image",
+    "font": "font-size",
+}
+"""The properties of interest, each with the name under which it is returned."""
+_COMMENT: Final = re.compile(r"/\*.*?(?:\*/|\Z)|<!--|-->", re.S)
+_BLOCK_EDGE: Final = re.compile(r"([^{}]*+)([{}]|\Z)")
+_WIDE_SCREEN: Final = re.compile(r"@(?:layer|supports)\b|@media(?!.*(?:print|max-|prefers-|not\b|speech))", re.I | re.S)
+_SIMPLE_SELECTOR: Final = re.compile(r"[#.]?[\w-]+")
+_ARGUMENTS: Final = re.compile(r"\[[^\[\]]*\]|\([^()]*\)")
+_COMBINATOR: Final = re.compile(r"[\s>+~]+")
+_IMPORTANT: Final = re.compile(r"\s*!\s*important$")
+
+
+class _Rule(NamedTuple):
+    specificity: tuple[int, int, int]
+    order: int
+    selector: str
+    declarations: dict[str, str]
+
+
+class Stylesheet:
+    """The rules of a page that apply on a wide screen."""
+
+    def __init__(self, sheets: Iterable[str]) -> None:
+        self._rules: defaultdict[str, list[_Rule]] = defaultdict(list)
+        blocks = (block for sheet in sheets for block in _blocks(sheet))
+        for order, (selectors, body) in enumerate(blocks):
+            declarations = _declarations(body)
+            for selector in map(str.strip, selectors.split(",") if declarations else ()):
+                self._rules[_index_key(selector)].append(_Rule(_specificity(selector), order, selector, declarations))
+
+    def properties(self, tag: Tag) -> dict[str, str]:
+        """Return an element's own values, in lower case, after the cascade."""
+        if not self._rules and "style" not in tag.attrs:
+            return {}
+        keys = ["", tag.name, f"#{tag.get('id')}", *(f".{name}" for name in tag.get_attribute_list("class"))]
+        rules = sorted(rule for key in keys for rule in self._rules.get(key, ()) if _matches(rule.selector, key, tag))
+        normal: dict[str, str] = {}
+        important: dict[str, str] = {}
+        for declarations in (*(rule.declarations for rule in rules), _declarations(str(tag.get("style", "")))):
+            for name, value in declarations.items():
+                plain, is_important = _IMPORTANT.subn("", value)
+                (important if is_important else normal)[name] = plain
+        return normal | important
+
+
+def _blocks(sheet: str) -> Iterator[tuple[str, str]]:
+    """Yield the selectors and the body of each rule."""
+    preludes: list[str] = []
+    for text, edge in _BLOCK_EDGE.findall(_COMMENT.sub("", sheet)):
+        if edge == "{":
+            preludes.append(text.rpartition(";")[2].strip())
+        elif preludes:
+            selectors = preludes.pop()
+            if not selectors.startswith("@") and all(map(_WIDE_SCREEN.match, preludes)):
+                yield selectors, text
+
+
+def _declarations(body: str) -> dict[str, str]:
+    pairs = (declaration.partition(":") for declaration in body.lower().split(";"))
+    return {
+        _PROPERTIES[name.strip()]: " ".join(value.split()) for name, _, value in pairs if name.strip() in _PROPERTIES
+    }
+
+
+def _index_key(selector: str) -> str:
+    """Return an id, class or tag name that every matching element has, or an empty string."""
+    subject = _COMBINATOR.split(_ARGUMENTS.sub("", selector))[-1].partition(":")[0]
+    names = _SIMPLE_SELECTOR.findall(subject)
+    if not names:
+        return ""
+    return str(names[-1] if names[-1][0] in "#." else names[-1].lower())
+
+
+def _specificity(selector: str) -> tuple[int, int, int]:
+    tags = sum(part[:1].isalpha() for part in _COMBINATOR.split(selector))
+    return selector.count("#"), sum(map(selector.count, ".[:")), tags
+
+
+def _matches(selector: str, key: str, tag: Tag) -> bool:
+    if key and selector == key:
+        return True
+    try:
+        return bool(tag.css.match(selector))
+    except (SelectorSyntaxError, NotImplementedError, ValueError):  # browsers skip such a rule too
+        return False

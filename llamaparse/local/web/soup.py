@@ -1,0 +1,85 @@
+"""Parses HTML into a tree, in time that is proportional to its length."""
+
+from __future__ import annotations
+
+import re
+from itertools import islice
+from typing import Any, Final
+
+from bs4 import BeautifulSoup
+from bs4.element import Tag
+from bs4.exceptions import ParserRejectedMarkup
+
+from domain.errors import DocumentRefused
+
+MAX_DEPTH: Final = 80
+"""The maximum tag nesting, because markdownify is recursive. Deeper pages get plain text instead of Markdown."""
+
+DROPPED_TAGS: Final = frozenset({"script", "style", "template"})
+BLOCK_TAGS: Final = frozenset(
+    {
+        *("address", "article", "aside", "blockquote", "body", "br", "caption", "center", "dd", "details", "div", "dl"),
+        *("dt", "fieldset", "figcaption", "figure", "footer", "form", "h1", "h2", "h3", "h4", "h5", "h6", "header"),
+        *("hr", "li", "main", "nav", "ol", "option", "p", "pre", "section", "summary", "table", "tbody", "tfoot"),
+        *("thead", "title", "tr", "ul"),
+    }
+)
+CELL_TAGS: Final = frozenset({"td", "th"})
+_ENDS_PARAGRAPH: Final = BLOCK_TAGS.difference(
+    *(("body", "br", "caption", "dd", "dt", "li", "option", "summary", "title"), ("tbody", "tfoot", "thead", "tr"))
+)
+_IMPLIED_ENDS: Final[dict[str, tuple[frozenset[str], frozenset[str]]]] = {
+    **dict.fromkeys(_ENDS_PARAGRAPH, (frozenset({"p"}), frozenset({"button", "caption", "object", "td", "th"}))),
+    "li": (frozenset({"li"}), frozenset({"ol", "ul"})),
+    **dict.fromkeys(("dd", "dt"), (frozenset({"dd", "dt"}), frozenset({"dl"}))),
+    **dict.fromkeys(("td", "th"), (CELL_TAGS, frozenset({"table", "tr"}))),
+    "tr": (frozenset({"tr"}), frozenset({"table"})),
+    **dict.fromkeys(("tbody", "tfoot", "thead"), (frozenset({"tbody", "tfoot", "thead"}), frozenset({"table"}))),
+    "option": (frozenset({"option"}), frozenset({"select"})),
+}
+"""Maps a start tag to the open elements that it implicitly closes, and to the ancestors that stop the search."""
+_LONG_WHITESPACE: Final = re.compile(r"[ \t\r\n]{64,}")
+_INSTRUCTION: Final = re.compile(r"<\?[^>]*>?")
+_MARKED_SECTION: Final = re.compile(r"<!\[[^>]*>?")
+_COMMENT_END: Final = re.compile(r"--\s*>")
+
+
+class _Soup(BeautifulSoup):
+    """Closes elements whose optional end tags are omitted. Python's parser would nest the next element inside."""
+
+    def handle_starttag(self, name: str, *args: Any, **kwargs: Any) -> Tag | None:
+        closes, boundaries = _IMPLIED_ENDS.get(name, (frozenset(), frozenset()))
+        for tag in islice(reversed(self.tagStack), MAX_DEPTH) if any(map(self.open_tag_counter.get, closes)) else ():
+            if tag.name in closes:
+                self.handle_endtag(tag.name)
+                break
+            if tag.name in boundaries:
+                break
+        return super().handle_starttag(name, *args, **kwargs)
+
+    def endData(self, *args: Any, **kwargs: Any) -> None:  # noqa: N802 - BeautifulSoup's name
+        """Collapse long runs of whitespace, on which markdownify takes quadratic time."""
+        if self.current_data:
+            text = "".join(self.current_data)
+            self.current_data = [_LONG_WHITESPACE.sub(lambda blank: "\n" if "\n" in blank[0] else " ", text)]
+        super().endData(*args, **kwargs)
+
+
+def parse_html(markup: str) -> BeautifulSoup:
+    """Parse a page. Raises `DocumentRefused` if that is impossible."""
+    try:
+        return _Soup(_sanitize_markup(markup), "html.parser")
+    except ParserRejectedMarkup as error:
+        raise DocumentRefused("The HTML is malformed and cannot be parsed.", reason="UNSUPPORTED_FILE_TYPE") from error
+
+
+def _sanitize_markup(markup: str) -> str:
+    """Remove constructs on which Python's parser takes quadratic time or BeautifulSoup warns.
+
+    The parser treats an unterminated tag or comment as text, but only after scanning for its end each time.
+    """
+    markup = _MARKED_SECTION.sub("", _INSTRUCTION.sub("", markup))
+    comments_end = max((match.start() for match in _COMMENT_END.finditer(markup)), default=0)
+    markup = markup[:comments_end] + markup[comments_end:].replace("<!--", "&lt;!--")
+    tags_end = markup.rfind(">") + 1
+    return markup[:tags_end] + markup[tags_end:].replace("<", "&lt;") + "\n"
