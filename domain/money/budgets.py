@@ -43,11 +43,12 @@ class Period(StrEnum):
 class BudgetKey:
     """Identifies a budget: ``global/day``, ``tenant:acme/month``, ``user:12345/day``, ``token:uploads/day``.
 
-    A user id that is not a UUID belongs to a tenant. Outside the default one, its key is ``user@acme:12345/day``.
+    ``user@acme:12345/day`` applies in that tenant only. If a key names no tenant, a UUID applies in every tenant, and
+    any other id in the default one.
 
     Args:
         subject: the tenant name, token name or user id as given; empty for the global budget.
-        tenant: the tenant of a user whose id is not a UUID; otherwise empty.
+        tenant: the only tenant in which a user's budget applies; otherwise empty.
     """
 
     scope: Scope
@@ -57,16 +58,20 @@ class BudgetKey:
 
     def __str__(self) -> str:
         scope = self.scope.value
-        # Without its tenant, an id that resembles a UUID would be read as one.
-        if self.tenant and (self.tenant != DEFAULT_TENANT or loose_uuid(self.subject)):
+        if self._names_tenant:
             scope += "@" + self.tenant.replace("%", "%25").replace(":", "%3A")
         owner = f"{scope}:{self.subject}" if self.subject else scope
         return f"{owner}/{self.period.value}"
 
     @property
+    def _names_tenant(self) -> bool:
+        # Without its tenant, an id that is or resembles a UUID would apply in every tenant.
+        return bool(self.tenant) and (self.tenant != DEFAULT_TENANT or loose_uuid(self.subject) is not None)
+
+    @property
     def internal_subject(self) -> str:
         """The subject as jobs store it: for a user, the internal UUID."""
-        return str(internal_id(self.tenant, self.subject)) if self.tenant else self.subject
+        return str(internal_id(self.tenant, parse_caller_id(self.subject))) if self.tenant else self.subject
 
     @property
     def description(self) -> str:
@@ -74,7 +79,7 @@ class BudgetKey:
         adjective = "daily" if self.period is Period.DAY else "monthly"
         if self.scope is Scope.GLOBAL:
             return f"the {adjective} budget"
-        where = "" if self.tenant in {"", DEFAULT_TENANT} else f" in tenant {self.tenant}"
+        where = f" in tenant {self.tenant}" if self._names_tenant else ""
         return f"the {adjective} budget of {self.scope.value} {self.subject}{where}"
 
     @property
@@ -102,10 +107,12 @@ def parse_budget_key(text: str) -> BudgetKey:
         owner, period = text.strip(), Period.DAY
     scope, _, subject = owner.partition(":")
     scope = canonical_name(scope, Scope)
-    tenant, uuid = DEFAULT_TENANT, loose_uuid(subject) if scope == Scope.USER else None
+    uuid = loose_uuid(subject) if scope == Scope.USER else None
+    tenant = None
     if scope.startswith("user@"):
         scope, tenant = Scope.USER, unquote(scope.removeprefix("user@"))
-    is_known_scope = scope in {item.value for item in Scope} and 0 < len(tenant) <= 255 and "\0" not in tenant
+    is_valid_tenant = tenant is None or (0 < len(tenant) <= 255 and "\0" not in tenant)
+    is_known_scope = scope in {item.value for item in Scope} and is_valid_tenant
     is_bad_subject = len(subject) > 255 or ("/" in subject and not has_period)
     if not is_known_scope or is_bad_subject or (scope == Scope.GLOBAL) == bool(subject):
         raise OrderRefused(
@@ -121,12 +128,12 @@ def parse_budget_key(text: str) -> BudgetKey:
     return BudgetKey(Scope(scope), Period(period), subject)
 
 
-def user_budget(tenant: str, user_id: CallerId, period: Period) -> BudgetKey:
-    """Return the key of a user's budget. A UUID names the same user in every tenant."""
+def user_budget(tenant: str | None, user_id: CallerId, period: Period) -> BudgetKey:
+    """Return the key of a user's budget in one tenant. For what None means, see `BudgetKey`."""
     if isinstance(user_id, str):
-        return BudgetKey(Scope.USER, period, user_id, tenant)
+        return BudgetKey(Scope.USER, period, user_id, tenant or DEFAULT_TENANT)
     assert not is_derived(user_id), "a budget is named by the user's id as given"
-    return BudgetKey(Scope.USER, period, str(user_id))
+    return BudgetKey(Scope.USER, period, str(user_id), tenant or "")
 
 
 def applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Sequence[BudgetKey]:
@@ -141,6 +148,8 @@ def applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Seq
         owners.append((Scope.TOKEN, token))
     keys = [BudgetKey(scope, period, subject) for scope, subject in owners for period in Period]
     keys += [user_budget(tenant, user_id, period) for period in Period]
+    if not isinstance(user_id, str):
+        keys += [user_budget(None, user_id, period) for period in Period]
     return sorted(keys, key=str)
 
 
@@ -167,7 +176,7 @@ def window_at(period: Period, moment: datetime, zone: ZoneInfo) -> Window:
 @lru_cache
 def _window(period: Period, first: date, zone: ZoneInfo) -> Window:
     name = f"{first:%Y-%m-%d}" if period is Period.DAY else f"{first:%Y-%m}"
-    return Window(name, _midnight(first, zone), _midnight(_next_first_day(period, first), zone))
+    return Window(name, start_of_day(first, zone), start_of_day(_next_first_day(period, first), zone))
 
 
 def parse_limit(text: str, usd_per_credit: Decimal) -> Millicredits | None:
@@ -204,6 +213,7 @@ def _next_first_day(period: Period, first: date) -> date:
     return (first + timedelta(days=32)).replace(day=1)
 
 
-def _midnight(day: date, zone: ZoneInfo) -> datetime:
+def start_of_day(day: date, zone: ZoneInfo) -> datetime:
+    """Return the moment at which a local day begins."""
     # A skipped midnight maps to the moment of the skip, and a repeated one to its first occurrence (PEP 495).
     return datetime(day.year, day.month, day.day, tzinfo=zone).astimezone(UTC)

@@ -43,9 +43,10 @@ class Blocked:
         """True if no billable job can be admitted."""
         return self.paying or any(key.scope is Scope.GLOBAL for key, free in self.room.items() if not free)
 
-    def exhausted_subjects(self, scope: Scope) -> list[str]:
-        """The tenants, users or tokens whose budgets have run out."""
-        return [key.internal_subject for key, free in self.room.items() if key.scope is scope and not free]
+    def exhausted_subjects(self, scope: Scope, tenant: str = "") -> list[str]:
+        """The tenants, users or tokens whose budgets have run out. `tenant` is as in `BudgetKey`."""
+        exhausted = (key for key, free in self.room.items() if not free)
+        return [key.internal_subject for key in exhausted if (key.scope, key.tenant) == (scope, tenant)]
 
 
 @contextmanager
@@ -143,6 +144,9 @@ def queue_heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
     if tokens := blocked.exhausted_subjects(Scope.TOKEN):
         query = query.where(pays_nothing | Job.token.is_null() | Job.token.not_in(tokens))
     partly = [pays_nothing | _is_outside(key) | (Job.estimate <= left) for key, left in blocked.room.items() if left]
+    for tenant in {key.tenant for key, left in blocked.room.items() if key.tenant and not left}:
+        users = blocked.exhausted_subjects(Scope.USER, tenant)
+        partly.append(pays_nothing | (Job.tenant != tenant) | Document.user_id.not_in(users))
     if partly:
         query = query.where(_all_of(partly))
     return query[:1] if free else _first_of_each(query, blocked)
@@ -230,6 +234,8 @@ def _is_outside(key: BudgetKey) -> Any:
             return Value(False)
         case Scope.TENANT:
             return Job.tenant != key.subject
+        case Scope.USER if key.tenant:
+            return (Document.user_id != key.internal_subject) | (Job.tenant != key.tenant)
         case Scope.USER:
             return Document.user_id != key.internal_subject
         case Scope.TOKEN:

@@ -206,10 +206,12 @@ def is_known_subject(key: BudgetKey) -> bool:
         case Scope.TENANT:
             queries = Token.select().where(Token.tenant == subject), Job.select().where(Job.tenant == subject)
         case Scope.USER:
-            queries = (
-                Token.select().where(Token.user_id == subject),
-                Document.select().where(Document.user_id == subject),
-            )
+            tokens = Token.select().where(Token.user_id == subject)
+            documents = Document.select().where(Document.user_id == subject)
+            if key.tenant:
+                tokens = tokens.where(Token.tenant == key.tenant)
+                documents = documents.where(Document.tenant == key.tenant)
+            queries = tokens, documents
         case Scope.TOKEN:
             queries = (Token.select().where(Token.name == subject),)
     with reading():
@@ -238,6 +240,8 @@ def _backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
         in_scope = Job.tenant == key.subject
     elif key.scope is Scope.USER:
         in_scope = Document.user_id == UUID(key.internal_subject)
+        if key.tenant:
+            in_scope &= Job.tenant == key.tenant
     elif key.scope is Scope.TOKEN:
         in_scope = Job.token == key.subject
     # An attempt reserves the same amount in each of its budgets.

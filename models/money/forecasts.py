@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from zoneinfo import ZoneInfo
@@ -18,15 +19,13 @@ from models.tables import Job
 def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo) -> Mapping[BudgetKey, Forecast]:
     """Forecast each budget's current window from the settlements of the last eight days."""
     days = recent_days(now, WEEK_DAYS + 1, zone)
-    spent = {
-        scope: spent_by_day(
-            days, scope, {balance.key.internal_subject for balance in balances if balance.key.scope is scope}
-        )
-        for scope in Scope
-    }
+    subjects: dict[tuple[Scope, str], set[str]] = defaultdict(set)
+    for balance in balances:
+        subjects[balance.key.scope, balance.key.tenant].add(balance.key.internal_subject)
+    spent = {(scope, tenant): spent_by_day(days, scope, names, tenant) for (scope, tenant), names in subjects.items()}
     by_budget = {}
     for balance in balances:
-        *past, today = spent[balance.key.scope][balance.key.internal_subject]
+        *past, today = spent[balance.key.scope, balance.key.tenant][balance.key.internal_subject]
         by_budget[balance.key] = forecast(
             balance.spent + balance.reserved,
             today + balance.reserved,

@@ -20,13 +20,18 @@ QUARTER_S: Final = 900
 _CHUNK_SIZE: Final = 500
 
 
-def spent_by_day(days: Sequence[Window], scope: Scope, subjects: Collection[str]) -> Mapping[str, Sequence[int]]:
-    """Return the millicredits settled per subject on each of the consecutive `days`."""
+def spent_by_day(
+    days: Sequence[Window], scope: Scope, subjects: Collection[str], tenant: str = ""
+) -> Mapping[str, Sequence[int]]:
+    """Return the millicredits settled per subject on each of the consecutive `days`, optionally in one tenant."""
+    where = [SettledSum.scope == scope]
+    if tenant:
+        where.append(SettledSum.tenant == tenant)
     stored = {UUID(subject).hex if scope is Scope.USER else subject: subject for subject in subjects}
     bounds = [*(day.starts_at for day in days), days[-1].ends_at]
     totals: dict[str, list[int]] = {}
     for chunk in chunked(stored, _CHUNK_SIZE):
-        totals |= _sum_between(SettledSum.subject, bounds, SettledSum.scope == scope, SettledSum.subject.in_(chunk))
+        totals |= _sum_between(SettledSum.subject, bounds, *where, SettledSum.subject.in_(chunk))
     return {subject: totals.get(name, [0] * len(days)) for name, subject in stored.items()}
 
 

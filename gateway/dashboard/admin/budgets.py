@@ -11,7 +11,6 @@ import falcon.asgi
 
 from domain.clock import format_utc
 from domain.errors import OrderRefused
-from domain.ids import DEFAULT_TENANT
 from domain.money.amounts import Amount, to_credits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, parse_budget_key, user_budget
 from domain.money.budgets import Scope as BudgetScope
@@ -142,7 +141,8 @@ def _parse_key(fields: Mapping[str, str]) -> BudgetKey:
     if scope is BudgetScope.GLOBAL:
         return BudgetKey(scope, period)
     if scope is BudgetScope.USER:
-        tenant = parse_name("The user's tenant", fields.get("tenant", "").strip() or DEFAULT_TENANT)
+        given_tenant = fields.get("tenant", "").strip()
+        tenant = parse_name("The user's tenant", given_tenant) if given_tenant else None
         return user_budget(tenant, parse_user("The user id", subject), period)
     return BudgetKey(scope, period, parse_name(f"The {scope} name", subject))
 

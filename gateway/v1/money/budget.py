@@ -286,7 +286,8 @@ class _BudgetSerializer:
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
     """An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's."""
     own = {Whose.GLOBAL: "", Whose.TENANT: bearer.tenant, Whose.USER: str(bearer.user_id), Whose.TOKEN: bearer.name}
-    return bearer.has_scope(Scope.ADMIN) or entry.key.internal_subject == own[entry.key.scope]
+    is_own = entry.key.internal_subject == own[entry.key.scope] and entry.key.tenant in {"", bearer.tenant}
+    return bearer.has_scope(Scope.ADMIN) or is_own
 
 
 def _was_raised(before: Balance | None, after: Balance) -> bool:

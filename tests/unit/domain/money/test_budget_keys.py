@@ -69,6 +69,8 @@ def test_applicable_budgets_are_listed_in_a_fixed_order() -> None:
         "tenant:acme/month",
         f"user:{USER}/day",
         f"user:{USER}/month",
+        f"user@acme:{USER}/day",
+        f"user@acme:{USER}/month",
     ]
     by_token = [str(key) for key in applicable_budgets("acme", USER, "uploads")]
     assert by_token == sorted([*by_message, "token:uploads/day", "token:uploads/month"])
