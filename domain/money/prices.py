@@ -7,12 +7,14 @@ it was upgraded. `PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` override ever
 from __future__ import annotations
 
 import re
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import date
+from datetime import date, datetime
 from decimal import Decimal
 from enum import StrEnum
+from itertools import pairwise
 from typing import Any, Final
 
 from domain.money.amounts import Millicredits, Unit, from_credits, parse_amount, to_credits
@@ -101,6 +103,27 @@ class PriceList:
 
 
 @dataclass(frozen=True)
+class RateHistory:
+    """The dollar price of a credit over time.
+
+    Args:
+        changes: the moments at which it may change, oldest first.
+        rates: the price before the first change, and from each change on.
+    """
+
+    changes: Sequence[datetime]
+    rates: Sequence[Decimal]
+
+    def at(self, moment: datetime) -> Decimal:
+        return self.rates[bisect_right(self.changes, moment)]
+
+    def periods(self, since: datetime, until: datetime) -> list[tuple[datetime, datetime, Decimal]]:
+        """Split a time range at the changes, and return the start, end and price of each part."""
+        bounds = [since, *(moment for moment in self.changes if since < moment < until), until]
+        return [(start, end, self.at(start)) for start, end in pairwise(bounds)]
+
+
+@dataclass(frozen=True)
 class Override:
     """Configured prices that replace the provider's from a given day.
 
@@ -144,7 +167,10 @@ PROVIDER_LISTS: Final[Sequence[PriceList]] = (
         usd_per_credit={Plan.PAY_AS_YOU_GO: Decimal("0.0015"), Plan.PRO: Decimal("0.00125")},
     ),
 )
-"""The provider's price lists, oldest first. Append new lists; never edit an old one."""
+"""The provider's price lists, oldest first. Never edit one.
+
+Append a new list, with a migration that records the upgrade (see `models.money.price_history`).
+"""
 
 LATEST_PRICES: Final = PROVIDER_LISTS[-1].for_plan(Plan.PAY_AS_YOU_GO)
 TIER_NAMES: Final = tuple(LATEST_PRICES.tiers)

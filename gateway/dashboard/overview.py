@@ -83,7 +83,6 @@ class OverviewPage(Page):
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
-        self._calendar = Calendar.from_settings(dependencies.settings)
         self._reports = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -100,17 +99,20 @@ class OverviewPage(Page):
                     req, resp, "overview.html", lambda *args: _form(params, *args), form_error=str(error)
                 )
 
+    def _calendar(self) -> Calendar:
+        return Calendar.from_settings(self._dependencies.settings)
+
     def _export(self, params: Mapping[str, str], viewer: Viewer) -> tuple[str, str]:
-        by, zone = parse_choice("Parameter csv", params["csv"], GroupBy), self._calendar.zone
+        by, zone = parse_choice("Parameter csv", params["csv"], GroupBy), self._dependencies.settings.budget_timezone
         days = Days.parse(params, self._dependencies.clock().astimezone(zone).date())
-        report = usage_report(by, _usage_filter(days.windows(zone), params, viewer), self._calendar)
+        report = usage_report(by, _usage_filter(days.windows(zone), params, viewer), self._calendar())
         return f"usage-by-{by}-{days.first}-to-{days.last}.csv", to_csv(report, by, for_excel=True)
 
     def _load(self, params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         days = Days.parse(params, formatter.now.astimezone(formatter.zone).date())
         windows = days.windows(formatter.zone)
         filters = _usage_filter(windows, params, viewer)
-        spending = spending_breakdown(windows, filters, self._calendar)
+        spending = spending_breakdown(windows, filters, self._calendar())
         counts = count_by_state(windows[0].starts_at, windows[-1].ends_at, filters.tenant, filters.user_id)
         total = spending.total
         return _form({**params, "since": str(days.first), "until": str(days.last)}, viewer, formatter) | {

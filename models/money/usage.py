@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -24,8 +24,10 @@ from domain.clock import format_utc
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import to_usd
 from domain.money.budgets import Period, Window, window_at
+from domain.money.prices import RateHistory
 from domain.settings import Settings
 from models.db.database import database, is_postgres, reading, without_plan_cache
+from models.money.price_history import rate_history
 from models.tables import Attempt, Document, Job
 
 MAX_ROWS: Final = 10_000
@@ -64,26 +66,15 @@ class UsageFilter:
 
 @dataclass(frozen=True)
 class Calendar:
-    """Maps times to days and credits to dollars.
-
-    Args:
-        usd_per_credit: returns the price of a credit on a day.
-        dollar_days: the days on which that price changes, oldest first.
-    """
+    """Maps times to days and credits to dollars."""
 
     zone: ZoneInfo
-    usd_per_credit: Callable[[date], Decimal]
-    dollar_days: Sequence[date] = ()
+    rates: RateHistory
 
     @classmethod
     def from_settings(cls, settings: Settings) -> Calendar:
-        """Return the calendar of the configured time zone and prices."""
-
-        def usd_per_credit(day: date) -> Decimal:
-            noon = datetime(max(day.year, 2), day.month, day.day, 12, tzinfo=settings.budget_timezone)
-            return settings.prices_at(noon).usd_per_credit
-
-        return cls(settings.budget_timezone, usd_per_credit, settings.price_change_days)
+        """Return the calendar of the configured time zone and prices. This may read the database."""
+        return cls(settings.budget_timezone, rate_history(settings))
 
 
 @dataclass
@@ -93,7 +84,7 @@ class UsageRow:
     Args:
         documents: the number of distinct documents.
         billed: millicredits.
-        usd: at the price of each settlement's day.
+        usd: at the price at the time of each settlement.
         saved, saved_usd: what the results served from a cache and the pages that routing kept local would have cost, in
             millicredits and dollars.
         routing_saved: routing's part of `saved`.
@@ -222,14 +213,14 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
     """Build a usage report. A document with several tags counts in the row of each."""
     where = _conditions(filters)
     with reading():
-        buckets = _days_with_usage(where, calendar.zone) if by.is_period else _price_buckets(calendar)
+        buckets = _days_with_usage(where, calendar.zone) if by.is_period else _Buckets([], [])
         key = _period_expression(by, buckets) if by.is_period else _KEYS[by]
-        amounts = _sum_amounts(where, key, buckets)
+        amounts = _sum_amounts(where, key, calendar.rates)
         counts = _count_documents(where, key)
         total = UsageRow(TOTAL, *_count_documents(where, Value(1)).get(1, (0, 0)))
     rows: dict[str, UsageRow] = {}
-    for (raw, bucket), (billed, cached, routed) in amounts.items():
-        usd_per_credit = calendar.usd_per_credit(buckets.day(bucket))
+    for (raw, rate_number), (billed, cached, routed) in amounts.items():
+        usd_per_credit = calendar.rates.rates[rate_number]
         total.add_amounts(billed, cached, routed, usd_per_credit)
         for name in _row_keys(by, raw, buckets):
             rows.setdefault(name, UsageRow(name)).add_amounts(billed, cached, routed, usd_per_credit)
@@ -249,17 +240,21 @@ def spending_breakdown(days: Sequence[Window], filters: UsageFilter, calendar: C
     """Sum the amounts of `usage_report` by day, tenant and tier in one query. `days` must cover the filter's period."""
     buckets = _Buckets([date.fromisoformat(day.name) for day in days], [day.starts_at for day in days])
     with reading(), without_plan_cache():
-        columns = (_bucket_expression(buckets).alias("bucket"), Job.tenant, Job.tier)
+        columns = (
+            _bucket_expression(buckets.bounds).alias("bucket"),
+            _rate_column(calendar.rates),
+            Job.tenant,
+            Job.tier,
+        )
         query = _select_attempts(_conditions(filters), *columns, *_AMOUNTS)
-        sums = list(query.group_by(SQL("bucket"), Job.tenant, Job.tier).tuples())
+        sums = list(query.group_by(SQL("bucket"), SQL("rate_number"), Job.tenant, Job.tier).tuples())
     total, by_day = UsageRow(TOTAL), [UsageRow(day.name) for day in days]
-    prices = [calendar.usd_per_credit(day) for day in buckets.days]
     tenants: dict[str, UsageRow] = {}
     tiers: dict[str, UsageRow] = {}
-    for bucket, tenant, tier, billed, cached, routed in sums:
+    for bucket, rate_number, tenant, tier, billed, cached, routed in sums:
         groups = tenants.setdefault(tenant, UsageRow(tenant)), tiers.setdefault(tier, UsageRow(tier))
         for row in (total, by_day[bucket - 1], *groups):
-            row.add_amounts(int(billed), int(cached), int(routed), prices[bucket - 1])
+            row.add_amounts(int(billed), int(cached), int(routed), calendar.rates.rates[int(rate_number)])
     return Breakdown(total, by_day, sorted(tenants.values(), key=_by_cost), sorted(tiers.values(), key=_by_cost))
 
 
@@ -292,11 +287,11 @@ def _select_attempts(where: Sequence[Any], *columns: Any) -> Any:
     return Attempt.select(*columns).join(Job, JOIN.LEFT_OUTER).join(Document, JOIN.LEFT_OUTER).where(*where)
 
 
-def _sum_amounts(where: Sequence[Any], key: Any, buckets: _Buckets) -> dict[tuple[Any, int], tuple[int, ...]]:
-    """Return the millicredits billed, saved by a cache and saved by routing, by key and bucket."""
-    columns = (key.alias("report_key"), _bucket_expression(buckets).alias("bucket"))
+def _sum_amounts(where: Sequence[Any], key: Any, rates: RateHistory) -> dict[tuple[Any, int], tuple[int, ...]]:
+    """Return the millicredits billed, saved by a cache and saved by routing, by key and the number of their rate."""
+    columns = (key.alias("report_key"), _rate_column(rates))
     query = _select_attempts(where, *columns, *_AMOUNTS)
-    rows = query.group_by(SQL("report_key"), SQL("bucket")).tuples()
+    rows = query.group_by(SQL("report_key"), SQL("rate_number")).tuples()
     return {(raw, int(number)): tuple(map(int, amounts)) for raw, number, *amounts in rows}
 
 
@@ -323,22 +318,23 @@ def _days_with_usage(where: Sequence[Any], zone: ZoneInfo) -> _Buckets:
     return _Buckets(days, bounds)
 
 
-def _price_buckets(calendar: Calendar) -> _Buckets:
-    noons = [datetime(day.year, day.month, day.day, 12, tzinfo=calendar.zone) for day in calendar.dollar_days]
-    return _Buckets(calendar.dollar_days, [window_at(Period.DAY, noon, calendar.zone).starts_at for noon in noons])
+def _rate_column(rates: RateHistory) -> Any:
+    return _bucket_expression(rates.changes, "rate_of").alias("rate_number")
 
 
 def _period_expression(by: GroupBy, days: _Buckets) -> Any:
-    return _bucket_expression(days) if by is GroupBy.DAY else _bucket_expression(days.months(), "month_of")
+    if by is GroupBy.DAY:
+        return _bucket_expression(days.bounds)
+    return _bucket_expression(days.months().bounds, "month_of")
 
 
-def _bucket_expression(buckets: _Buckets, function: str = "bucket_of") -> Any:
+def _bucket_expression(starts: Sequence[datetime], function: str = "bucket_of") -> Any:
     """Return the SQL expression for the number of the bucket in which an attempt was settled.
 
     Args:
         function: names the SQLite function. Different buckets in one statement need different names.
     """
-    bounds = [format_utc(bound) for bound in buckets.bounds]
+    bounds = [format_utc(bound) for bound in starts]
     if not bounds:
         return Value(0)
     if is_postgres():

@@ -91,9 +91,8 @@ class UsageResource:
     }
 
     def __init__(self, dependencies: Dependencies) -> None:
-        settings, self._clock = dependencies.settings, dependencies.clock
+        self._settings, self._clock = dependencies.settings, dependencies.clock
         self._pool, self._report_limit = dependencies.pool, asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
-        self._calendar = Calendar.from_settings(settings)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a usage report.
@@ -107,9 +106,9 @@ class UsageResource:
         by, format_name = _parse_grouping(params), canonical_name(params.get("format", "json"), ("json", "csv"))
         if format_name not in {"json", "csv"}:
             raise OrderRefused(f"Invalid format {format_name[:40]!r}. Use json or csv.")
-        span = _parse_span(params, bearer_of(req), self._clock(), self._calendar.zone)
+        span = _parse_span(params, bearer_of(req), self._clock(), self._settings.budget_timezone)
         async with self._report_limit:
-            report = await run_in(self._pool, usage_report, by, span, self._calendar)
+            report = await run_in(self._pool, lambda: usage_report(by, span, Calendar.from_settings(self._settings)))
         if format_name == "csv":
             resp.content_type = CSV
             resp.text = to_csv(report, by)

@@ -1,9 +1,5 @@
 """Jobs that release 0.1.0 left unfinished are finished after an upgrade, and each is paid for once."""
 
-import json
-import os
-import subprocess
-import sys
 from datetime import timedelta
 from pathlib import Path
 
@@ -16,36 +12,24 @@ from models.money import ledger_check
 from models.storage.results import read_markdown
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, database_of
-from tests.support.system.servers import ROOT
+from tests.support.releases import extract_release, run_on_release
 from tests.support.waiting import until
 from tests.support.world import world_of
 
 RELEASE = "7d5b0fb"
+SCRIPT = Path(__file__).with_name("written_by_release.py")
 STATES = {name: name for name in ("completed", "received", "reserved", "submitting", "in_doubt", "parsing", "deferred")}
 
 
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("release")
-    archive = subprocess.run(["git", "archive", RELEASE], cwd=ROOT, capture_output=True, check=False)
-    if archive.returncode:
-        pytest.fail(f"This test needs commit {RELEASE}. In a shallow clone, run `git fetch --unshallow`.")
-    subprocess.run(["tar", "-x"], cwd=folder, input=archive.stdout, check=True)
-    return folder
-
-
-def write_with(release, *arguments):
-    script = Path(__file__).with_name("written_by_release.py")
-    environment = os.environ | {"PYTHONPATH": f"{release}{os.pathsep}{os.environ['PYTHONPATH']}"}
-    done = subprocess.run([sys.executable, script, *arguments], env=environment, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout.splitlines()[-1])
+    return extract_release(RELEASE, tmp_path_factory.mktemp("release"))
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_migrated_jobs_in_every_state_complete_and_are_paid_once(kind, release, simulator, tmp_path):
     with database_of(kind, tmp_path) as url:
-        jobs = write_with(release, url, tmp_path, simulator.base_url)
+        jobs = run_on_release(release, SCRIPT, url, tmp_path, simulator.base_url)
         assert {name: state for name, (_, state) in jobs.items()} == STATES | {"uploaded": "reserved"}
         open_database(url)
         migrate()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from uuid import UUID, uuid4
@@ -14,6 +14,7 @@ import pytest
 from domain.job.states import AttemptState, Provenance
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.budgets import Period, window_at
+from domain.money.prices import RateHistory
 from models.jobs import records
 from models.money.spending import Spending, spending_since
 from models.money.usage import MAX_ROWS, NO_TAG, NO_TOKEN, Calendar, GroupBy, Usage, UsageFilter, usage_report
@@ -24,7 +25,7 @@ BERLIN = ZoneInfo("Europe/Berlin")
 NOON = datetime(2026, 11, 24, 11, 0, tzinfo=UTC)
 USERS = UUID(int=1), UUID(int=2)
 PRICE = Decimal("0.00125")
-CALENDAR = Calendar(BERLIN, lambda _: PRICE)
+CALENDAR = Calendar(BERLIN, RateHistory([], [PRICE]))
 
 
 @pytest.fixture(params=KINDS)
@@ -156,8 +157,8 @@ def test_a_day_is_the_budgets_day() -> None:
 
 @pytest.mark.usefixtures("state")
 def test_a_later_price_of_a_credit_does_not_rewrite_what_was_spent() -> None:
-    change = date(2026, 11, 25)
-    calendar = Calendar(BERLIN, lambda day: PRICE if day < change else PRICE * 2, [change])
+    change = datetime(2026, 11, 25, tzinfo=BERLIN)
+    calendar = Calendar(BERLIN, RateHistory([change], [PRICE, PRICE * 2]))
     job = a_job(tags=["a"])
     settled(job, 1_000, datetime(2026, 11, 24, 22, 59, 59, tzinfo=UTC))
     settled(job, 1_000, datetime(2026, 11, 24, 23, 0, 0, tzinfo=UTC))
@@ -182,7 +183,7 @@ def test_months_follow_the_budget_time_zone_and_count_a_document_once(state: str
     settled(twice, 2_000, datetime(2026, 11, 30, 22, 59, tzinfo=UTC))
     settled(a_job(), 4_000, datetime(2026, 11, 30, 23, 0, tzinfo=UTC))
     settled(a_job(), 8_000, datetime(2027, 2, 2, tzinfo=UTC))
-    doubles = Calendar(BERLIN, lambda day: PRICE * (2 if day >= date(2026, 11, 30) else 1), [date(2026, 11, 30)])
+    doubles = Calendar(BERLIN, RateHistory([datetime(2026, 11, 30, tzinfo=BERLIN)], [PRICE, PRICE * 2]))
 
     report = usage_report(GroupBy.MONTH, UsageFilter(), doubles)
 

@@ -1,0 +1,27 @@
+"""Runs scripts on the source of a released commit, to get data exactly as that release writes it."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.system.servers import ROOT
+
+
+def extract_release(commit, folder):
+    """Put a commit's files into `folder`, and return the folder."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+    if archive.returncode:
+        pytest.fail(f"This test needs commit {commit}. In a shallow clone, run `git fetch --unshallow`.")
+    subprocess.run(["tar", "-x"], cwd=folder, input=archive.stdout, check=True)
+    return folder
+
+
+def run_on_release(release, script, *arguments):
+    """Run a script with the modules in the folder `release`, and return the JSON on its last line of output."""
+    environment = os.environ | {"PYTHONPATH": f"{release}{os.pathsep}{os.environ['PYTHONPATH']}"}
+    done = subprocess.run([sys.executable, script, *arguments], env=environment, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout.splitlines()[-1])
