@@ -306,6 +306,11 @@ class Settings(BaseModel):
         day = at.astimezone(self.budget_timezone).date()
         return prices_at(day, (*self.prices, *self.usd_per_credit), price_list.for_plan(self.plan))
 
+    def has_later_prices(self, now: datetime) -> bool:
+        """Whether a configured price starts after today."""
+        today = now.astimezone(self.budget_timezone).date()
+        return any(override.since > today for override in (*self.prices, *self.usd_per_credit))
+
     @property
     def price_change_days(self) -> list[date]:
         """The days on which the dollar price of a credit changes, oldest first."""

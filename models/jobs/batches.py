@@ -15,6 +15,7 @@ from domain.errors import OrderConflict
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
 from domain.money.amounts import Millicredits, to_credits
+from domain.money.upper_bounds import has_unknown_options
 from domain.wire.events import EventType, cloud_event, encode_event
 from models.db.compiled_queries import Prepared
 from models.db.database import is_postgres, reading, transaction
@@ -115,7 +116,7 @@ class BatchTotals:
     Args:
         states: the number of jobs in each state.
         priced: the number of jobs whose pages have been counted.
-        pages, estimate: the pages and the maximum cost of the priced jobs.
+        pages, estimate: the pages and the price of the priced jobs.
         open_estimates: the maximum cost of each priced job that has no reservation yet.
         cost: the amount settled so far.
         settled: whether `cost` is final.
@@ -167,6 +168,18 @@ def batch_totals(batch_id: UUID) -> BatchTotals:
             cost=Millicredits(int(cost or 0)),
             settled=not unsettled,
         )
+
+
+def is_estimate_an_upper_bound(batch_id: UUID, totals: BatchTotals) -> bool:
+    """Whether `totals.estimate` is the most that the batch's jobs can cost."""
+    if totals.uncounted or totals.pages_guessed or totals.cost > totals.estimate:
+        return False
+    in_batch = Job.batch_id == batch_id
+    # The estimate of a job that runs in ranges is that of one range.
+    in_ranges = Job.select().where(in_batch, Job.split | Job.remaining_pages.is_null(False))
+    options = Job.select(Job.options).where(in_batch).distinct()
+    with reading():
+        return not in_ranges.exists() and not any(has_unknown_options(job.options) for job in options)
 
 
 def cancel_batch(batch_id: UUID, *, who: str, now: datetime, instance: str, exchange: bool) -> None:

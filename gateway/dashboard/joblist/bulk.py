@@ -15,8 +15,9 @@ from domain.errors import OrderConflict, OrderRefused
 from domain.job.coverage import retryable_pages
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
-from domain.money.page_limits import replan_again
+from domain.money.page_limits import PagePlan, replan_again
 from domain.money.prices import Prices
+from domain.money.upper_bounds import covers_job
 from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, Outcome
@@ -99,6 +100,7 @@ class BulkAction(Page):
     def _review(self, action: Action, job_ids: Sequence[UUID], bearer: Bearer, formatter: Formatter) -> dict[str, Any]:
         prices = self._dependencies.settings.prices_at(formatter.now)
         candidates, skipped, total = [], [], 0
+        is_upper_bound = True
         for job_id in job_ids:
             job = None
             try:
@@ -107,10 +109,19 @@ class BulkAction(Page):
             except ITEM_ERRORS as error:
                 skipped.append(_failure(job_id, job, error))
                 continue
-            cost = _retry_cost(job, prices) if action is Action.RETRY else None
+            plan = _retry_plan(job, prices) if action is Action.RETRY else None
+            cost = None if plan is None else plan.amount(plan.wanted)
+            if plan is not None and not covers_job(job, plan.wanted, retryable_pages(job)):
+                is_upper_bound = False
             candidates.append(Candidate(job, None if cost is None else formatter.amount(cost)))
             total += cost or 0
-        return {"candidates": candidates, "skipped": skipped, "total": formatter.amount(total)}
+        return {
+            "candidates": candidates,
+            "skipped": skipped,
+            "total": formatter.amount(total),
+            "is_upper_bound": is_upper_bound,
+            "rate": prices.rate,
+        }
 
     async def _act(self, action: Action, job_id: UUID, bearer: Bearer) -> Outcome:
         job, pool = None, self._dependencies.pool
@@ -150,15 +161,14 @@ def _check_eligible(action: Action, job: Job) -> None:
         raise OrderConflict("The job was already retried.")
 
 
-def _retry_cost(job: Job, prices: Prices) -> int | None:
-    """Return the millicredits that a retry reserves at most, or None if the document was never counted and priced."""
+def _retry_plan(job: Job, prices: Prices) -> PagePlan | None:
+    """Return the page limits and price of a retry, or None if the document was never counted and priced."""
     if job.pages is None:
         return None
     try:
-        plan = replan_again(job, retryable_pages(job), prices)
+        return replan_again(job, retryable_pages(job), prices)
     except OrderRefused:
         return None
-    return plan.amount(plan.wanted)
 
 
 def _failure(job_id: UUID, job: Job | None, error: Any) -> Outcome:

@@ -30,6 +30,7 @@ from gateway.openapi.description import JSON, Operation, json_response
 from gateway.v1.documents.resource import SubmissionResponse
 from gateway.v1.documents.submission import FIELDS, JsonOrder, SourceUrl, SubmissionValidator, json_fields
 from gateway.v1.money.quote import Start, check_fits, starts_at
+from gateway.v1.money.rate import AssumedRate, rate_fields
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
 from models.jobs.batches import (
@@ -40,8 +41,10 @@ from models.jobs.batches import (
     create_batch,
     find_batch,
     has_other_users,
+    is_estimate_an_upper_bound,
     list_batch_jobs,
 )
+from models.money.price_history import past_prices
 from models.tables import Batch, Job
 
 MAX_JSON: Final = 2 * 1024 * 1024
@@ -64,8 +67,8 @@ JsonBatch: Final[type[BaseModel]] = create_model(
 )
 
 
-class BatchQuote(TypedDict):
-    """The maximum cost of a batch.
+class BatchQuote(AssumedRate):
+    """The price of a batch. Unless `is_upper_bound` is true, it can cost more.
 
     `documents` is the number of documents counted so far; the others have not been fetched yet. A document with
     estimated pages counts without its headroom until it is admitted.
@@ -79,6 +82,7 @@ class BatchQuote(TypedDict):
     pages_guessed: bool
     credits: float
     usd: float
+    is_upper_bound: bool
     fits: bool | None
     starts_at: Start
     reason: str | None
@@ -308,7 +312,7 @@ class _BatchSerializer:
             "states": totals.states,
             "quote": self._quote(batch, totals, now),
             "credits": credits_number(totals.cost),
-            "usd": usd_number(totals.cost, self._settings.prices_at(batch.finished_at or now).usd_per_credit),
+            "usd": usd_number(totals.cost, past_prices(self._settings, batch.finished_at or now).usd_per_credit),
             "settled": totals.settled and totals.ended >= batch.total,
             "tenant": batch.tenant,
             "correlation_id": str(batch.correlation_id),
@@ -320,12 +324,16 @@ class _BatchSerializer:
     def _quote(self, batch: Batch, totals: BatchTotals, now: datetime) -> BatchQuote:
         keys = applicable_budgets(batch.tenant, NO_USER, batch.ordered_by)
         fits: Sequence[Fit] = check_fits(self._settings, keys, totals.open_estimates, now)
+        prices = past_prices(self._settings, batch.finished_at or now)
+        may_be_repriced = bool(totals.open_estimates) and self._settings.has_later_prices(now)
         return {
             "documents": totals.priced,
             "pages": totals.pages,
             "pages_guessed": totals.pages_guessed,
             "credits": credits_number(totals.estimate),
-            "usd": usd_number(totals.estimate, self._settings.prices_at(now).usd_per_credit),
+            "usd": usd_number(totals.estimate, prices.usd_per_credit),
+            "is_upper_bound": not may_be_repriced and is_estimate_an_upper_bound(batch.batch_id, totals),
+            **rate_fields(prices.rate),
             "fits": None if totals.uncounted else all(fit.fits for fit in fits),
             "starts_at": starts_at(fits),
             "reason": next((fit.reason for fit in fits if fit.reason), None),

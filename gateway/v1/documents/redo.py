@@ -9,7 +9,6 @@ from uuid import UUID
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, StrictBool, ValidationError
-from typing_extensions import TypedDict
 
 from domain.errors import OrderRefused
 from domain.job.price_fields import PRICE_FIELDS, refuse_ignored
@@ -18,6 +17,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, applicable_budgets
 from domain.money.page_limits import PagePlan, replan_again
 from domain.money.prices import Prices
+from domain.money.upper_bounds import covers_job
 from domain.settings import Mode
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -29,6 +29,7 @@ from gateway.openapi.description import JSON, Operation, json_response
 from gateway.v1.admin.operations import check_mode
 from gateway.v1.documents.actions import RetryResponse
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
+from gateway.v1.money.rate import AssumedRate, rate_fields
 from models.admin.tokens import Bearer, Scope
 from models.jobs.redo import create_redo, find_fallback_jobs, redoable_pages
 from models.money.budgets import find_balances
@@ -53,8 +54,11 @@ class RedoRequest(BaseModel):
     dry_run: StrictBool = False
 
 
-class RedoResponse(TypedDict):
-    """The maximum cost and the jobs created. `more` is true if further documents remain."""
+class RedoResponse(AssumedRate):
+    """The price and the jobs created. `more` is true if further documents remain.
+
+    Unless `is_upper_bound` is true, the jobs can cost more.
+    """
 
     documents: int
     more: bool
@@ -62,6 +66,7 @@ class RedoResponse(TypedDict):
     pages_guessed: bool
     credits: float
     usd: float
+    is_upper_bound: bool
     fits: bool
     jobs: NotRequired[list[RetryResponse]]
 
@@ -86,7 +91,7 @@ class Redo:
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Re-parse fallback results with LlamaParse (billable).
 
-        Returns the maximum cost and, unless `dry_run` is true, the jobs created.
+        Returns the price and, unless `dry_run` is true, the jobs created.
 
         Raises:
             Problem: 400, 415, 422.
@@ -132,6 +137,8 @@ class Redo:
             needed.update(dict.fromkeys(applicable_budgets(job.tenant, job.document.given_user_id, job.token), minimum))
         total = Millicredits(sum(plan.amount(plan.wanted) for plan in plans))
         budgets = find_balances(list(needed), now, zone)
+        fits = all(budget.remaining is None or needed[budget.key] <= budget.remaining for budget in budgets)
+        is_covered = all(covers_job(job, plan.wanted, redoable_pages(job)) for job, plan in priced)
         return {
             "documents": len(found),
             "more": len(found) == MAX_JOBS,
@@ -139,7 +146,9 @@ class Redo:
             "pages_guessed": any(job.pages_guessed for job in found),
             "credits": credits_number(total),
             "usd": usd_number(total, prices.usd_per_credit),
-            "fits": all(budget.remaining is None or needed[budget.key] <= budget.remaining for budget in budgets),
+            "is_upper_bound": is_covered and (fits or not self._settings.has_later_prices(now)),
+            **rate_fields(prices.rate),
+            "fits": fits,
         }
 
 

@@ -19,6 +19,7 @@ from domain.money.budgets import BudgetKey, applicable_budgets
 from domain.money.page_limits import PagePlan, plan_pages, plan_range, without_local_pages
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
+from domain.money.upper_bounds import MayCostMore, has_unknown_options, why_may_cost_more
 from domain.settings import Mode, OnExhausted, Routing, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -38,6 +39,7 @@ from gateway.v1.money.page_counts import (
     Unpriced,
     declared_counts,
 )
+from gateway.v1.money.rate import AssumedRate, rate_fields
 from models.admin.runtime_settings import Exhausted, effective_mode, read_exhausted
 from models.admin.tokens import Scope
 from models.money.budgets import find_balances
@@ -60,7 +62,9 @@ class RoutedPages(TypedDict, total=False):
 
 
 class FileQuote(RoutedPages):
-    """A document's maximum cost, whether it fits the budgets and, if not, when it could start.
+    """A document's price, whether it fits the budgets and, if not, when it could start.
+
+    If `is_upper_bound` is false, the document can cost more, and `price_note` says why.
 
     If the page count is estimated, `pages` is the page limit including the headroom that the budgets allow, and the
     document fits if `estimated_pages` plus one page fits. A spreadsheet has `sheets`. A file that cannot be priced has
@@ -76,6 +80,7 @@ class FileQuote(RoutedPages):
     tier: str
     credits: float
     usd: float
+    is_upper_bound: bool
     fits: bool
     starts_at: Start
     reason: str | None
@@ -83,17 +88,22 @@ class FileQuote(RoutedPages):
     estimated_credits: NotRequired[float]
     sheets: NotRequired[int]
     routing_note: NotRequired[str]
+    price_note: NotRequired[str]
     error: NotRequired[str]
 
 
-class QuoteResponse(RoutedPages):
-    """The maximum cost of each document and in total. The totals and `fits` exclude files that cannot be priced."""
+class QuoteResponse(RoutedPages, AssumedRate):
+    """The price of each document and in total. The totals and `fits` exclude files that cannot be priced.
+
+    `is_upper_bound` is true if every file is priced and none can cost more.
+    """
 
     files: list[FileQuote]
     tier: str
     pages: int
     credits: float
     usd: float
+    is_upper_bound: bool
     fits: bool
     starts_at: Start
     waiting: int
@@ -123,7 +133,7 @@ class Quotes:
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a price quote.
 
-        Returns the maximum cost of each document, in the sequence sent, and the total. Nothing is parsed or billed.
+        Returns the price of each document, in the sequence sent, and the total. Nothing is parsed or billed.
 
         Raises:
             Problem: 400, 403, 415.
@@ -181,6 +191,7 @@ class Quotes:
         fits = [fit if plan.wanted else Fit(True, now, "") for plan, fit in zip(priced, fits, strict=True)]
         files, total, next_fits = list[FileQuote](), 0, iter(fits)
         is_routed, paid_total, local_total = submission.effective_routing is Routing.AUTO, 0, 0
+        common_reason = MayCostMore.UNKNOWN_OPTION if has_unknown_options(submission.options) else None
         for document, plan in zip(documents, plans, strict=True):
             if isinstance(plan, OrderRefused):
                 files.append(_unpriced_view(document.filename, submission.tier, plan))
@@ -190,6 +201,13 @@ class Quotes:
             pages = plan.wanted if submission.split and not plan.floor else _page_limit(plan, fit, capacities, now)
             files.append(_file_view(document, submission.tier, plan, pages, fit, prices))
             total += plan.amount(pages)
+            may_wait = submission.split or not fit.fits
+            reason = common_reason or _why_may_cost_more(submission, document, pages)
+            if reason is None and may_wait and self._settings.has_later_prices(now):
+                reason = MayCostMore.PRICE_CHANGE
+            if reason is not None:
+                files[-1]["is_upper_bound"] = False
+                files[-1]["price_note"] = reason.value
             if is_routed:
                 local = min(document.local_pages or 0, plan_pages(document.pages, terms).wanted)
                 files[-1]["pages"] += local
@@ -201,6 +219,8 @@ class Quotes:
             "pages": sum(file["pages"] for file in files),
             "credits": credits_number(total),
             "usd": usd_number(total, prices.usd_per_credit),
+            "is_upper_bound": all(file["is_upper_bound"] for file in files),
+            **rate_fields(prices.rate),
             "fits": bool(fits) and all(fit.fits for fit in fits),
             "starts_at": starts_at(fits) if fits else NEVER,
             "waiting": count_waiting(),
@@ -287,6 +307,15 @@ def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], 
     return (plan.limit_within(min(remaining)) or plan.minimum) if remaining else plan.wanted
 
 
+def _why_may_cost_more(submission: Submission, document: Counted, pages: int) -> MayCostMore | None:
+    if document.local_pages:
+        return MayCostMore.ROUTED
+    count = document.pages
+    return why_may_cost_more(
+        pages=pages, is_estimate=count.guessed, is_sheet=bool(count.sheets), options=submission.options
+    )
+
+
 def _file_view(document: Counted, tier: str, plan: PagePlan, pages: int, fit: Fit, prices: Prices) -> FileQuote:
     view: FileQuote = {
         "filename": document.filename,
@@ -296,6 +325,7 @@ def _file_view(document: Counted, tier: str, plan: PagePlan, pages: int, fit: Fi
         "tier": tier,
         "credits": credits_number(plan.amount(pages)),
         "usd": usd_number(plan.amount(pages), prices.usd_per_credit),
+        "is_upper_bound": True,
         "fits": fit.fits,
         "starts_at": starts_at([fit]),
         "reason": fit.reason or None,
@@ -324,6 +354,7 @@ def _unpriced_view(filename: str, tier: str, error: OrderRefused) -> FileQuote:
         "tier": tier,
         "credits": 0,
         "usd": 0,
+        "is_upper_bound": False,
         "fits": False,
         "starts_at": NEVER,
         "reason": str(error),

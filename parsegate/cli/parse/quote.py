@@ -11,7 +11,8 @@ from typing import Any, Final
 from domain.money.amounts import format_usd
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.report import count, format_time
-from parsegate.cli.submission_options import estimate_notes, form_fields, without_page_selection
+from parsegate.cli.quote_notes import price_notes, rate_note
+from parsegate.cli.submission_options import form_fields, without_page_selection
 from parsegate_client import APIError, Client, ConnectionFailed
 
 BATCH_FILES: Final = 25
@@ -35,12 +36,14 @@ def same_routings(client: Client, fields: Mapping[str, Any]) -> list[str | None]
 
 
 def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the maximum cost, and what happens if it exceeds the budget."""
-    if _price(client, [{"pages": 1}] * 2, fields)["mode"] == "mock":
+    """Yield the price, and what happens if it exceeds the budget."""
+    sample = _price(client, [{"pages": 1}] * 2, fields)
+    if sample["mode"] == "mock":
         yield f"Quote: {count(len(tasks), 'document')}, at no cost."
         return
     priced, pages, usd, tier = 0, 0, Decimal(0), ""
     counts: list[dict[str, Any]] = []
+    unbounded: list[dict[str, Any]] = []
     local_pages, saved_usd, notes = 0, Decimal(0), Counter[str]()
     for batch in _batches([task for task in tasks if not task.input.is_url]):
         for file in _quote_files(client, batch, fields):
@@ -48,18 +51,26 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
             local_pages += file.get("local_pages", 0)
             saved_usd += Decimal(str(file.get("saved_usd", 0)))
             notes.update([file["routing_note"]] if "routing_note" in file else [])
+            if not file["is_upper_bound"]:
+                unbounded.append(file)
             if len(counts) < MAX_DOCUMENTS:
                 # `pages` is the page limit, which the budget may have reduced.
                 counts.append({name: file[name] for name in _COUNT_FIELDS if name in file})
     if priced:
-        yield f"Quote: {count(priced, 'document')}, up to {count(pages, 'page')} on {tier}, at most {format_usd(usd)}."
+        pages_word = "about" if any(file["pages_guessed"] for file in unbounded) else "up to"
+        price_word = "about" if unbounded else "at most"
+        yield (
+            f"Quote: {count(priced, 'document')}, {pages_word} {count(pages, 'page')} on {tier}, "
+            f"{price_word} {format_usd(usd)}."
+        )
         if local_pages:
             yield (
                 f"Routing parses {count(local_pages, 'page')} locally and pays for {pages - local_pages:,}, "
                 f"which saves {format_usd(saved_usd)}."
             )
         yield from (f"{count(number, 'document')}: {note}" for note, number in notes.items())
-        yield from estimate_notes(counts, fields)
+        yield from price_notes(unbounded)
+        yield rate_note(sample)
         yield from _budget_lines(_price(client, counts, without_page_selection(fields)))
     if unpriced := len(tasks) - priced:
         yield (

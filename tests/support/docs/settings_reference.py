@@ -26,7 +26,8 @@ AFTER: Final = """
 `PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` accept a start date for each price, in the budget's time zone:
 `agentic=10; 2026-12-01: agentic=12` and `0.00125; 2026-12-01: 0.0015`. Earlier jobs keep their prices, and
 `parsegate usage` converts each day at that day's rate. Always give a new price a date: one without a date applies to
-the past too, and changes the dollar amounts in old reports.
+the past too, and changes the dollar amounts in old reports. So does a change of `PARSEGATE_PLAN`: when you move to
+another plan, keep that setting and give the new rate with its date, as in `2027-01-10: 0.00125`.
 """
 UNSET: Final = " Unset: "
 """What begins the last sentence about a setting whose default is no value."""

@@ -139,6 +139,22 @@ def test_batch_quote_uses_daily_budget(gateway: Gateway) -> None:
     assert {"6", "4", "daily"} <= set(quote["reason"].split()), "names the cost, the remainder and the budget"
 
 
+@pytest.mark.parametrize(
+    ("columns", "is_upper_bound"),
+    [
+        ({}, True),
+        ({"estimate": None}, False),
+        ({"pages_guessed": True}, False),
+        ({"split": True}, False),
+        ({"options": {"processing_options": {"new_paid_feature": True}}}, False),
+    ],
+)
+def test_batch_quote_says_whether_the_batch_can_cost_more(gateway, columns, is_upper_bound):
+    batch_id = posted(gateway, {"documents": URLS}).json()["batch_id"]
+    Job.update(**{"estimate": 6000, "pages": 2, **columns}).execute()
+    assert gateway.http.get(f"/v1/batches/{batch_id}").json()["quote"]["is_upper_bound"] is is_upper_bound
+
+
 def test_batch_is_rejected_when_shared_options_expand_past_size_limit(gateway: Gateway) -> None:
     body = {"documents": URLS * 200, "options": {"agentic_options": {"custom_prompt": "p" * 30_000}}}
     answer = posted(gateway, body)

@@ -61,6 +61,7 @@ def test_a_quote_says_pages_price_and_whether_it_fits(gateway: Gateway) -> None:
         "tier": "agentic",
         "credits": 70,
         "usd": 0.0875,
+        "is_upper_bound": True,
         "fits": True,
         "starts_at": None,
         "reason": None,

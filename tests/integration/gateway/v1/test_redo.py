@@ -65,6 +65,13 @@ def redo(gateway: Gateway, scope: Scope = Scope.ADMIN, **fields: Any) -> httpx.R
     return httpx.post(f"{gateway.url}/v1/redo", headers={"Authorization": f"Bearer {gateway.token(scope)}"}, json=body)
 
 
+@pytest.mark.parametrize(("options", "is_upper_bound"), [({}, False), ({"page_ranges": {"max_pages": 2}}, True)])
+def test_a_redo_of_estimated_pages_can_cost_more_unless_they_are_limited(gateway, options, is_upper_bound):
+    mocked(gateway)
+    Job.update(pages_guessed=True, options=options).execute()
+    assert redo(gateway, dry_run=True).json()["is_upper_bound"] is is_upper_bound
+
+
 def test_a_dry_run_is_a_quote(gateway: Gateway, publisher: RecordingPublisher) -> None:
     for _ in range(3):
         mocked(gateway, tier="agentic")
@@ -78,6 +85,10 @@ def test_a_dry_run_is_a_quote(gateway: Gateway, publisher: RecordingPublisher) -
         "pages_guessed": False,
         "credits": 60,
         "usd": 0.075,
+        "is_upper_bound": True,
+        "usd_per_credit": 0.00125,
+        "rate_source": "pro",
+        "rate_date": "2026-11-25",
         "fits": True,
     }
     assert Job.select().count() == 3
