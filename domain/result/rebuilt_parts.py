@@ -6,7 +6,7 @@ That applies to results from the local parser, the "003" pipeline and release 0.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from domain.result.items import UNKNOWN_SIZE, table_item
@@ -14,6 +14,8 @@ from domain.result.items import UNKNOWN_SIZE, table_item
 Json = dict[str, Any]
 
 PAGE_SEPARATOR: Final = "\n\n"
+_FENCE: Final = re.compile(r"(`{3,}+|~{3,}+)([^`]*)$")
+_TABLE_RULE: Final = re.compile(r"\|(?: *:?-+:? *\|)+ *")
 
 
 def _markdown(result: Json) -> Json:
@@ -67,18 +69,49 @@ PART_BUILDERS: Final[Mapping[str, Callable[[Json], Any]]] = {
 
 
 def _split_items(markdown: str) -> list[Json]:
-    """Split a page's Markdown into headings, tables and paragraphs."""
-    blocks = (block.strip("\n") for block in re.split(r"\n{2,}", markdown))
-    return [_item(block) for block in blocks if block]
+    """Split a page's Markdown into headings, tables, code and paragraphs."""
+    return [_item(block) for block in _blocks(markdown)]
+
+
+def _blocks(markdown: str) -> Iterator[str]:
+    """Split at blank lines, except inside code, an HTML table or a formula that ends on this page."""
+    lines = markdown.split("\n")
+    last_ends: dict[str, int] = {}
+    block: list[str] = []
+    end = ""
+    for index, line in enumerate(lines):
+        if end:
+            end = "" if end in line else end
+        elif (end := _awaited_end(line)) and end not in last_ends:
+            last_ends[end] = max((number for number, later in enumerate(lines) if end in later), default=-1)
+        if end and last_ends[end] <= index:
+            end = ""
+        if line or end:
+            block.append(line)
+        elif block:
+            yield "\n".join(block)
+            block = []
+    if block:
+        yield "\n".join(block)
+
+
+def _awaited_end(line: str) -> str:
+    if fence := _FENCE.match(line):
+        return fence[1]
+    if line.startswith("<table") and "</table>" not in line:
+        return "</table>"
+    return "$$" if line.strip() == "$$" else ""
 
 
 def _item(block: str) -> Json:
     heading = re.fullmatch(r"(#{1,6}) (.+)", block)
     if heading is not None:
         return {"type": "heading", "level": len(heading[1]), "md": block, "value": heading[2]}
-    if block.startswith("| ") and "\n| --- " in block:
-        rows = [_cells(line) for line in block.splitlines() if not line.startswith("| --- ")]
-        return table_item(block, rows)
+    first, *rest = block.split("\n")
+    if (fence := _FENCE.match(first)) and rest and rest[-1].strip() == fence[1]:
+        return {"type": "code", "md": block, "language": fence[2].strip() or None, "value": "\n".join(rest[:-1])}
+    if rest and _TABLE_RULE.fullmatch(rest[0]) and all(line.startswith("|") for line in (first, *rest)):
+        return table_item(block, [_cells(line) for line in (first, *rest[1:])])
     return {"type": "text", "md": block, "value": block}
 
 

@@ -24,6 +24,8 @@ MAX_MAIL_BYTES: Final = 64 * 1024 * 1024
 _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
 _MAILBOX_SEPARATOR: Final = re.compile(rb"^From \S+ +\w{3} \w{3} .*\n", re.M)
+_BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
+"""With spaces, it would continue the last header instead of ending the headers."""
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
 _MARKDOWN_SYNTAX: Final = re.compile(r"[\\*`\[]|<(?![^<>\s]+@[^<>\s]+>)")
 _STATEFUL_CHARSET: Final = re.compile(r"iso-?2022|utf-?(?:7|16|32)|hz", re.I)
@@ -41,7 +43,7 @@ def read_mail(content: BinaryIO) -> list[ParsedPage]:
     raw = read_all(content, MAX_MAIL_BYTES)
     if b"\0" in raw[:4]:  # an editor saved it as UTF-16
         raw = decode_text(raw).encode()
-    raw = raw.removeprefix(b"\xef\xbb\xbf").lstrip()
+    raw = _BLANK_LINE.sub(b"", raw.removeprefix(b"\xef\xbb\xbf").lstrip())
     sources = _MAILBOX_SEPARATOR.split(raw)[1:] if _MAILBOX_SEPARATOR.match(raw) else [raw]
     try:
         sections = [section for source in sources for section in _message(message_from_bytes(source))]
@@ -118,6 +120,8 @@ def _body(part: Message, stylesheets: Sequence[str] = ()) -> ParsedPage:
 
 
 def _text(part: Message) -> str:
+    if encoding := part.get("Content-Transfer-Encoding"):  # the library does not know "base64 " or "base64;"
+        part.replace_header("Content-Transfer-Encoding", str(encoding).strip(' \t\r\n;"'))
     payload = part.get_payload(decode=True)
     raw = payload if isinstance(payload, bytes) else b""
     return _decode(raw, part.get_content_charset() or declared_encoding(raw))

@@ -15,6 +15,8 @@ import nh3
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
+from llamaparse.local.markup_repair import protect_text, repair_tags, restore_text
+
 MAX_CHARACTERS: Final = 200_000
 """How much of one page is rendered, not counting inline images."""
 MAX_INLINE_CHARACTERS: Final = 1_000_000
@@ -25,11 +27,19 @@ _HEADINGS: Final = ("h1", "h2", "h3", "h4", "h5", "h6")
 _TAGS: Final = {
     *_HEADINGS,
     *("p", "div", "span", "br", "hr", "blockquote", "pre", "code", "a", "img", "figure", "figcaption"),
-    *("b", "strong", "i", "em", "u", "s", "del", "ins", "mark", "small", "sub", "sup"),
+    *("b", "strong", "i", "em", "u", "s", "strike", "del", "ins", "mark", "small", "sub", "sup"),
     *("ul", "ol", "li", "dl", "dt", "dd", "table", "caption", "thead", "tbody", "tfoot", "tr", "th", "td"),
 }
 _CELL: Final = {"colspan", "rowspan", "align"}
-_ATTRIBUTES: Final = {"*": set(), "a": {"href"}, "img": {"src", "alt"}, "ol": {"start"}, "th": _CELL, "td": _CELL}
+_ATTRIBUTES: Final = {
+    "*": set(),
+    "a": {"href"},
+    "img": {"src", "alt"},
+    "ol": {"start"},
+    "li": {"value"},
+    "th": _CELL,
+    "td": _CELL,
+}
 """No `id`, `name`, `class`, `style`, `data-*` or `hx-*`: each would reach into the surrounding page."""
 _ADDED: Final = {
     "img": {"loading": "lazy"},
@@ -44,9 +54,12 @@ _MARKDOWN: Final = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 def render_markdown(markdown: str, images: Mapping[str, str]) -> tuple[str, bool]:
     """Return the HTML, and whether the text was shortened. `images` maps file names to the URLs that serve them."""
     text, inline = _extract_inline_images(markdown.encode(errors="replace").decode())
-    tokens = _MARKDOWN.parse(text[:MAX_CHARACTERS])
+    tokens = _MARKDOWN.parse(protect_text(text[:MAX_CHARACTERS]))
+    repair_tags(tokens, _TAGS)
     for token in tokens:
         _keep_short_lines(token.children or [])
+        if token.type == "list_item_open" and token.info:  # a browser would count on, whatever the document says
+            token.attrs["value"] = token.info
         if style := token.attrs.pop("style", None):  # a table column's alignment
             token.attrs["align"] = str(style).removeprefix("text-align:")
 
@@ -56,7 +69,7 @@ def render_markdown(markdown: str, images: Mapping[str, str]) -> tuple[str, bool
         return None if name == "href" and not _LINK.match(value) else value
 
     html = nh3.clean(
-        _MARKDOWN.renderer.render(tokens, _MARKDOWN.options, {}),
+        restore_text(_MARKDOWN.renderer.render(tokens, _MARKDOWN.options, {})),
         tags=_TAGS,
         attributes=_ATTRIBUTES,
         attribute_filter=filter_attribute,

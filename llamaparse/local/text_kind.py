@@ -61,4 +61,4 @@ def _read_head(content: BinaryIO) -> str:
     content.seek(0)
     raw = content.read(_HEAD_BYTES)
     encoding = "utf-16" if raw.startswith((b"\xff\xfe", b"\xfe\xff")) else detect_bomless_utf16(raw)
-    return raw.decode(encoding or "utf-8-sig", errors="replace").lstrip()
+    return raw.decode(encoding or "utf-8-sig", errors="replace").replace("\r\n", "\n").replace("\r", "\n").lstrip()

@@ -15,6 +15,7 @@ from tests.browser.test_dashboard import BOTH_WAYS
 from tests.browser.test_look import LOOKS
 from tests.support.gateway_harness import complete
 from tests.support.samples.hostile_markdown import hostile_markdown
+from tests.support.samples.provider_markdown import FORMULAS, PAGE
 
 ROWS = [
     ("Region", "Orders", "Revenue"),
@@ -101,6 +102,20 @@ def test_hostile_markdown_runs_nothing_and_loads_nothing(visit, decoy):
     expect(page.locator(".rendered :is([id], [class], [name], [style], [src], form, input, button)")).to_have_count(0)
     expect(page.locator("main #figures #result #page-2")).to_be_visible()
     assert decoy.connections == 0
+
+
+def test_provider_markup_is_rendered_and_stays_in_its_place(visit):
+    page = open_job(visit, report_pdf(2), [ParsedPage(1, PAGE, "", True), ParsedPage(2, "Second page.", "", True)])
+    first = page.locator("#page-1 .rendered")
+    expect(first.locator("sup")).to_have_css("vertical-align", "super")
+    expect(first.locator("sub")).to_have_css("vertical-align", "sub")
+    expect(first.locator("s")).to_have_css("text-decoration-line", "line-through")
+    assert first.locator("pre").inner_text() == "if a < b:\n\n    print('$x_1$ <u>')\n"
+    for formula in FORMULAS:
+        assert formula in first.inner_text()
+    expect(first.get_by_role("cell", name="Iris")).to_be_visible()
+    expect(first.locator("> p").last).to_have_text("The last paragraph.")
+    expect(page.locator("#page-2 .rendered > p")).to_have_text("Second page.")
 
 
 @BOTH_WAYS

@@ -40,6 +40,12 @@ def test_an_email_has_one_body_its_forwarded_messages_and_the_names_of_its_attac
     assert "- **Subject:** Grüße aus Köln\n\nRich **text**" in page.markdown
 
 
+@pytest.mark.parametrize("line_end", [b"\r\n", b"\r", b"  \n"])
+def test_an_email_is_decoded_with_any_line_ends(line_end):
+    raw = message(cte="base64").as_bytes().replace(b"\n", line_end)
+    assert one_page(raw, "a.eml").text == f"{HEADERS}\n\nSchöne Grüße"
+
+
 def test_raw_and_damaged_headers_lose_nothing():
     raw = "From: Zoë <zoe@\r\nSubject: =?x?b?!?= =?utf-8?q?K=C3=B6ln?=\r\n\r\nbody"
     text = one_page(raw, "a.eml").text

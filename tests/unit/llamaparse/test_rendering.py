@@ -4,6 +4,7 @@ import io
 from html.parser import HTMLParser
 
 import pytest
+from bs4 import BeautifulSoup
 from fpdf import FPDF
 from PIL import Image
 
@@ -11,6 +12,7 @@ from domain.errors import DocumentRefused
 from llamaparse.local.page_image import MAX_HEIGHT_PX, MAX_WIDTH_PX, draw_page
 from llamaparse.local.safe_html import MAX_CHARACTERS, render_markdown
 from tests.support.samples.hostile_markdown import hostile_markdown
+from tests.support.samples.provider_markdown import FORMULAS, TABLE
 
 
 def elements(markdown, images=None):
@@ -42,6 +44,45 @@ def test_only_listed_and_inline_images_get_a_source():
 def test_short_lines_keep_their_breaks_and_wrapped_prose_reflows():
     prose = "word " * 12 + "end"
     assert render_markdown(f"Street\n{prose}\nmore", {})[0] == f"<p>Street<br>\n{prose}\nmore</p>\n"
+
+
+def rendered(markdown):
+    return BeautifulSoup(render_markdown(markdown, {})[0], "html.parser")
+
+
+@pytest.mark.parametrize("text", [*FORMULAS, r"\(a_1 * b * c\)", "List<String> of a<b and c>d", "[^1]: Ibid."])
+def test_formulas_and_text_that_looks_like_a_tag_are_shown_as_written(text):
+    assert rendered(text.replace("\n", " ")).get_text().strip() == text.replace("\n", " ")
+    assert rendered(text).get_text("\n").strip() == text
+
+
+def test_list_items_keep_their_numbers():
+    assert [item["value"] for item in rendered("3. a\n7. b").select("li")] == ["3", "7"]
+
+
+def test_prices_are_not_formulas():
+    page = rendered("From $5 to **$6**, or *7* US$.\n\n|a|b|\n|-|-|\n|$5|6$|\n|$*7* | 8$|")
+    assert [tag.get_text() for tag in page.select("strong, em")] == ["$6", "7", "7"]
+    assert [cell.get_text() for cell in page.select("td")] == ["$5", "6$", "$7", "8$"]
+
+
+@pytest.mark.parametrize("place", ["{}", "text {} text"])
+@pytest.mark.parametrize(
+    "tag",
+    [
+        *("<u>", "<sup>", "<s>", '<a href="https://example.org">', "<table><tr><td>", "<ul><li>", "<h1>", "<pre>"),
+        *("<script>", "<style>", "<textarea>", "<title>", "<svg>", "<select>", "<iframe>", "<!--", "<?", '<div a="'),
+    ],
+)
+def test_an_unclosed_tag_does_not_take_later_content(place, tag):
+    page = rendered(f"{place.format(tag)}\n\n**Later** text\n\n<table><tr><td>cell</td></tr></table>")
+    assert [parent.name for parent in page.strong.parents] == ["p", "[document]"]
+    assert [parent.name for parent in page.find(string="cell").parents] == ["td", "tr", "tbody", "table", "[document]"]
+
+
+def test_a_careless_html_table_keeps_every_cell_in_its_row():
+    rows = [[cell.get_text().strip() for cell in row.select("td, th")] for row in rendered(TABLE).select("tr")]
+    assert rows == [["Beds"], ["North", "$n<m$"], ["Iris"]]
 
 
 def test_long_page_is_shortened():
