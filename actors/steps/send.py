@@ -44,6 +44,7 @@ from domain.errors import (
 from domain.job import events
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
+from llamaparse.file_names import has_document_extension, with_extension
 from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob
 from llamaparse.router import Engine
 from models.db.database import transaction
@@ -137,6 +138,7 @@ def _is_uploaded(attempt: Attempt, provider: Provider) -> bool:
 
 def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id: UUID) -> None:
     document = snapshot.job.document
+    filename = _upload_name(context, snapshot.job)
     # Outlast the upload, so that the scheduler does not start a second one.
     started = apply(
         context, snapshot, events.UploadStarted(attempt_id, provider.base_url, context.after(UPLOAD_LEASE_S))
@@ -144,7 +146,7 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
     if not started:
         return
     with context.store.open(document.raw_path) as content:
-        file = provider.upload(content, document.filename, attempt_id)
+        file = provider.upload(content, filename, attempt_id)
     event = events.Uploaded(
         attempt_id, provider.base_url, file.id, file.project_id, file.server_date or context.clock()
     )
@@ -152,6 +154,15 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
         if apply(context, started.snapshot, event).snapshot.get(attempt_id).state != AttemptState.OPEN:
             # If the document was deleted during the upload, this file must be deleted too.
             erasures.reopen_erasure(document.document_id, context.clock())
+
+
+def _upload_name(context: Context, job: Job) -> str:
+    """The document's name, with the extension of its content if it has none that the provider could go by."""
+    document = job.document
+    if has_document_extension(document.filename):
+        return document.filename
+    with context.counter_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
+        return with_extension(document.filename, context.parsers.detect_extension(content))
 
 
 def _claim(

@@ -25,6 +25,7 @@ from typing import Any, BinaryIO, Final
 from domain.errors import DocumentRefused, OrderRefused
 from domain.job.documents import ParsedPage
 from llamaparse.estimates.page_count import count_pages
+from llamaparse.local.file_extension import detect_extension
 from llamaparse.local.pool import LENGTH_PREFIX, resource_limit_error
 from llamaparse.local.steps import Steps
 
@@ -95,6 +96,8 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
 def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, steps: Steps) -> dict[str, Any]:
     if task["do"] == "count":
         return {"count": astuple(count_pages(content, task["filename"]))}
+    if task["do"] == "detect":
+        return {"extension": detect_extension(content)}
     # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
     # everything else.
     if task["do"] == "draw":

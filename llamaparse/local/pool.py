@@ -211,6 +211,14 @@ class ParserPool:
             return estimate_unreadable(content, filename)
         return PageCount(*response["count"])
 
+    def detect_extension(self, content: BinaryIO) -> str | None:
+        """Run `file_extension.detect_extension` in a child. Raises the same errors as `count`."""
+        try:
+            extension: str | None = self._run({"do": "detect"}, content, self._count_s)["extension"]
+        except DocumentRefused:
+            return None
+        return extension
+
     def draw_page(self, content: BinaryIO, page_number: int) -> bytes:
         """Run `page_image.draw_page` in a child. Raises the same errors as `parse`."""
         return base64.b64decode(self._render({"do": "draw", "page": page_number}, content)["jpeg"])

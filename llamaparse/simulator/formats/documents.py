@@ -1,6 +1,7 @@
 """Read the requested pages of a document. This blocks, so call it in a thread.
 
-The type is detected from the content, and from the name only for plain text, because extensions are often wrong.
+The type is detected from the content, and from the name only for plain text, because extensions are often wrong. As
+at the provider, only PDFs and images can do without a known extension.
 """
 
 from __future__ import annotations
@@ -36,6 +37,11 @@ IMAGE_MAGIC: Final = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"GIF87a", b"GIF89a
 BYTE_ORDER_MARKS: Final = {b"\xff\xfe": "utf-16", b"\xfe\xff": "utf-16", b"\xef\xbb\xbf": "utf-8-sig"}
 BINARY_BYTES: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 MAX_BYTES_PER_CHAR: Final = 4
+_KNOWN_EXTENSIONS: Final = (
+    "bmp csv doc docm docx dot dotm epub fods fodt gif htm html jpeg jpg json key markdown md numbers odp ods odt "
+    "pages png pot potm potx ppt pptm pptx prn rtf svg sxw tab tif tiff tsv txt vsdx webp xhtml xls xlsb xlsm xlsx xml"
+)
+KNOWN_SUFFIXES: Final = frozenset(f".{name}" for name in _KNOWN_EXTENSIONS.split())
 
 
 @dataclass(frozen=True)
@@ -87,10 +93,12 @@ class DocumentReader:
         return document
 
     def _read_content(self, path: Path, name: str, head: bytes, size: int, params: ParseParams) -> Content:
-        if head.startswith(b"PK\x03\x04"):
-            return _read_package(path, params)
         if head.startswith(IMAGE_MAGIC) or (head.startswith(b"RIFF") and head[8:12] == b"WEBP"):
             return Content("document", [Page(1, error=NO_TEXT_LAYER)])
+        if Path(name).suffix.lower() not in KNOWN_SUFFIXES:
+            raise UnreadableDocument("UNSUPPORTED_FILE_TYPE")
+        if head.startswith(b"PK\x03\x04"):
+            return _read_package(path, params)
         if size > self.max_pages * CHARS_PER_PAGE * MAX_BYTES_PER_CHAR:
             raise UnreadableDocument("DOCUMENT_TOO_LARGE")
         text = _decode(path.read_bytes())
