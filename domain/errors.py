@@ -242,7 +242,10 @@ FAILURES_BEFORE_PARSING = frozenset(
 )
 """Failure reasons that mean the provider parsed no pages."""
 
-TRANSIENT_FAILURES = {"TIMEOUT": "The job timed out at the provider."}
+TRANSIENT_FAILURES = {
+    "TIMEOUT": "The job timed out at the provider.",
+    "JOB_EXPIRE": "The job expired at the provider before it was parsed.",
+}
 """Failure reasons that allow one more attempt."""
 
 

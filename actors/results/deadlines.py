@@ -12,6 +12,7 @@ from typing import Final
 from actors.context import Context, log
 from actors.results.settlement import provider_for
 from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
+from domain.job.provider_options import to_provider_options
 from domain.job.states import AttemptState
 from llamaparse.provider import JobStatus, ProviderJob
 from models.jobs import attempts, records
@@ -74,7 +75,7 @@ def running_timeout_s(job: Job, stuck_after_s: int, range_pages: int | None = No
     """How long a job may run at the provider, in seconds: by its size, and at least as long as it asked for."""
     pages = range_pages or job.pages or 1
     by_size = stuck_after_s * max(1.0, pages / PAGES_PER_PERIOD)
-    control = job.options.get("processing_control")
+    control = to_provider_options(job.options).get("processing_control")
     timeouts = control.get("timeouts") if isinstance(control, dict) else None
     if not isinstance(timeouts, dict):
         return by_size

@@ -1,8 +1,9 @@
 """Validation of the provider's parse options, before anything is stored or paid.
 
-Types and ranges follow the official SDK (``llama_cloud/types/parsing_create_params.py``). Unknown fields inside a
-section pass through. Options that are known to cost an unknown amount are refused: a reservation below the bill would
-break the budget.
+Types and ranges follow the official SDK (``llama_cloud/types/parsing_create_params.py``). Values are converted as
+the provider converts them, so ``"true"`` and ``1`` are valid flags, and ``"300"`` is a valid number. Unknown fields
+inside a section pass through. Options that are known to cost an unknown amount are refused: a reservation below the
+bill would break the budget.
 """
 
 from __future__ import annotations
@@ -38,21 +39,29 @@ _LANGUAGE_CODES: Final = (
 LANGUAGES: Final = tuple(_LANGUAGE_CODES.split())
 
 
-def _integral_float_to_int(value: object) -> object:
-    return int(value) if isinstance(value, float) and value.is_integer() else value
+def _empty_to_none(value: object) -> object:
+    return value or None
+
+
+def _false_to_default(value: object) -> object:
+    return "default" if value is False else value
 
 
 _Flag = bool | None
 _Ratio = Annotated[float, Field(ge=0, le=1)] | None
-_RatioText = Annotated[str, Field(pattern=r"^(0?\.[0-9]+|0|1(\.0+)?)$")]
 _Language = Literal[LANGUAGES]  # type: ignore[valid-type]
 _Tier = Literal[TIER_NAMES]  # type: ignore[valid-type]
 _Unpriced = Annotated[Any, WithJsonSchema({"enum": list(_OFF)})]
+_Forms = Annotated[
+    Literal["default", "enrich"] | None,
+    BeforeValidator(_false_to_default),
+    WithJsonSchema({"enum": [*_OFF, "enrich"]}),
+]
 _FAIL_FAST: Final = Field(fail_fast=True)
 
 
 class _Section(BaseModel):
-    model_config = ConfigDict(extra="allow", strict=True)
+    model_config = ConfigDict(extra="allow")
 
 
 class _PricedSection(_Section):
@@ -166,10 +175,8 @@ class _FailureConditions(_Section):
 
 
 class _Timeouts(_Section):
-    base_in_seconds: Annotated[int, Field(ge=1, le=7200), BeforeValidator(_integral_float_to_int)] | None = None
-    extra_time_per_page_in_seconds: (
-        Annotated[int, Field(ge=0, le=300), BeforeValidator(_integral_float_to_int)] | None
-    ) = None
+    base_in_seconds: Annotated[int, Field(ge=1, le=7200)] | None = None
+    extra_time_per_page_in_seconds: Annotated[int, Field(ge=0, le=300)] | None = None
 
 
 class _Control(_Section):
@@ -201,8 +208,8 @@ class _RuleSettings(_PricedSection):
 
 class _Rule(_Section):
     parsing_conf: _RuleSettings
-    full_page_image_in_page_threshold: _Ratio | _RatioText = None
-    trigger_mode: Literal["and", "or"] | None = None
+    full_page_image_in_page_threshold: float | str | None = None
+    trigger_mode: str | None = None
 
 
 class _Ocr(_Section):
@@ -215,7 +222,7 @@ class _Processing(_PricedSection):
     confidence_score_effort: Literal["high"] | None = None
     cost_optimizer: _Switch | None = None
     disable_heuristics: _Flag = None
-    forms: Literal["default", "enrich"] | None = None
+    forms: _Forms = None
     ignore: _Ignore | None = None
     ocr_parameters: _Ocr | None = None
 
@@ -233,7 +240,7 @@ class _Options(_Section):
     page_ranges: _PageRanges | None = None
     processing_control: _Control | None = None
     processing_options: _Processing | None = None
-    version: str | None = None
+    version: Annotated[str | None, BeforeValidator(_empty_to_none)] = None
 
 
 def _inlined(schema: Any, definitions: Mapping[str, Any]) -> Any:
@@ -282,6 +289,14 @@ def check_options(tier: str, options: Mapping[str, Any], tiers: Collection[str] 
         raise OrderRefused(
             f"Option 'cost_optimizer' is not available on the {tier!r} tier. Use {' or '.join(OPTIMIZED_TIERS)}."
         )
+
+
+def normalize_options(options: Mapping[str, Any]) -> dict[str, Any] | None:
+    """A copy of the options with each value in its proper type, and without nulls. None if they are invalid."""
+    try:
+        return _Options.model_validate(dict(options)).model_dump(exclude_none=True)
+    except ValidationError:
+        return None
 
 
 def check_tier(tier: str, tiers: Collection[str]) -> None:

@@ -35,12 +35,14 @@ FAULTS: Final[Mapping[str, str]] = MappingProxyType(
         # following a presigned link
         "download-fails": "download: 500",
         "download-truncated": "download: the connection closes after half of the announced bytes",
+        "download-no-ranges": "download: the `Range` header is ignored",
         "download-redirect": "download: 302 to another path of the simulator",
         # uploading a file
         "upload-500": "file upload: 500, no file",
         # job lifecycle
         "job-stuck": "the job stays PENDING forever",
         "job-timeout": "the job ends FAILED with TIMEOUT",
+        "job-expires": "the job ends FAILED with JOB_EXPIRE",
         "job-fails": "the job ends FAILED with INTERNAL_ERROR, an undocumented error code",
         "job-fails-free-text": "the job ends FAILED with a message that has no code and quotes the file name",
         "failure-usage-null": "`usage.credits` stays null if the job ends FAILED or CANCELLED",

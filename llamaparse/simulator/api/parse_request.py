@@ -113,7 +113,7 @@ class PageRanges(StrictModel):
 
 
 class JobFailureConditions(StrictModel):
-    allowed_page_failure_ratio: Annotated[float, Field(ge=0, le=1)] | None = None
+    allowed_page_failure_ratio: Annotated[float, Field(gt=0, le=1)] | None = None
     fail_on_buggy_font: bool | None = None
     fail_on_image_extraction_error: bool | None = None
     fail_on_image_ocr_error: bool | None = None
@@ -122,7 +122,7 @@ class JobFailureConditions(StrictModel):
 
 class Timeouts(StrictModel):
     base_in_seconds: Annotated[int, Field(gt=0, le=7200)] | None = None
-    extra_time_per_page_in_seconds: Annotated[int, Field(ge=0, le=300)] | None = None
+    extra_time_per_page_in_seconds: Annotated[int, Field(gt=0, le=300)] | None = None
 
 
 class ProcessingControl(StrictModel):

@@ -54,6 +54,7 @@ class JobFaults:
 
     stuck: bool
     timeout: bool
+    expires: bool
     fails: bool
     fails_free_text: bool
     failure_billed: bool
@@ -118,6 +119,8 @@ class Job:
         """The `error_message` that a fault ends this job with."""
         if self.faults.timeout:
             return "TIMEOUT"
+        if self.faults.expires:
+            return "JOB_EXPIRE"
         if self.faults.fails_free_text:
             return f"We could not process '{self.name}'. Please check the document and contact support."
         return "INTERNAL_ERROR" if self.faults.fails else None

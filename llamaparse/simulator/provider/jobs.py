@@ -184,6 +184,7 @@ class JobStore:
         return JobFaults(
             stuck=fires("job-stuck"),
             timeout=fires("job-timeout"),
+            expires=fires("job-expires"),
             fails=fires("job-fails"),
             fails_free_text=fires("job-fails-free-text"),
             failure_billed=fires("failure-billed"),

@@ -60,6 +60,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     "nothing_to_retry": "Nothing.",
     "sent_just_now": "Wait a minute.",
     "UNKNOWN": RETRY_ADVICE,
+    "JOB_EXPIRE": "Parsegate retries once. If that fails too, run `parsegate jobs retry`.",
     "TIMEOUT": "Parsegate retries once. If that fails too, run `parsegate jobs retry`.",
     "internal_error": "Check the log, then run `parsegate jobs retry`.",
     "cancelled": "Nothing, or run `parsegate jobs retry`.",

@@ -29,7 +29,7 @@ def nested(path: str, value: Any) -> dict[str, Any]:
         ("crop_box.left", -0.1),
         ("crop_box.right", float("nan")),
         ("crop_box", [0, 0, 1, 1]),
-        ("disable_cache", "no"),
+        ("disable_cache", "maybe"),
         ("version", 2),
         ("page_ranges", "1-3"),
         ("agentic_options.custom_prompt", 7),
@@ -57,8 +57,7 @@ def nested(path: str, value: Any) -> dict[str, Any]:
         (RULES, [{"parsing_conf": {}}] * 51),
         (RULES, [{"parsing_conf": {"tier": "platinum"}}]),
         (RULES, [{"parsing_conf": {"crop_box": {"top": 2}}}]),
-        (RULES, [{"parsing_conf": {}, "trigger_mode": "xor"}]),
-        (RULES, [{"parsing_conf": {}, "full_page_image_in_page_threshold": "1.5"}]),
+        (RULES, [{"parsing_conf": {}, "trigger_mode": 1}]),
     ],
 )
 def test_an_invalid_option_is_refused_by_name(path: str, value: Any) -> None:
@@ -94,6 +93,13 @@ def test_an_option_that_the_tier_does_not_offer_is_refused(tier: str, name: str,
         ("processing_options.ignore.a_new_kind_of_text", True),
         ("processing_options.a_new_switch", True),
         ("processing_options.cost_optimizer.enable", False),
+        # Release 0.1 accepted these, and the provider takes them or what Parsegate sends for them.
+        ("processing_options.forms", False),
+        ("version", False),
+        ("disable_cache", "no"),
+        ("output_options.markdown.annotate_links", 1),
+        ("crop_box.top", "0.5"),
+        ("processing_control.timeouts.base_in_seconds", "300"),
     ],
 )
 def test_a_free_option_is_accepted_at_the_tier_price(path: str, value: Any) -> None:
@@ -114,6 +120,11 @@ def test_a_mixed_bill_is_priced_at_its_ceiling(processing: dict[str, Any], setti
     options = {"processing_options": processing}
     assert price(1, "agentic", options, prices_at(date.min, parse_prices(setting))).amount == credits * 1000
     assert has_mixed_prices(options)
+
+
+def test_a_rule_takes_any_text_where_the_sdk_does() -> None:
+    rule = {"parsing_conf": {}, "trigger_mode": "OR", "full_page_image_in_page_threshold": "80%"}
+    assert price(1, "agentic", nested(RULES, [rule])).amount == 10_000
 
 
 def test_a_job_accepted_under_older_rules_still_has_a_price() -> None:
