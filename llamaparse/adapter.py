@@ -27,7 +27,9 @@ from domain.errors import (
 )
 from domain.job.page_ranges import take_target_pages
 from domain.job.page_sets import PageSet
+from domain.job.provider_options import to_provider_options
 from domain.ratelimit.policy import Route
+from domain.result.artifacts import has_links
 from llamaparse.adapter_result import LlamaParseResult
 from llamaparse.client import LlamaParseClient, follow_pages
 from llamaparse.egress.address_guard import AddressGuard
@@ -94,7 +96,8 @@ class LlamaParseProvider:
             return _job_in(self.client.get_job(job_id, sorted(COST) if with_cost else ()))
 
     def fetch_result(self, job_id: str, tier: str, options: Mapping[str, Any]) -> LlamaParseResult:
-        request, expansions = ResultRequest(job_id, tier, options), self._expansions
+        request = ResultRequest(job_id, tier, to_provider_options(options))
+        expansions = self._expansions
         fetch = partial(self._get_result, job_id)
         is_up = False
         while True:
@@ -118,6 +121,17 @@ class LlamaParseProvider:
             else:
                 expansions.forget(request)
                 return LlamaParseResult(_job_in(body), body, request, expand, fetch, self._downloader)
+
+    def fetch_links(self, job_id: str, tier: str, options: Mapping[str, Any]) -> LlamaParseResult:
+        request = ResultRequest(job_id, tier, to_provider_options(options))
+        expand = frozenset(filter(has_links, self._expansions.choose(request)))
+        try:
+            body = self._get_result(job_id, sorted(expand))
+        except (CallRefused, ProviderUnavailable):
+            # The error may be about one expansion, which `fetch_result` finds and leaves out.
+            return self.fetch_result(job_id, tier, options)
+        fetch = partial(self._get_result, job_id)
+        return LlamaParseResult(_job_in(body), body, request, expand, fetch, self._downloader)
 
     def iter_jobs(self, since: datetime, until: datetime | None = None) -> Iterator[ProviderJob]:
         fetch_page = partial(self._list, created_on_or_after=since, created_on_or_before=until)
@@ -207,7 +221,7 @@ class LlamaParseProvider:
 
 def to_parse_request(request: JobRequest) -> ParseRequest:
     """The create call's body. Raises `OrderRefused` if the options are invalid."""
-    options = dict(request.options)
+    options = to_provider_options(request.options)
     version, disable_cache = options.pop("version", None), options.pop("disable_cache", None)
     target = (options.pop("page_ranges", None) or {}).get("target_pages")
     webhooks = []

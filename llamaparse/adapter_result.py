@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Final
 
@@ -13,7 +13,7 @@ import structlog
 
 from domain.errors import CallRefused, Misconfigured, OddAnswer, Transient
 from domain.job.documents import ParsedDocument, ParsedPage
-from domain.result.artifacts import LINK_FIELD, Artifact, describe, find_links, has_links
+from domain.result.artifacts import LINK_FIELD, Artifact, ResumePoint, describe, find_links, has_links
 from llamaparse.downloads import Downloader, media_type
 from llamaparse.expansions import ResultRequest
 from llamaparse.provider import Download, DownloadFailed, NoPages, ProviderJob
@@ -58,12 +58,13 @@ class LlamaParseResult:
         return to_parsed_document(self.body, self.request.tier)
 
     @contextmanager
-    def download(self, file: Artifact) -> Iterator[Download]:
+    def download(self, file: Artifact, resume_at: ResumePoint | None = None) -> Iterator[Download]:
         size, announced_type = file.attributes.get("size_bytes"), file.attributes.get("content_type")
         url = self._links.urls[file.name]
+        expected_bytes = size if isinstance(size, int) else None
         try:
-            with self.downloader.open(url, expected_bytes=size if isinstance(size, int) else None) as download:
-                yield Download(download.content_type or media_type(announced_type), download.chunks)
+            with self.downloader.open(url, expected_bytes=expected_bytes, resume_at=resume_at) as download:
+                yield replace(download, content_type=download.content_type or media_type(announced_type))
         except DownloadFailed as error:
             if error.expired and self._may_renew:
                 self._renew_links()

@@ -7,8 +7,9 @@ the provider's own scheme, host and port are exempt from the address guard.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from http import HTTPStatus
 from typing import Final
 
@@ -16,6 +17,7 @@ import httpx
 
 from domain.config.proxies import Proxies
 from domain.errors import OrderRefused
+from domain.result.artifacts import ResumePoint
 from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.egress.redirects import follow_redirects
 from llamaparse.egress.transport import DeadlineTransport, UncheckedHost, no_cookies
@@ -27,6 +29,10 @@ MAX_FILE_BYTES: Final = 2 * 1024**3
 MIN_BYTES_PER_S: Final = 10 * 1024
 _MEDIA_TYPE: Final = re.compile(r"[\w.+-]{1,60}/[\w.+-]{1,120}", re.ASCII)
 _EXPIRED: Final = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.GONE})
+_RANGE_ANSWERS: Final = frozenset(
+    {HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE}
+)
+_CONTENT_RANGE: Final = re.compile(r"bytes (?P<first>[0-9]{1,18})-[0-9]+/(?P<size>[0-9]{1,18})")
 _GENERIC_TYPES: Final = frozenset({"application/octet-stream", "binary/octet-stream"})
 
 
@@ -56,17 +62,132 @@ class Downloader:
             transport.close()
 
     @contextmanager
-    def open(self, url: str, *, expected_bytes: int | None = None) -> Iterator[Download]:
-        """Start a download, or raise `DownloadFailed`. `expected_bytes` reveals a cut in a body of unknown length."""
+    def open(
+        self, url: str, *, expected_bytes: int | None = None, resume_at: ResumePoint | None = None
+    ) -> Iterator[Download]:
+        """Start a download, or raise `DownloadFailed`. A transfer that breaks off continues with a Range request.
+
+        Args:
+            expected_bytes: reveals a cut in a body of unknown length.
+            resume_at: from an earlier `DownloadFailed`. It is ignored if the server cannot continue there.
+        """
         with ExitStack() as stack:
-            with _translate_errors():
-                response = stack.enter_context(follow_redirects(self._client_for, url, self._extensions))
-            if response.status_code != 200:
-                raise DownloadFailed(f"HTTP {response.status_code}", expired=response.status_code in _EXPIRED)
-            yield Download(media_type(response.headers.get("Content-Type")), _iter_body(response, expected_bytes))
+            transfer = _Transfer(partial(self._get, stack, url), expected_bytes)
+            is_resumed = resume_at is not None and transfer.resume(resume_at)
+            if not is_resumed:
+                transfer.start()
+            yield Download(transfer.content_type, transfer.chunks(), is_resumed)
+
+    def _get(self, stack: ExitStack, url: str, offset: int) -> httpx.Response:
+        """Request a file from `offset` on. `stack` holds only the latest response open."""
+        stack.close()
+        headers = {"Range": f"bytes={offset}-"} if offset else None
+        with _translate_errors():
+            response = stack.enter_context(follow_redirects(self._client_for, url, self._extensions, headers))
+        if response.status_code not in (_RANGE_ANSWERS if offset else {HTTPStatus.OK}):
+            raise DownloadFailed(f"HTTP {response.status_code}", expired=response.status_code in _EXPIRED)
+        return response
 
     def _client_for(self, url: httpx.URL) -> httpx.Client:
         return self._exempt if _origin(url) == self._origin and not url.userinfo else self._guarded
+
+
+class _Transfer:
+    """The download of one file, in as many requests as it takes while each of them brings more bytes."""
+
+    _response: httpx.Response
+
+    def __init__(self, get: Callable[[int], httpx.Response], expected_bytes: int | None) -> None:
+        self._get, self._expected_bytes = get, expected_bytes
+        self._offset = 0
+        self._whole_response: httpx.Response | None = None
+
+    @property
+    def content_type(self) -> str | None:
+        return media_type(self._response.headers.get("Content-Type"))
+
+    def start(self) -> None:
+        """Begin at the file's first byte."""
+        self._response = self._whole_response or self._get(0)
+        self._offset = 0
+
+    def resume(self, point: ResumePoint) -> bool:
+        """Continue at `point`. Return False if the server ignores the range, or now has other content."""
+        response = self._get(point.offset)
+        if response.status_code == HTTPStatus.OK:
+            self._whole_response = response
+            return False
+        content_range = _CONTENT_RANGE.fullmatch(response.headers.get("Content-Range", ""))
+        if content_range is None or int(content_range["first"]) != point.offset or _version(response) != point.version:
+            return False
+        self._response, self._offset = response, point.offset
+        return True
+
+    def chunks(self) -> Iterator[bytes]:
+        """The rest of the file. Raises `DownloadFailed`, with `resume_at` if it is worth keeping what has arrived."""
+        while True:
+            started_at = self._offset
+            try:
+                yield from self._read_body()
+                return
+            except DownloadFailed as error:
+                self._continue_after(error, has_progressed=self._offset > started_at)
+
+    def _continue_after(self, error: DownloadFailed, *, has_progressed: bool) -> None:
+        version = _version(self._response)
+        if error.permanent or version is None or not self._offset:
+            raise error
+        point = ResumePoint(self._offset, version)
+        if not has_progressed:
+            error.resume_at = point
+            raise error
+        try:
+            is_resumed = self.resume(point)
+        except DownloadFailed as next_error:
+            next_error.resume_at = point
+            raise
+        if not is_resumed:
+            raise error
+
+    def _read_body(self) -> Iterator[bytes]:
+        response = self._response
+        size = _file_size(response)
+        _check_size(size or 0)
+        with _translate_errors():
+            for chunk in response.iter_bytes():
+                self._offset += len(chunk)
+                _check_size(self._offset)
+                yield chunk
+        if response.status_code == HTTPStatus.OK and {"content-length", "transfer-encoding"} & set(response.headers):
+            return  # The HTTP framing shows that the body is whole.
+        expected = size or self._expected_bytes or 0
+        if self._offset < expected:
+            raise DownloadFailed(f"the download ended after {self._offset:,} of {expected:,} bytes")
+
+
+def _file_size(response: httpx.Response) -> int | None:
+    """The size of the whole file, if the response states it."""
+    if content_range := _CONTENT_RANGE.fullmatch(response.headers.get("Content-Range", "")):
+        return int(content_range["size"])
+    length = response.headers.get("Content-Length", "")
+    return int(length) if length.isdecimal() else None
+
+
+def _version(response: httpx.Response) -> str | None:
+    """What identifies the content of a response's file; None if its download cannot be resumed."""
+    headers = response.headers
+    # A range counts the bytes before decoding.
+    if headers.get("Accept-Ranges") == "none" or headers.get("Content-Encoding", "identity") != "identity":
+        return None
+    if etag := headers.get("ETag"):
+        return str(etag)
+    size = _file_size(response)
+    return None if size is None else f"{size} {headers.get('Last-Modified', '')}"
+
+
+def _check_size(size: int) -> None:
+    if size > MAX_FILE_BYTES:
+        raise DownloadFailed(f"the file is larger than {MAX_FILE_BYTES // 1024**3} GiB", permanent=True)
 
 
 def media_type(value: object) -> str | None:
@@ -89,19 +210,6 @@ def _client(transport: httpx.BaseTransport, timeouts: Timeouts) -> httpx.Client:
         follow_redirects=False,
         trust_env=False,
     )
-
-
-def _iter_body(response: httpx.Response, expected_bytes: int | None) -> Iterator[bytes]:
-    size = 0
-    with _translate_errors():
-        for chunk in response.iter_bytes():
-            size += len(chunk)
-            if size > MAX_FILE_BYTES:
-                raise DownloadFailed(f"the file is larger than {MAX_FILE_BYTES // 1024**3} GiB", permanent=True)
-            yield chunk
-    is_framed = "Content-Length" in response.headers or "Transfer-Encoding" in response.headers
-    if not is_framed and size < (expected_bytes or 0):
-        raise DownloadFailed(f"the download ended after {size:,} of {expected_bytes:,} bytes")
 
 
 @contextmanager

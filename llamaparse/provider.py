@@ -15,7 +15,7 @@ from domain.job.documents import ParsedDocument
 from domain.job.page_sets import PageSet
 from domain.money.amounts import Millicredits
 from domain.ratelimit.policy import Route
-from domain.result.artifacts import Artifact
+from domain.result.artifacts import Artifact, ResumePoint
 
 
 class Missing(CallRefused):
@@ -41,6 +41,9 @@ class DownloadFailed(Exception):
         permanent: a retry cannot help.
         unreachable: the server did not respond, so the other files will probably fail too.
         expired: the link may have expired.
+
+    Attributes:
+        resume_at: set if the transfer broke off, and the server may be able to continue it.
     """
 
     def __init__(
@@ -48,6 +51,7 @@ class DownloadFailed(Exception):
     ) -> None:
         super().__init__(message)
         self.permanent, self.unreachable, self.expired = permanent, unreachable, expired
+        self.resume_at: ResumePoint | None = None
 
 
 class JobStatus(StrEnum):
@@ -146,10 +150,14 @@ class ProviderJob:
 
 @dataclass(frozen=True, slots=True)
 class Download:
-    """A file being downloaded. Iterating `chunks` raises `DownloadFailed` if the transfer breaks off."""
+    """A file being downloaded. Iterating `chunks` raises `DownloadFailed` if the transfer breaks off.
+
+    With `is_resumed`, the chunks start at the requested `ResumePoint`. Otherwise they are the whole file.
+    """
 
     content_type: str | None
     chunks: Iterator[bytes]
+    is_resumed: bool = False
 
 
 class ProviderResult(Protocol):
@@ -173,7 +181,7 @@ class ProviderResult(Protocol):
     def document(self) -> ParsedDocument:
         """The pages. Raises `OddAnswer` if they are missing or inconsistent."""
 
-    def download(self, file: Artifact) -> AbstractContextManager[Download]:
+    def download(self, file: Artifact, resume_at: ResumePoint | None = None) -> AbstractContextManager[Download]:
         """Start downloading one of `files`. Raises `DownloadFailed`; an expired link is renewed for the next try."""
 
 
@@ -214,6 +222,9 @@ class Provider(Protocol):
 
     def fetch_result(self, job_id: str, tier: str, options: Mapping[str, Any]) -> ProviderResult:
         """Fetch a job with its result. `tier` and `options` are those that it was created with."""
+
+    def fetch_links(self, job_id: str, tier: str, options: Mapping[str, Any]) -> ProviderResult:
+        """Like `fetch_result`, but only `files` and `download` need work, which saves transferring the pages."""
 
     def iter_jobs(self, since: datetime, until: datetime | None = None) -> Iterator[ProviderJob]:
         """Yield the project's jobs created in this period, inclusive. It raises instead of ending early."""

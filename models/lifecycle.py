@@ -25,7 +25,7 @@ from domain.money.budgets import applicable_budgets
 from domain.settings import Settings
 from models.db.database import Base, database, savepoint, transaction
 from models.db.write_batch import Write, insert, update, write_batch
-from models.jobs import queue
+from models.jobs import follow_ups, queue
 from models.jobs.snapshot import Snapshot, build_row, get_snapshot
 from models.money import ledger
 from models.outbox import job_events, job_webhooks
@@ -117,7 +117,7 @@ def _scope(snapshot: Snapshot, change: Change, *, abort: bool) -> AbstractContex
     if may_be_refused and not abort and database.transaction_depth():
         return savepoint()
     effects = (change.postings, change.drifts, change.publishes, change.wakes_queue, change.wakes_duplicates)
-    return transaction() if any(effects) or snapshot.job.has_webhooks else nullcontext()
+    return transaction() if any(effects) or change.follow_ups or snapshot.job.has_webhooks else nullcontext()
 
 
 def _write(before: Snapshot, change: Change, environment: Environment) -> Snapshot | None:
@@ -132,6 +132,8 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
     if change.wakes_duplicates:
         # A statement of its own, which sees a duplicate that began to wait while the one above waited for its lock.
         write_batch([update(Job, {"due_at": now, "twin_of": None}, twin_of=job.job_id)])
+    for kind in change.follow_ups:
+        follow_ups.start(job.job_id, kind, now)
     _publish(after, change, environment)
     if change.wakes_queue:
         queue.wake_next(now)

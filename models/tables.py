@@ -241,6 +241,17 @@ class Result(Base):
     created_at = UtcField()
 
 
+class FollowUp(Base):
+    """Unfinished work for a job, apart from its state. `kind` is a `FollowUpKind`."""
+
+    job_id: UUID
+    follow_up_id = BigAutoField()
+    job = ForeignKeyField(Job, column_name="job_id", on_delete="RESTRICT")
+    kind = TextField()
+    started_at = UtcField()
+    due_at = UtcField()
+
+
 class Delivery(Base):
     """One outbox event for one receiver.
 
@@ -463,7 +474,7 @@ class PendingWrite(Base):
 
 
 TABLES = (
-    *(Document, Job, Attempt, Result, Delivery, Setting, Token, History),
+    *(Document, Job, Attempt, Result, FollowUp, Delivery, Setting, Token, History),
     *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantTurn),
     *(Slot, PastCall, PastMessage, Pace),
     *(RejectedWebhook, RejectionCount),

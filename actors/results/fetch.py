@@ -1,29 +1,31 @@
-"""Fetches a completed provider job's linked files, and stages them in one archive with the response."""
+"""Fetches a completed provider job's linked files, and stages them in one archive with the response.
+
+While downloads fail, the job waits for about a minute, and what has arrived is kept in a checkpoint. Then the result is
+stored with a warning, and `actors.results.missing_files` takes over.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
-from datetime import timedelta
-from itertools import count
+from datetime import datetime, timedelta
+from hashlib import sha256
 from typing import Final
 
 from actors.context import LEASE, Context, log
-from domain.errors import ProviderBusy
+from actors.results.downloads import DownloadPass
+from domain.errors import NotFound, ProviderBusy, ResultLost
 from domain.job.documents import ParsedDocument, StagedArchive
-from domain.result.artifacts import Artifact
-from llamaparse.provider import DownloadFailed, ProviderResult
+from domain.job.follow_ups import FIRST_DELAY
+from llamaparse.provider import ProviderResult
 from models.jobs import attempts, records
-from models.storage.result_archive import ArchiveWriter, ResultArchive, write_archive
-from models.storage.store import Store, staged_path
+from models.storage.result_archive import ResultArchive, open_archive_at
+from models.storage.store import STAGING, Store
 from models.tables import Attempt, Job
 
-TRIES_PER_FILE: Final = 3
-MAX_UNREACHABLE: Final = 3
-"""After this many consecutive files whose server does not respond, the rest are skipped: each would time out."""
-MAX_DOWNLOAD_FAILURES: Final = 5
-"""Failed downloads postpone a result this many times, about a minute in all. Then it is stored without those files."""
+MAX_DOWNLOAD_FAILURES: Final = 11
+"""Failed downloads postpone a result this many times. Then it is stored without those files."""
 FIRST_RENEWAL: Final = timedelta(seconds=1)
 
 
@@ -35,19 +37,60 @@ def collect_result(context: Context, job: Job, attempt: Attempt, result: Provide
         OddAnswer: the response has no usable result.
         ProviderBusy: a linked file could not be downloaded; `attempt` counts this. Fetch again after `retry_after_s`.
     """
-    parsed, failures = result.document(), attempt.download_failures
-    allow_missing = failures >= MAX_DOWNLOAD_FAILURES
+    parsed = result.document()
+    checkpoint = _checkpoint_path(job, result)
     try:
-        archive = stage_archive(
-            context.store, job, result, allow_missing=allow_missing, on_progress=_lease_renewer(context, job)
-        )
-    except DownloadFailed as error:
-        attempts.set_attempt(attempt, download_failures=failures + 1)
-        log.warning("could not download result file", job_id=str(job.job_id), error=str(error))
-        wait_s = (context.retry_at(failures) - context.clock()).total_seconds()
-        raise ProviderBusy(f"A result file could not be downloaded: {error}", retry_after_s=wait_s) from None
+        archive = _download_files(context, job, attempt, result, checkpoint)
+    except ResultLost:
+        context.store.delete(checkpoint)
+        raise ProviderBusy("The files that were downloaded so far are damaged.", retry_after_s=1.0) from None
     with with_archive(context, parsed, archive) as complete:
         yield complete
+    if attempt.download_failures:
+        context.store.delete(checkpoint)
+
+
+def _download_files(
+    context: Context, job: Job, attempt: Attempt, result: ProviderResult, checkpoint: str
+) -> StagedArchive:
+    failures = attempt.download_failures
+    renew_lease = lease_renewer(context, lambda until: records.postpone(job, until, counts=False))
+    downloads = DownloadPass(result.download, on_progress=renew_lease)
+
+    def is_final() -> bool:
+        return downloads.retryable_error is None or failures >= MAX_DOWNLOAD_FAILURES
+
+    with ExitStack() as stack:
+        if failures:
+            with suppress(ResultLost):  # There is no checkpoint until something has arrived.
+                downloads.earlier = stack.enter_context(open_archive_at(context.store, checkpoint, job.job_id))
+        archive = _stage(context.store, job, result, downloads, lambda: is_final() or downloads.has_progressed)
+    if is_final():
+        assert archive is not None
+        if downloads.errors:
+            log.error("result files missing", job_id=str(job.job_id), files=len(downloads.errors))
+        return archive
+    attempts.set_attempt(attempt, download_failures=failures + 1)
+    if archive is not None:
+        _save_checkpoint(context.store, job, archive, checkpoint)
+    error = downloads.retryable_error
+    log.warning("could not download result file", job_id=str(job.job_id), error=str(error))
+    wait_s = FIRST_DELAY.total_seconds() if failures else 2.0
+    raise ProviderBusy(f"A result file could not be downloaded: {error}", retry_after_s=wait_s)
+
+
+def _checkpoint_path(job: Job, result: ProviderResult) -> str:
+    """In the staging area under the job's id, so that a deletion or the daily clean-up removes an abandoned one."""
+    return f"{STAGING}/{job.job_id}.downloads-{sha256(result.job.id.encode()).hexdigest()[:16]}"
+
+
+def _save_checkpoint(store: Store, job: Job, archive: StagedArchive, checkpoint: str) -> None:
+    try:
+        store.move(archive.path, checkpoint)
+    except NotFound:
+        return  # A deletion has removed the job's staged files.
+    if records.get_job(job.job_id).document.deleted_at is not None:
+        store.delete(checkpoint)
 
 
 @contextmanager
@@ -59,95 +102,40 @@ def with_archive(context: Context, parsed: ParsedDocument, archive: StagedArchiv
         context.store.discard(archive.path)
 
 
-def _lease_renewer(context: Context, job: Job) -> Callable[[], None]:
+def lease_renewer(context: Context, postpone: Callable[[datetime], object]) -> Callable[[], None]:
     """A callback that keeps the scheduler from starting a second download while this one makes progress."""
     renew_at = context.clock() + FIRST_RENEWAL
 
     def renew() -> None:
         nonlocal renew_at
         if (now := context.clock()) >= renew_at:
-            records.postpone(job, now + LEASE, counts=False)
+            postpone(now + LEASE)
             renew_at = now + LEASE / 4
 
     return renew
 
 
 def stage_archive(
-    store: Store,
-    job: Job,
-    result: ProviderResult,
-    *,
-    allow_missing: bool,
-    on_progress: Callable[[], None] = lambda: None,
-    earlier: ResultArchive | None = None,
+    store: Store, job: Job, result: ProviderResult, *, earlier: ResultArchive | None = None
 ) -> StagedArchive:
-    """Stream a result and its linked files to the store's staging area. The caller moves or deletes the file.
+    """Stage a result with those of its files that can be downloaded now. The caller moves or deletes the archive.
 
     Args:
-        allow_missing: record a file that keeps failing as missing, instead of raising.
-        on_progress: called for every downloaded chunk.
         earlier: an intact archive of the same result; its files are not downloaded again.
-
-    Raises:
-        DownloadFailed: a file failed for a reason that may pass.
-        StoreUnavailable: the store can't be written now.
     """
-    path, unreachable = staged_path(job.job_id), 0
-    with store.writing(path) as writer, write_archive(writer) as archive:
-        for name, part in result.parts.items():
-            archive.add_part(name, part)
-        for file in result.files:
-            if earlier is not None and (stored := earlier.artifacts.get(file.name)) and stored.is_stored:
-                archive.add_artifact(replace(stored, pointer=file.pointer), earlier.iter_artifact(file.name))
-            elif unreachable >= MAX_UNREACHABLE:
-                archive.add_missing(file, "the download server did not respond")
-            elif (error := _download(result, file, archive, on_progress)) is None:
-                unreachable = 0
-            elif allow_missing or error.permanent:
-                unreachable = unreachable + 1 if error.unreachable else 0
-                archive.add_missing(file, str(error))
-            else:
-                raise error
-    missing = [artifact for artifact in archive.artifacts if not artifact.is_stored]
-    if missing:
-        log.error("result files missing", job_id=str(job.job_id), files=len(missing), error=missing[0].error)
-    return StagedArchive(path, writer.content.size, _warnings(result, missing, len(archive.artifacts)))
+    archive = _stage(store, job, result, DownloadPass(result.download, earlier), lambda: True)
+    assert archive is not None
+    return archive
 
 
-def _download(
-    result: ProviderResult, file: Artifact, archive: ArchiveWriter, on_progress: Callable[[], None]
-) -> DownloadFailed | None:
-    """Download a file into the archive, with retries. Returns the last error if that failed."""
-
-    def with_progress(chunks: Iterable[bytes]) -> Iterator[bytes]:
-        for chunk in chunks:
-            on_progress()
-            yield chunk
-
-    for tries in count(1):
-        on_progress()
-        try:
-            with result.download(file) as download:
-                typed = replace(file, content_type=download.content_type or file.content_type)
-                archive.add_artifact(typed, with_progress(download.chunks))
-            break
-        except DownloadFailed as error:
-            if error.permanent or error.unreachable or tries == TRIES_PER_FILE:
-                return error
-    return None
-
-
-def _warnings(result: ProviderResult, missing: list[Artifact], total: int) -> tuple[str, ...]:
+def _stage(
+    store: Store, job: Job, result: ProviderResult, downloads: DownloadPass, is_wanted: Callable[[], bool]
+) -> StagedArchive | None:
     warnings = []
     if result.lacking:
         warnings.append(
             f"The provider refused to return these parts of the result: {', '.join(result.lacking)}. "
             "Request them from the provider directly; the job's history names the provider's job."
         )
-    if missing:
-        warnings.append(
-            f"{len(missing):,} of the result's {total:,} files could not be downloaded from the provider "
-            f"({str(missing[0].error).rstrip('.')}). The artifact list shows which. "
-            "Requesting one makes Parsegate try again, at no cost."
-        )
-    return tuple(warnings)
+    files = [replace(file, origin=(result.job.id, file.name)) for file in result.files]
+    return downloads.stage(store, job.job_id, result.parts.items(), files, warnings=warnings, is_wanted=is_wanted)

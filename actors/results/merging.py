@@ -14,6 +14,7 @@ from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
+from domain.result.missing_files import with_missing_files
 from domain.result.stored import pages_of
 from models.storage.archive_merge import Side, merge_archives, relink, rename_clashes
 from models.storage.result_archive import ResultArchive, open_archive_at, write_archive
@@ -69,6 +70,7 @@ def merged(
         ResultLost: an archive is missing or damaged.
     """
     path, archive, numbering = staged_path(job_id), None, numbering or {}
+    warnings = tuple(dict.fromkeys((*stored.warnings, *new.warnings)))
     try:
         with ExitStack() as stack:
             old_archive, new_archive = (_open(stack, store, job_id, parsed) for parsed in (stored, new))
@@ -88,7 +90,8 @@ def merged(
                 with store.writing(path) as writer, write_archive(writer) as archive_writer:
                     merge_archives(archive_writer, old_side, new_side)
                 archive = StagedArchive(path, writer.content.size)
-        yield ParsedDocument(pages, archive, tuple(dict.fromkeys((*stored.warnings, *new.warnings))))
+                warnings = with_missing_files(warnings, archive_writer.artifacts)
+        yield ParsedDocument(pages, archive, warnings)
     finally:
         store.discard(path)
 

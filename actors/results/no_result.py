@@ -206,7 +206,7 @@ class Poll:
         return True
 
     def _store(self, provider_job: ProviderJob, parsed: ParsedDocument, ended: AttemptState, why: str) -> None:
-        bill = read_bill(provider_job)
+        bill = read_bill(provider_job, parsed_pages=0)
         complete_job(
             self.context,
             self.snapshot,

@@ -13,14 +13,18 @@ from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
 from actors.results.fetch import stage_archive, with_archive
 from actors.results.merging import NO_PAGES, merged, read_stored, with_document_numbers, with_provenance
-from actors.results.settlement import CACHE_HOURS, provider_for
+from actors.results.missing_files import fetch_missing_files, knows_origins
+from actors.results.provider_cache import CACHE_HOURS
+from actors.results.settlement import provider_for
 from actors.steps.finish import replace_files
 from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
 from domain.job.documents import ParsedDocument
+from domain.job.follow_ups import FollowUpKind
 from domain.job.page_sets import PageSet
 from domain.job.states import AttemptState, JobState, Provenance
+from domain.result.missing_files import has_missing_files, is_about_missing_files
 from llamaparse.provider import Provider, ProviderResult
-from models.jobs import attempts, duplicates, records
+from models.jobs import attempts, duplicates, follow_ups, records
 from models.jobs.redo import job_with_result
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import is_intact
@@ -44,6 +48,30 @@ def refetch_result(context: Context, job_id: UUID) -> None:
         return
     # Readers of a result that is gone for good must not use up the rate limit.
     take_permit(uuid5(job.job_id, "refetch"), min_interval_s=MIN_INTERVAL_S)
+    if _lacks_only_files(context, job):
+        _keep_fetching_files(context, job.job_id)
+        fetch_missing_files(context, job.job_id)
+    else:
+        _refetch(context, provider, job, source)
+        _keep_fetching_files(context, job.job_id)
+
+
+def _lacks_only_files(context: Context, job: Job) -> bool:
+    if not job.warnings or not all(map(is_about_missing_files, job.warnings)) or not is_intact(context.store, job):
+        return False
+    with open_archive(context.store, job) as archive:
+        return archive is not None and knows_origins(archive)
+
+
+def _keep_fetching_files(context: Context, job_id: UUID) -> None:
+    """Start the background downloads if files are missing and none are scheduled."""
+    kind = FollowUpKind.MISSING_FILES
+    if has_missing_files(records.get_job(job_id).warnings) and follow_ups.find(job_id, kind) is None:
+        follow_ups.start(job_id, kind, context.clock())
+
+
+def _refetch(context: Context, provider: Provider, job: Job, source: Attempt) -> None:
+    job_id = job.job_id
     try:
         if _original(job).remaining_pages is not None:
             _refetch_ranges(context, provider, job)
@@ -68,7 +96,7 @@ def refetch_result(context: Context, job_id: UUID) -> None:
             # Only the Markdown or the pages were lost, or the provider has less now than the archive.
             replace_files(context, job, parsed)
         else:
-            archive = stage_archive(context.store, job, result, allow_missing=True, earlier=earlier)
+            archive = stage_archive(context.store, job, result, earlier=earlier)
             replace_files(context, job, stack.enter_context(with_archive(context, parsed, archive)))
     log.warning("lost result fetched again", job_id=str(job_id))
 
@@ -86,7 +114,7 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
                 continue
             result = provider.fetch_result(paid.provider_job_id, job.tier, job.options)
             part = result.document()
-            archive = stage_archive(context.store, job, result, allow_missing=True)
+            archive = stage_archive(context.store, job, result)
             with (
                 with_archive(context, part, archive) as staged,
                 with_document_numbers(context.store, job, paid, staged) as whole,

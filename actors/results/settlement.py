@@ -8,6 +8,7 @@ from datetime import timedelta
 from typing import Final
 
 from actors.context import Context, log
+from actors.results.provider_cache import is_expected_hit, is_possible_hit
 from actors.transitions import apply
 from domain.errors import FAILURES_BEFORE_PARSING, CallRefused, Misconfigured, ProviderBusy, Transient
 from domain.job.events import Cost, CostCorrected, CostPending, CostReported
@@ -15,14 +16,12 @@ from domain.job.states import ATTEMPT_FINAL, AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.pricing import has_mixed_prices
 from domain.money.settlement import Bill, decide_settlement
-from llamaparse.provider import Provider, ProviderJob
+from llamaparse.provider import JobStatus, Provider, ProviderJob
 from models.jobs import attempts
 from models.jobs.snapshot import Snapshot, locked
 from models.money import drifts
 from models.tables import Attempt
 
-CACHE_HOURS: Final = 48
-"""How long the provider serves the same file with the same options for free, according to its docs."""
 STOP_POLLING_AFTER: Final = timedelta(days=30)
 """After this, failed requests count towards a drift's limit too: the provider job may be gone for good."""
 
@@ -34,6 +33,7 @@ def read_bill(provider_job: ProviderJob, *, parsed_pages: int | None = None, pri
         provider_job.cost,
         cached=provider_job.cached,
         parsed_pages=parsed_pages,
+        completed=provider_job.status is JobStatus.COMPLETED,
         price_varies=price_varies,
         failed_before_parsing=error is not None and error.reason in FAILURES_BEFORE_PARSING,
     )
@@ -42,17 +42,14 @@ def read_bill(provider_job: ProviderJob, *, parsed_pages: int | None = None, pri
 def with_cache_hit(attempt: Attempt, bill: Bill) -> Bill:
     """Correct a bill for cache hits that the provider does not label.
 
-    A borrowed job's usage is what its creator paid. A new job's zero is accepted if we sent the same bytes recently.
+    A borrowed job's usage is what its creator paid. A new job's zero is accepted if we made the same request
+    recently.
     """
     if attempt.borrowed:
         return Bill(ZERO, cached=True)
-    if bill.reported == ZERO and bill.parsed_pages and not bill.cached and _may_be_cached(attempt):
-        return replace(bill, cached=True)
+    if bill.reported == ZERO and bill.has_pages and not bill.cached and is_expected_hit(attempt):
+        return replace(bill, cached=True, cache_inferred=True)
     return bill
-
-
-def _may_be_cached(attempt: Attempt) -> bool:
-    return attempts.was_sent_before(attempt, timedelta(hours=CACHE_HOURS))
 
 
 def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPending:
@@ -74,7 +71,9 @@ def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPendin
     why = f"assumed: {settled.drift}" if settled.assumed and settled.drift else "billed by the provider"
     if bill.cached and bill.reported == ZERO:
         why = "cached result"
-    return Cost(settled.amount, why, settled.assumed, settled.drift, bill.reported)
+    is_reported_zero = attempt.provider_job_id is not None and settled.amount == ZERO and not settled.assumed
+    may_be_corrected = is_reported_zero and not bill.is_certainly_free
+    return Cost(settled.amount, why, settled.assumed, settled.drift, bill.reported, may_be_corrected)
 
 
 def settle_late(context: Context, snapshot: Snapshot) -> None:
@@ -82,7 +81,7 @@ def settle_late(context: Context, snapshot: Snapshot) -> None:
     job = snapshot.job
     for attempt in snapshot.unsettled:
         try:
-            provider_job = _fetch_cost(context, attempt)
+            provider_job = fetch_cost(context, attempt)
         except ProviderBusy:
             # No request was answered, so do not assume a cost.
             attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
@@ -104,9 +103,9 @@ def recheck_drifts(context: Context, snapshot: Snapshot) -> None:
     for drift in drifts.find_pending_rechecks(snapshot.job.job_id):
         attempt, now, provider_job = attempts.get_attempt(drift.attempt_id), context.clock(), None
         with suppress(ProviderBusy):
-            provider_job = _fetch_cost(context, attempt)
+            provider_job = fetch_cost(context, attempt)
         cost = None if provider_job is None else provider_job.cost
-        if cost == ZERO and attempt.state == AttemptState.COMPLETED and not _may_be_cached(attempt):
+        if cost == ZERO and attempt.state == AttemptState.COMPLETED and not _is_lasting_hit(context, attempt):
             cost = None  # parsed pages are not free
         with locked(snapshot) as current:
             why = "cost reported by the provider"
@@ -117,7 +116,14 @@ def recheck_drifts(context: Context, snapshot: Snapshot) -> None:
                 drifts.schedule_recheck(drift, now=now, answered=answered)
 
 
-def _fetch_cost(context: Context, attempt: Attempt) -> ProviderJob | None:
+def _is_lasting_hit(context: Context, attempt: Attempt) -> bool:
+    """True if a zero for parsed pages can be accepted as a cache hit by now."""
+    wait = timedelta(seconds=context.settings.usage_wait_seconds)
+    has_lasted = context.clock() >= (attempt.submitted_at or attempt.created_at) + wait
+    return is_possible_hit(attempt) if has_lasted else is_expected_hit(attempt)
+
+
+def fetch_cost(context: Context, attempt: Attempt) -> ProviderJob | None:
     """Fetch an attempt's cost; None if the request fails. Raises `ProviderBusy` if a rate limit prevents it."""
     provider = provider_for(context, attempt)
     if provider is None or attempt.provider_job_id is None:

@@ -12,6 +12,7 @@ from actors.admission.budget_alerts import report_thresholds
 from actors.context import Context, log
 from actors.steps.batches import finish_batches
 from domain.errors import StoreUnavailable
+from domain.job.follow_ups import FollowUpKind
 from domain.job.states import JobState
 from llamaparse.router import Engine
 from models.jobs.idempotency import delete_expired_keys
@@ -43,6 +44,10 @@ _ACTOR_BY_STATE: Final[Mapping[str, str]] = {
     JobState.PARSING: "ingest_result",
     JobState.INGESTING: "ingest_result",
 }
+_ACTOR_BY_FOLLOW_UP: Final[Mapping[str, str]] = {
+    FollowUpKind.MISSING_FILES: "fetch_missing_files",
+    FollowUpKind.ZERO_COST: "recheck_zero_costs",
+}
 
 
 def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(), waiting: bool = True) -> int:
@@ -71,6 +76,8 @@ def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(
         _enqueue(context, "notify", delivery_id=delivery_id)
     for document_id in due.erasures:
         _enqueue(context, "erase_document", document_id=document_id)
+    for job_id, kind in due.follow_ups:
+        _enqueue(context, _ACTOR_BY_FOLLOW_UP[kind], job_id=job_id)
     first_waiting = next_waiting_due() if waiting else None
     if first_waiting is not None and first_waiting <= now and ADMISSION_ENQUEUED.acquire(now):
         _enqueue(context, "check_waiting")

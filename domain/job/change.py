@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, Literal, NamedTuple, Protocol
 from uuid import UUID
 
+from domain.job.follow_ups import FollowUpKind
 from domain.job.states import (
     ATTEMPT_FINAL,
     ATTEMPT_TRANSITIONS,
@@ -86,6 +87,7 @@ class Change:
     history: list[HistoryEntry] = field(default_factory=list)
     postings: list[Posting] = field(default_factory=list)
     drifts: list[Drift] = field(default_factory=list)
+    follow_ups: list[FollowUpKind] = field(default_factory=list)
     publishes: EventType | None = None
     queue: Literal["front", "back"] | None = None
     wakes_queue: bool = False

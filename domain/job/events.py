@@ -40,13 +40,17 @@ class Reservation:
 
 @dataclass(frozen=True)
 class Cost:
-    """What to settle an attempt at. With a `drift`, `reported` is the provider's own figure, if it gave one."""
+    """What to settle an attempt at. With a `drift`, `reported` is the provider's own figure, if it gave one.
+
+    `may_be_corrected` marks a reported 0 that the provider is asked about again.
+    """
 
     amount: Millicredits
     why: str
     assumed: bool = False
     drift: DriftKind | None = None
     reported: Millicredits | None = None
+    may_be_corrected: bool = False
 
 
 @dataclass(frozen=True)
@@ -316,7 +320,7 @@ class CostReported(Event):
 
 
 class CostCorrected(Event):
-    """The real cost of an attempt with an assumed cost is known. `again` overrides an operator's earlier correction."""
+    """The real cost of an attempt with an assumed cost is known. `again` overrides any other settled cost too."""
 
     attempt_id: UUID
     billed: Millicredits

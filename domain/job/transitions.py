@@ -15,10 +15,12 @@ from uuid import UUID
 from domain.errors import ParsegateError
 from domain.job import events
 from domain.job.change import Change, Drift, HistoryEntry, Posting, PostingKind, Row, Snapshot, Stale
+from domain.job.follow_ups import FollowUpKind
 from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, FINAL, WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.settlement import DriftKind
+from domain.result.missing_files import awaits_files
 from domain.wire.events import EventType
 
 RECHECK_AFTER: Final = timedelta(seconds=60)
@@ -41,6 +43,8 @@ def decide(snapshot: Snapshot, event: events.Event, now: datetime) -> Change | N
         return None
     if "message" in change.job:
         change.job["message_code"] = None
+    if awaits_files(change.job.get("warnings")):
+        change.follow_ups.append(FollowUpKind.MISSING_FILES)
     return change
 
 
@@ -327,6 +331,9 @@ def _cost_corrected(event: events.CostCorrected, change: Change) -> None:
         change.job["cost"] = change.snapshot.job.cost + difference
         _post(change, attempt, "adjust", event.why, Millicredits(difference))
         change.wakes_queue = difference < 0
+    was_free = attempt.billed == 0 and event.billed > 0
+    if was_free and attempt.parsed_pages and change.snapshot.job.provenance == Provenance.CACHED:
+        change.job["provenance"] = Provenance.REAL  # Its zero was taken for a hit in the provider's cache.
     if event.billed > attempt.estimate:
         change.drifts.append(Drift(event.attempt_id, DriftKind.OVER_RESERVATION, event.billed))
 
@@ -529,6 +536,8 @@ def _settle(change: Change, attempt: Row, cost: events.Cost | events.CostPending
     _post(change, attempt, "settle", cost.why, cost.amount)
     if cost.drift is not None:
         change.drifts.append(Drift(attempt.attempt_id, cost.drift, cost.reported))
+    if cost.may_be_corrected:
+        change.follow_ups.append(FollowUpKind.ZERO_COST)
 
 
 def _post(change: Change, attempt: Row, kind: PostingKind, why: str, amount: Millicredits = ZERO) -> None:

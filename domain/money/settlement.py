@@ -31,6 +31,8 @@ class Bill:
         parsed_pages: None if unknown or if there is no result.
         price_varies: individual pages may be billed at different tiers (auto mode).
         failed_before_parsing: the job failed before any page was parsed, for example on a password.
+        completed: the provider's job completed, even if its result was never read.
+        cache_inferred: the provider did not say that the result was cached.
     """
 
     reported: Millicredits | None
@@ -38,6 +40,18 @@ class Bill:
     parsed_pages: int | None = None
     price_varies: bool = False
     failed_before_parsing: bool = False
+    completed: bool = False
+    cache_inferred: bool = False
+
+    @property
+    def has_pages(self) -> bool:
+        """True if the provider parsed pages, as far as is known."""
+        return self.completed if self.parsed_pages is None else self.parsed_pages > 0
+
+    @property
+    def is_certainly_free(self) -> bool:
+        """False if a reported 0 may only mean that the provider's billing has not caught up."""
+        return self.failed_before_parsing or (self.cached and not self.cache_inferred)
 
 
 @dataclass(frozen=True)
@@ -75,7 +89,7 @@ def decide_settlement(
     if bill.reported is None:
         amount = ZERO if bill.failed_before_parsing else reserved
         return Settlement(amount, assumed=True, drift=DriftKind.NEVER_TOLD) if overdue else None
-    if bill.reported == ZERO and bill.parsed_pages and not bill.cached and reserved:
+    if bill.reported == ZERO and bill.has_pages and not bill.cached and reserved:
         return Settlement(reserved, assumed=True, drift=DriftKind.UNEXPLAINED_ZERO)
     return Settlement(
         bill.reported, assumed=False, drift=_classify_drift(bill, bill.reported, reserved, page_price, tier_prices)

@@ -54,6 +54,7 @@ class Artifact:
         attributes: that description without the link, such as an image's `filename`, `category` and `bbox`.
         size: in bytes; None if the file could not be downloaded.
         error: why it could not be downloaded.
+        origin: for a file that is still to be downloaded, the provider's job and the file's name in that job's result.
     """
 
     name: str
@@ -64,11 +65,25 @@ class Artifact:
     size: int | None = None
     sha256: str | None = None
     error: str | None = None
+    origin: tuple[str, str] | None = None
 
     @property
     def is_stored(self) -> bool:
         """False if the file could not be downloaded."""
         return self.error is None
+
+
+@dataclass(frozen=True, slots=True)
+class ResumePoint:
+    """Where a download that broke off can continue.
+
+    Args:
+        offset: the number of bytes received.
+        version: identifies the content that they are from, so that no other content is appended to them.
+    """
+
+    offset: int
+    version: str
 
 
 def has_links(part: str) -> bool:

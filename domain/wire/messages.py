@@ -143,6 +143,12 @@ ACTORS: Final[Mapping[str, ActorSpec]] = {
     "ingest_result": ActorSpec("actors.results.ingest:ingest_result", "result-ingest", EventMessage, 800, Route.READ),
     "ingest_003": ActorSpec("actors.results.ingest_003:ingest_003", "result-ingest", Event003Message, 800),
     "refetch_result": ActorSpec("actors.results.refetch:refetch_result", "result-ingest", JobMessage, 2400, Route.READ),
+    "fetch_missing_files": ActorSpec(
+        "actors.results.missing_files:fetch_missing_files", "result-ingest", JobMessage, 2400, Route.READ
+    ),
+    "recheck_zero_costs": ActorSpec(
+        "actors.results.zero_costs:recheck_zero_costs", "result-ingest", JobMessage, 2400, Route.READ
+    ),
     "refresh_versions": ActorSpec(
         "actors.steps.versions:refresh_versions", "result-ingest", QueueMessage, 800, Route.READ
     ),

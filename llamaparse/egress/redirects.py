@@ -13,13 +13,17 @@ MAX_REDIRECTS: Final = 5
 
 @contextmanager
 def follow_redirects(
-    client_for: Callable[[httpx.URL], httpx.Client], url: str, extensions: Mapping[str, Any]
+    client_for: Callable[[httpx.URL], httpx.Client],
+    url: str,
+    extensions: Mapping[str, Any],
+    headers: Mapping[str, str] | None = None,
 ) -> Iterator[httpx.Response]:
     """GET `url` and yield the first response that is not a redirect, with its body unread.
 
     Args:
         client_for: the client for one hop. It must not follow redirects itself.
         extensions: for each request, such as ``deadline_s``.
+        headers: sent to every hop, so they must hold no credential.
 
     Raises:
         httpx.TooManyRedirects: there are more than `MAX_REDIRECTS`.
@@ -30,7 +34,8 @@ def follow_redirects(
         target = httpx.URL(url)
         for _ in range(MAX_REDIRECTS + 1):
             client = client_for(target)
-            response = client.send(client.build_request("GET", target, extensions=dict(extensions)), stream=True)
+            request = client.build_request("GET", target, headers=headers, extensions=dict(extensions))
+            response = client.send(request, stream=True)
             if response.next_request is None:
                 break
             response.close()

@@ -14,9 +14,9 @@ from peewee import Case, IntegerField, Select, fn
 from domain.job.states import AttemptState, JobState
 from models.db.compiled_queries import Prepared, PreparedUpdate, padded
 from models.db.database import database, is_postgres, reading, transaction, writing
-from models.tables import Attempt, Delivery, Document, Drift, Erasure, Job
+from models.tables import Attempt, Delivery, Document, Drift, Erasure, FollowUp, Job
 
-_TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure)
+_TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure, FollowUp)
 _IS_WAITING: Final[Any] = Job.turn.is_null(False)
 """The job waits for admission."""
 _IS_NOT_WAITING: Final[Any] = Job.turn.is_null()
@@ -33,15 +33,17 @@ class Due:
             the provider).
         settlements: ids of jobs with an attempt whose cost is unknown or unexplained.
         erasures: ids of deleted documents with data left to erase.
+        follow_ups: (job id, `FollowUpKind`).
     """
 
     jobs: Sequence[tuple[UUID, str, bool]]
     settlements: Sequence[UUID]
     deliveries: Sequence[UUID]
     erasures: Sequence[UUID]
+    follow_ups: Sequence[tuple[UUID, str]]
 
     def __len__(self) -> int:
-        return len(self.jobs) + len(self.settlements) + len(self.deliveries) + len(self.erasures)
+        return sum(map(len, (self.jobs, self.settlements, self.deliveries, self.erasures, self.follow_ups)))
 
 
 def claim_due(
@@ -57,7 +59,7 @@ def claim_due(
     """
     tables = {table for table, first in _first_due().items() if first <= (now + ahead if table is Job else now)}
     if not tables:
-        return Due([], [], [], [])
+        return Due([], [], [], [], [])
 
     def claim(table: Any, due: Prepared[tuple[Any]], *moments: datetime) -> list[Any]:
         return _claim(table, until, due.rows(*moments, limit)) if table in tables else []
@@ -66,7 +68,8 @@ def claim_due(
         job_ids = claim(Job, _SENDABLE if include_polls else _SENDABLE_WITHOUT_POLLS, now + ahead, now)
         attempt_ids, drift_ids = claim(Attempt, _DUE_ATTEMPTS, now), claim(Drift, _DUE_DRIFTS, now)
         deliveries, erasures = claim(Delivery, _DUE_DELIVERIES, now), claim(Erasure, _DUE_ERASURES, now)
-        return Due(_states(job_ids), _jobs_of(attempt_ids, drift_ids), deliveries, erasures)
+        follow_ups = _follow_ups(claim(FollowUp, _DUE_FOLLOW_UPS, now))
+        return Due(_states(job_ids), _jobs_of(attempt_ids, drift_ids), deliveries, erasures, follow_ups)
 
 
 def claim_waiting(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
@@ -146,6 +149,7 @@ _DUE_ATTEMPTS: Final = _due(Attempt.attempt_id)
 _DUE_DRIFTS: Final = _due(Drift.drift_id)
 _DUE_DELIVERIES: Final = _due(Delivery.delivery_id)
 _DUE_ERASURES: Final = _due(Erasure.document)
+_DUE_FOLLOW_UPS: Final = _due(FollowUp.follow_up_id)
 
 
 def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, str, bool]]:
@@ -175,6 +179,12 @@ def _jobs_of(attempt_ids: Sequence[UUID], drift_ids: Sequence[Any]) -> list[UUID
     if not ids:
         return []
     return [row.job_id for row in Attempt.select(Attempt.job).where(Attempt.attempt_id.in_(ids)).distinct()]
+
+
+def _follow_ups(ids: Sequence[int]) -> list[tuple[UUID, str]]:
+    if not ids:
+        return []
+    return [(row.job_id, row.kind) for row in FollowUp.select().where(FollowUp.follow_up_id.in_(ids))]
 
 
 def next_due() -> datetime | None:

@@ -8,6 +8,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.errors import NotFound
+from domain.job.follow_ups import cost_check_delay
 from domain.money.amounts import Millicredits
 from domain.money.settlement import DriftKind
 from models.admin.audit_log import ChangeKind, record_change
@@ -33,13 +34,17 @@ def record_drift(
                 billed=billed,
                 at=now,
                 explanation=explanation,
-                due_at=now + RECHECK_DELAYS[0] if kind in _RECHECKED_KINDS else None,
+                due_at=now + _first_delay(kind) if kind in _RECHECKED_KINDS else None,
             )
             .on_conflict_ignore()
             .as_rowcount()
             .execute()
         )
     return bool(inserted)
+
+
+def _first_delay(kind: DriftKind) -> timedelta:
+    return cost_check_delay(timedelta()) if kind is DriftKind.UNEXPLAINED_ZERO else RECHECK_DELAYS[0]
 
 
 def is_manually_explained(drift: Drift) -> bool:
@@ -101,8 +106,14 @@ def get_drift(drift_id: int, *, tenant: str | None = None, user_id: UUID | None 
 
 def schedule_recheck(drift: Drift, *, now: datetime, answered: bool) -> None:
     """Schedule the next provider check. Only answered checks count; after the last, an operator must explain it."""
-    tries = drift.tries + (1 if answered else 0)
-    due_at = now + RECHECK_DELAYS[tries] if tries < len(RECHECK_DELAYS) else None
+    age, tries = now - drift.at, drift.tries
+    due_at: datetime | None
+    if drift.kind == DriftKind.UNEXPLAINED_ZERO and age < RECHECK_DELAYS[0]:
+        # A zero may last only until the provider's billing catches up, so the first hour has extra checks.
+        due_at = min(now + cost_check_delay(age), drift.at + RECHECK_DELAYS[0])
+    else:
+        tries += 1 if answered else 0
+        due_at = now + RECHECK_DELAYS[tries] if tries < len(RECHECK_DELAYS) else None
     with transaction():
         # The drift may have been explained concurrently.
         Drift.update(tries=tries, due_at=due_at).where(

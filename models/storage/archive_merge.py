@@ -176,7 +176,8 @@ def _merge_files(
         files = [(side, found[kind]) for side, found in ((old, olds), (new, news)) if kind in found]
         first = replace(files[0][1], pointer=(part, kind))
         lacks_pages = len(files) == 1 and old.pages and new.pages
-        from_part = _from_part(first, (old, new), pages) if lacks_pages else None
+        lacks_file = not all(file.is_stored for _, file in files)
+        from_part = _from_part(first, (old, new), pages) if lacks_pages or lacks_file else None
         if (chunks := from_part or _joined(first, files, pages)) is not None:
             writer.add_artifact(first, chunks)
             stored = writer.artifacts[-1]
@@ -195,7 +196,7 @@ def _merge_files(
 
 
 def _from_part(artifact: Artifact, sides: Sequence[Side], pages: Sequence[ParsedPage]) -> list[bytes] | None:
-    """The content for all pages of a file that only one side has; None if no part has that content."""
+    """The content for all pages of a file that one side lacks; None if no part has that content."""
     part = _PART_FILES.get(artifact.kind)
     if part is None or part in _WHOLE_TEXTS:
         return None

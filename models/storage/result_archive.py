@@ -12,14 +12,14 @@ import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import fields, replace
+from dataclasses import asdict, fields, replace
 from hashlib import sha256
 from typing import IO, Any, Final, cast
 from uuid import UUID
 
 from domain.errors import FileArchived, NotFound, ResultLost
 from domain.job.submission import result_paths
-from domain.result.artifacts import LINK_FIELD, Artifact
+from domain.result.artifacts import LINK_FIELD, Artifact, ResumePoint
 from models.storage.errors import store_errors
 from models.storage.store import CHUNK_BYTES, Store, Writer
 from models.tables import Job
@@ -45,7 +45,8 @@ class ResultArchive:
             manifest = json.loads(self._zip.read(MANIFEST))
             self._parts: Mapping[str, str] = manifest["parts"]
             self._files: Mapping[str, str] = manifest["files"]
-            artifacts = [Artifact(**{**entry, "pointer": tuple(entry["pointer"])}) for entry in manifest["artifacts"]]
+            self._interrupted: Mapping[str, Mapping[str, Any]] = manifest.get("interrupted", {})
+            artifacts = [_decode_artifact(entry) for entry in manifest["artifacts"]]
         self.parts: Sequence[str] = list(self._parts)
         self.artifacts: Mapping[str, Artifact] = {artifact.name: artifact for artifact in artifacts}
 
@@ -90,9 +91,19 @@ class ResultArchive:
             )
         return self._chunks(self._files[name])
 
+    def resume_point(self, name: str) -> ResumePoint | None:
+        """Where the download of a missing artifact can continue, if the archive has its beginning."""
+        entry = self._interrupted.get(name)
+        return None if entry is None else ResumePoint(entry["offset"], entry["version"])
+
+    def iter_interrupted(self, name: str) -> Iterator[bytes]:
+        """The bytes before an artifact's `resume_point`."""
+        return self._chunks(self._interrupted[name]["member"])
+
     def verify(self) -> None:
         """Read every part and stored artifact, so that damage is found."""
-        for member in (*self._parts.values(), *self._files.values()):
+        interrupted = (entry["member"] for entry in self._interrupted.values())
+        for member in (*self._parts.values(), *self._files.values(), *interrupted):
             for _ in self._chunks(member):
                 pass
 
@@ -138,6 +149,18 @@ def open_archive_at(store: Store, path: str, job_id: UUID) -> Iterator[ResultArc
         yield ResultArchive(file, job_id)
 
 
+def _decode_artifact(entry: Mapping[str, Any]) -> Artifact:
+    origin = tuple(entry["origin"]) if "origin" in entry else None
+    return Artifact(**{**entry, "pointer": tuple(entry["pointer"]), "origin": origin})
+
+
+def _encode_artifact(artifact: Artifact) -> dict[str, Any]:
+    entry = {key.name: getattr(artifact, key.name) for key in fields(Artifact)}
+    if artifact.origin is None:
+        del entry["origin"]
+    return entry
+
+
 def _lost(job_id: UUID) -> ResultLost:
     return ResultLost(
         f"The stored result of job {job_id} is missing or damaged. "
@@ -153,6 +176,7 @@ class ArchiveWriter:
         self._zip = archive
         self._parts: dict[str, str] = {}
         self._files: dict[str, str] = {}
+        self._interrupted: dict[str, dict[str, Any]] = {}
         self._members = 0
         self.artifacts: list[Artifact] = []
 
@@ -176,16 +200,29 @@ class ArchiveWriter:
                 yield chunk
 
         self._files[artifact.name] = self._add("files", measured(), compress=is_text)
-        self.artifacts.append(replace(artifact, size=size, sha256=digest.hexdigest(), error=None))
+        self.artifacts.append(replace(artifact, size=size, sha256=digest.hexdigest(), error=None, origin=None))
 
     def add_missing(self, artifact: Artifact, error: str) -> None:
         """Record a file that could not be downloaded."""
         self.artifacts.append(replace(artifact, error=error))
 
+    def keep_interrupted(self, name: str, resume_at: ResumePoint) -> None:
+        """Keep what the latest `add_artifact` wrote before its download broke off at `resume_at`."""
+        self._interrupted[name] = {"member": f"files/{self._members}", **asdict(resume_at)}
+
+    def copy_interrupted(self, source: ResultArchive, name: str) -> None:
+        """Copy the beginning of a missing file, unless `source` has none or this archive has a newer one."""
+        resume_at = source.resume_point(name)
+        if resume_at is not None and name not in self._interrupted:
+            self._add("files", source.iter_interrupted(name), compress=False)
+            self.keep_interrupted(name, resume_at)
+
     def write_manifest(self) -> None:
         """Add the manifest, after everything else."""
-        artifacts = [{key.name: getattr(artifact, key.name) for key in fields(Artifact)} for artifact in self.artifacts]
+        artifacts = [_encode_artifact(artifact) for artifact in self.artifacts]
         manifest = {"version": FORMAT_VERSION, "parts": self._parts, "files": self._files, "artifacts": artifacts}
+        if self._interrupted:
+            manifest["interrupted"] = self._interrupted
         # Unlike `writestr`, this adds no timestamp: a repeated write has the same bytes, which `placement` relies on.
         with self._zip.open(MANIFEST, "w") as opened:
             opened.write(json.dumps(manifest).encode())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Final
@@ -40,6 +41,8 @@ class Downloads:
         blob = self._find(path.removeprefix(REDIRECT_PREFIX))
         if blob is None:
             raise ApiError(404, "Not Found")
+        if not fires("download-no-ranges"):
+            blob = _apply_range(req, resp, blob)
         resp.content_type = blob.content_type
         resp.content_length = blob.size
         resp.stream = (
@@ -57,6 +60,28 @@ class Downloads:
                 return Blob("application/octet-stream", file.size, lambda: _file_chunks(file.path))
             case _:
                 return None
+
+
+def _apply_range(req: falcon.asgi.Request, resp: falcon.asgi.Response, blob: Blob) -> Blob:
+    """Return the part of a file that ``Range: bytes=N-`` asks for. Other ranges are ignored, as HTTP allows."""
+    resp.accept_ranges = "bytes"
+    match = re.fullmatch(r"bytes=([0-9]{1,18})-", req.get_header("Range") or "")
+    if match is None:
+        return blob
+    first = int(match[1])
+    if first >= blob.size:
+        raise ApiError(416, "The requested range is not satisfiable")
+    resp.status = falcon.HTTP_206
+    resp.content_range = (first, blob.size - 1, blob.size)
+    return Blob(blob.content_type, blob.size - first, lambda: _chunks_from(blob, first))
+
+
+def _chunks_from(blob: Blob, first: int) -> Iterator[bytes]:
+    position = 0
+    for chunk in blob.chunks():
+        if position + len(chunk) > first:
+            yield chunk[max(0, first - position) :]
+        position += len(chunk)
 
 
 def _file_chunks(path: Path) -> Iterator[bytes]:

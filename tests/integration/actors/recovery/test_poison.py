@@ -186,7 +186,7 @@ def test_crashing_deletion_is_retried_with_backoff(world: World) -> None:
 def test_crashing_cost_lookup_is_rescheduled(world: World) -> None:
     world.faults(usage_zero=1)
     job = world.run_until(submit_sample(world))
-    Drift.update(due_at=world.now()).execute()
+    world.ahead += timedelta(hours=1)
     crash(world, job)
     due_at = Drift.get().due_at
     assert due_at is not None

@@ -122,6 +122,35 @@ def test_download_truncated(sdk, provider, pdf):
         httpx.get(link)
 
 
+def test_download_no_ranges(sdk, provider, pdf):
+    link = text_link(sdk, parse(sdk, upload(sdk, pdf)))
+    content = httpx.get(link).content
+    rest = httpx.get(link, headers={"Range": "bytes=5-"})
+    assert (rest.status_code, rest.content) == (206, content[5:])
+    assert rest.headers["Content-Range"] == f"bytes 5-{len(content) - 1}/{len(content)}"
+    provider.faults(download_no_ranges=1)
+    whole = httpx.get(link, headers={"Range": "bytes=5-"})
+    assert (whole.status_code, whole.content) == (200, content)
+
+
+def test_job_expires(sdk, provider, pdf):
+    provider.faults(job_expires=1)
+    job = finished(sdk, parse(sdk, upload(sdk, pdf))).job
+    assert (job.status, job.error_message) == ("FAILED", "JOB_EXPIRE")
+
+
+@pytest.mark.parametrize(
+    "control",
+    [
+        {"timeouts": {"extra_time_per_page_in_seconds": 0}},
+        {"job_failure_conditions": {"allowed_page_failure_ratio": 0}},
+    ],
+)
+def test_a_processing_control_of_zero_is_refused(sdk, pdf, control):
+    with pytest.raises(llama_cloud.UnprocessableEntityError):
+        parse(sdk, upload(sdk, pdf), processing_control=control)
+
+
 def test_download_redirect(sdk, provider, pdf):
     link = text_link(sdk, parse(sdk, upload(sdk, pdf)))
     content = httpx.get(link).content

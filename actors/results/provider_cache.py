@@ -1,0 +1,67 @@
+"""Whether the provider's cache can explain a bill of 0. The provider does not label its cache hits."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import timedelta
+from typing import Any, Final
+
+from domain.job.provider_options import to_provider_options
+from domain.job.states import AttemptState
+from models.jobs.provider_history import sent_with_same_bytes
+from models.jobs.snapshot import Snapshot, get_snapshot
+from models.tables import Attempt, Job
+
+CACHE_HOURS: Final = 48
+"""How long the provider serves the same file with the same options for free, according to its docs."""
+
+
+def is_expected_hit(attempt: Attempt) -> bool:
+    """True if this installation recently got a result for the same request. Any other option misses the cache."""
+    snapshot = get_snapshot(attempt.job_id)
+    return any(
+        _had_result(earlier, attempt) and _is_same_request(snapshot.job, attempt, earlier)
+        for earlier in _earlier_attempts(snapshot, attempt)
+    )
+
+
+def is_possible_hit(attempt: Attempt) -> bool:
+    """True if this installation recently sent the same bytes, in whatever request."""
+    return bool(_earlier_attempts(get_snapshot(attempt.job_id), attempt))
+
+
+def _earlier_attempts(snapshot: Snapshot, attempt: Attempt) -> Sequence[Attempt]:
+    job = snapshot.job
+    has_borrowed = any(other.borrowed for other in snapshot.attempts[: attempt.number - 1])
+    if has_borrowed or to_provider_options(job.options).get("disable_cache"):
+        return []  # The request bypassed the cache.
+    return sent_with_same_bytes(attempt, job.document.raw_sha256, timedelta(hours=CACHE_HOURS))
+
+
+def _had_result(earlier: Attempt, attempt: Attempt) -> bool:
+    """True if an earlier attempt had completed when this one was sent. Release 0.1 did not record when."""
+    assert attempt.submitted_at is not None
+    ended_at = earlier.ended_at or earlier.created_at
+    return earlier.state == AttemptState.COMPLETED and ended_at <= attempt.submitted_at
+
+
+def _is_same_request(job: Job, attempt: Attempt, earlier: Attempt) -> bool:
+    other: Job = earlier.job
+    if (other.tier, earlier.project_id) != (job.tier, attempt.project_id):
+        return False
+    if _pages(other, earlier) != _pages(job, attempt):
+        return False
+    # A deletion blanks the options, but the provider's cache may outlive it.
+    return other.erased_at is not None or _cached_options(other) == _cached_options(job)
+
+
+def _pages(job: Job, attempt: Attempt) -> tuple[str | None, int | None]:
+    return attempt.target_pages, attempt.page_limit or job.pages
+
+
+def _cached_options(job: Job) -> dict[str, Any]:
+    """The options that the cache tells apart. `max_pages` is sent as the attempt's page limit."""
+    options = to_provider_options(job.options)
+    options.pop("disable_cache", None)
+    target_pages = (options.pop("page_ranges", None) or {}).get("target_pages")
+    return options | {"version": options.get("version") or "latest", "target_pages": target_pages}

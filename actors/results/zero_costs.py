@@ -1,0 +1,48 @@
+"""Checks again on attempts that were settled at a reported cost of 0: the provider may report 0 until it has billed."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from uuid import UUID, uuid5
+
+from actors.context import Context, log
+from actors.middleware.limited_client import take_permit
+from actors.results.settlement import fetch_cost
+from actors.transitions import apply
+from domain.errors import ProviderBusy
+from domain.job.events import CostCorrected
+from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay
+from domain.job.states import Provenance
+from models.jobs import follow_ups
+from models.jobs.snapshot import get_snapshot
+from models.tables import Attempt
+
+
+def recheck_zero_costs(context: Context, job_id: UUID) -> None:
+    """Fetch the cost of a job's free attempts, correct those that now have one, and schedule the next check."""
+    follow_up = follow_ups.find(job_id, FollowUpKind.ZERO_COST)
+    if follow_up is None:
+        return
+    snapshot = get_snapshot(job_id)  # It must be newer than the follow-up, which a settlement starts again.
+    for attempt in filter(_was_reported_free, snapshot.attempts):
+        take_permit(uuid5(job_id, "zero cost"))
+        provider_job = None
+        with suppress(ProviderBusy):
+            provider_job = fetch_cost(context, attempt)
+        if provider_job is not None and provider_job.cost:
+            log.warning("provider corrected a cost of zero", job_id=str(job_id), millicredits=provider_job.cost)
+            event = CostCorrected(attempt.attempt_id, provider_job.cost, "cost reported by the provider", again=True)
+            snapshot = apply(context, snapshot, event).snapshot
+    now = context.clock()
+    age = now - follow_up.started_at
+    # A deletion removes the provider's job, and with it the bill.
+    is_over = age >= STOP_COST_CHECKS_AFTER or snapshot.job.erased_at is not None
+    if is_over or not any(map(_was_reported_free, snapshot.attempts)):
+        follow_ups.finish(follow_up)
+    else:
+        follow_ups.postpone(follow_up, now + cost_check_delay(age))
+
+
+def _was_reported_free(attempt: Attempt) -> bool:
+    has_own_job = attempt.provenance == Provenance.REAL and attempt.provider_job_id is not None and not attempt.borrowed
+    return has_own_job and attempt.billed == 0 and not attempt.assumed
