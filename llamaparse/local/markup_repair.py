@@ -30,7 +30,7 @@ _FORMULA: Final = re.compile(
     """,
     re.VERBOSE,
 )
-_NOT_A_FORMULA: Final = re.compile(r"</[a-z]+>|<br|\]\(http|^\$[^\\]*(?: \| |\*\*)")
+_NOT_A_FORMULA: Final = re.compile(r"</[a-z]+>|<br|\]\(http|^\$[^\\]*(?: \| |\*\*)|^\$\d[^\\]*\|")
 """What lies between two currency signs in different cells, links or bold passages."""
 _RAW_TEXT_START: Final = re.compile(
     r"<(!--|\?|!\[CDATA\[|(?:script|style|textarea|pre|title|xmp|plaintext)(?![\w-]))", re.I
