@@ -18,6 +18,7 @@ from peewee import (
 )
 
 from domain.ids import CallerId
+from domain.job.submission import pending_path
 from models.db.database import Base, OptionalUtcField, UtcField
 from models.service_tables import (
     Change,
@@ -42,7 +43,7 @@ class Document(Base):
     The row remains after deletion as a tombstone, so that a redelivered message cannot submit it again.
 
     `order_sha256` is the submission's fingerprint. `raw_sha256` and `raw_bytes` are None until the file is in the
-    store.
+    store. After a correction, `pending_bytes` counts towards the storage quota until then.
 
     `external_id` and `external_user_id` are the caller's ids if they are not UUIDs (`domain.ids`).
     """
@@ -61,6 +62,17 @@ class Document(Base):
     external_id = TextField(null=True)
     external_user_id = TextField(null=True)
     metadata = JSONField(null=True)
+    pending_bytes = BigIntegerField(default=0)
+
+    @property
+    def counted_bytes(self) -> int:
+        """What the document's file adds to its tenant's storage."""
+        return int(self.raw_bytes or self.pending_bytes)
+
+    @property
+    def pending_path(self) -> str:
+        """Where a corrected upload waits until it replaces the file."""
+        return pending_path(self.user_id, self.document_id, self.order_sha256)
 
     @property
     def given_id(self) -> CallerId:
@@ -71,6 +83,16 @@ class Document(Base):
     def given_user_id(self) -> CallerId:
         """The user's id as the caller knows it."""
         return self.external_user_id or self.user_id
+
+
+class ReplacedSubmission(Base):
+    """A document's columns before a correction (`models.jobs.corrections`). `replaced_by` is the correction's job."""
+
+    replaced_by = UUIDField(primary_key=True)
+    document = ForeignKeyField(Document, column_name="document_id", on_delete="RESTRICT")
+    order_sha256 = TextField()
+    raw_path = TextField()
+    raw_sha256 = TextField(null=True)
 
 
 class Job(Base):
@@ -100,6 +122,8 @@ class Job(Base):
     With `routing` set to `auto`, `local_pages` counts the pages that were kept local, and `routing_saved` is their
     price in millicredits. `unrouted_reason` is an `Unrouted` if the document was not divided, and `routing_note`
     says the same in words.
+
+    `replaced_by` is the job of the corrected submission that replaced this job's.
 
     `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader. `message` is for people; `message_code`
     is set for the messages that the program must recognize later.
@@ -162,6 +186,7 @@ class Job(Base):
     routing_note = TextField(null=True)
     local_pages = IntegerField(default=0)
     routing_saved = BigIntegerField(default=0)
+    replaced_by = UUIDField(null=True)
 
 
 class Attempt(Base):
@@ -480,5 +505,5 @@ TABLES = (
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, MadeCall, JobWebhook),
     *(Erasure, ErasedThing, PendingWrite, StorageChange),
-    *(Batch, Endpoint, Change, IdempotencyKey),
+    *(ReplacedSubmission, Batch, Endpoint, Change, IdempotencyKey),
 )

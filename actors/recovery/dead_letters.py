@@ -19,6 +19,7 @@ from domain.wire.messages import MessageRefused, validate_message
 from models.admin.dead_letters import open_dead_letters
 from models.db.database import transaction
 from models.jobs import records
+from models.jobs.corrections import Corrects
 from models.leases import LEASE
 
 WHO: Final = "dead letters"
@@ -92,7 +93,7 @@ def _fail(context: Context, submission: Submission, error: Permanent, placeholde
     try:
         with transaction():
             accepted = records.accept_submission(
-                submission, who=WHO, now=now, due_at=now + LEASE, placeholder_id=placeholder_id
+                submission, who=WHO, now=now, due_at=now + LEASE, placeholder_id=placeholder_id, corrects=Corrects.NEVER
             )
             if accepted.created:
                 apply(context, accepted.snapshot, Failed(error, WHO))

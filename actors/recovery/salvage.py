@@ -29,6 +29,7 @@ from domain.money.settlement import Bill
 from llamaparse.provider import JobStatus, NoPages, Provider, ProviderJob, ProviderResult
 from models.admin.runtime_settings import read_flags
 from models.jobs import attempts, records
+from models.jobs.corrections import is_same_work, open_attempts_of_same_work
 from models.jobs.snapshot import get_snapshot
 from models.leases import LEASE
 from models.recovery.orphans import find_orphans
@@ -58,6 +59,7 @@ def salvage_paid_result(
     unavailable.
     """
     salvage = _Salvage(context, provider, job, attempt)
+    abandoned = [*abandoned, *open_attempts_of_same_work(job)]
     own = attempts.for_document(job.document_id) if _has_earlier_attempts(job, attempt) else [attempt]
     confirmed = [other.attempt_id for other in (*own, *abandoned) if _confirm_hint(salvage, other)]
     if confirmed and records.get_job(job.job_id).state != JobState.RESERVED:
@@ -135,7 +137,7 @@ def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: S
     """
     if _has_earlier_attempts(salvage.job, salvage.attempt):
         paid = attempts.paid_without_result(salvage.job.document_id)
-        yield from (attempt for attempt in paid if attempt.job.tier == salvage.job.tier)
+        yield from (attempt for attempt in paid if is_same_work(attempt.job, salvage.job))
     for other in abandoned:
         if other.borrowed:
             continue  # it paid nothing, and the provider's cache will answer again

@@ -15,6 +15,7 @@ from typing import Final
 from actors.context import Context
 from llamaparse.provider import ProviderJob
 from models.jobs import attempts, records
+from models.jobs.corrections import file_of
 from models.tables import Attempt
 
 DATE_LAG: Final = timedelta(seconds=2)
@@ -73,5 +74,5 @@ def confirm_origin(context: Context, attempt: Attempt, provider_job: ProviderJob
 
 
 def _document_sha256(attempt: Attempt) -> str | None:
-    sha256: str | None = records.get_job(attempt.job_id).document.raw_sha256
+    sha256, _ = file_of(records.get_job(attempt.job_id))
     return sha256

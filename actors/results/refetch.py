@@ -25,6 +25,7 @@ from domain.job.states import AttemptState, JobState, Provenance
 from domain.result.missing_files import has_missing_files, is_about_missing_files
 from llamaparse.provider import Provider, ProviderResult
 from models.jobs import attempts, duplicates, follow_ups, records
+from models.jobs.corrections import is_same_work
 from models.jobs.redo import job_with_result
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import is_intact
@@ -112,7 +113,9 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
         for paid in attempts.for_document(original.document_id):
             if paid.state != AttemptState.COMPLETED or paid.provider_job_id is None or paid.parsed_pages == 0:
                 continue
-            result = provider.fetch_result(paid.provider_job_id, job.tier, job.options)
+            if paid.job.replaced_by is not None and not is_same_work(paid.job, original):
+                continue
+            result = provider.fetch_result(paid.provider_job_id, paid.job.tier, job.options)
             part = result.document()
             archive = stage_archive(context.store, job, result)
             with (
@@ -155,7 +158,7 @@ def _source_attempt(job: Job) -> Attempt | None:
     candidates = [
         *attempts.for_job(original.job_id),
         # The job may have salvaged the paid result of a job that ended too soon.
-        *attempts.paid_without_result(original.document_id),
+        *(paid for paid in attempts.paid_without_result(original.document_id) if is_same_work(paid.job, original)),
         *duplicates.abandoned_attempts(original, original.created_at - timedelta(hours=CACHE_HOURS)),
     ]
     return next((paid for paid in candidates if paid.state == AttemptState.COMPLETED and paid.provider_job_id), None)

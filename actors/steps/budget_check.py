@@ -102,7 +102,9 @@ def _count_pages(context: Context, job: Job) -> PageCount:
         with context.counter_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
             counted = context.parsers.count(content, document.filename)
     except NotFound as error:
-        raise NotFound(f"The document is missing from the file store. Submit it again. {error}") from error
+        raise NotFound(
+            f"The document is missing from the file store. Submit it with a new document_id. {error}"
+        ) from error
     if counted.pages > MAX_PAGES:
         raise OrderRefused(
             f"The document declares {counted.pages:,} pages, and the limit is {MAX_PAGES:,}. Split it.",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import timedelta
 from typing import Final
 
@@ -12,21 +13,22 @@ from actors.context import LEASE, Context, log
 from actors.steps.s3_source import read_s3_source
 from actors.steps.source import DEADLINE_S, allowed_paths, is_remote, read_source
 from actors.transitions import apply
-from domain.errors import OrderRefused, SourceUnavailable, StorageQuotaExceeded, Waiting
+from domain.errors import NotFound, OrderRefused, SourceUnavailable, StorageQuotaExceeded, StoreUnavailable, Waiting
 from domain.job import events
-from domain.job.states import WAITING
+from domain.job.states import WAITING, JobState
 from domain.job.submission import Submission
 from domain.wire.dead_letters import DEAD_SUBMISSION
 from models.db.database import transaction
 from models.jobs import records
+from models.jobs.corrections import Corrects, clear_pending_bytes, superseded_files
 from models.jobs.correlation import remember_labels
 from models.jobs.redo import create_retry
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.storage.placement import placing
 from models.storage.remote.urls import split_s3_url
-from models.storage.store import staged_path
+from models.storage.store import CHUNK_BYTES, staged_path
 from models.storage.usage import check_not_full, enforce_quota, has_room
-from models.tables import Document
+from models.tables import Document, Job
 
 SUBMITTER: Final = "submit message"
 FETCH_LEASE: Final = timedelta(seconds=DEADLINE_S + 60.0)
@@ -45,21 +47,42 @@ def submit_document(context: Context, submission: Submission) -> None:
     the fetch is scheduled.
 
     Raises:
-        OrderConflict: the `document_id` was already used for a different submission.
+        OrderConflict: the `document_id` belongs to a different submission that cannot be corrected.
         StoreUnavailable: the submission is not durable, so the message must not be acknowledged.
     """
     now, submission = context.clock(), submission.with_default_routing(context.settings.routing)
-    accepted = records.accept_submission(submission, who=SUBMITTER, now=now, due_at=now + FETCH_LEASE)
+    accepted = records.accept_submission(
+        submission, who=SUBMITTER, now=now, due_at=now + FETCH_LEASE, corrects=Corrects.IF_NEW
+    )
     snapshot, job = accepted.snapshot, accepted.job
-    if job.reason == DEAD_SUBMISSION:
+    if job.reason == DEAD_SUBMISSION and job.replaced_by is None:
         # The job failed only because this message had been dead-lettered.
         job = create_retry(job, who=SUBMITTER, token=job.token, now=now, due_at=now + LEASE)
         snapshot = get_snapshot(job.job_id)
+    elif _is_source_corrected(context, job):
+        now = context.clock()
+        snapshot = records.accept_changed_source(submission, job, who=SUBMITTER, now=now, due_at=now + FETCH_LEASE)
+        job = snapshot.job
     # Use the job's correlation id: a submission may have none, or be repeated with another.
     bind_contextvars(job_id=str(job.job_id), **remember_labels(job))
-    if not accepted.created:
+    if not accepted.created and job.job_id == accepted.job.job_id:
         log.info("duplicate submission", job_id=str(job.job_id), document_id=str(submission.document_id))
     fetch_source(context, snapshot)
+
+
+def _is_source_corrected(context: Context, job: Job) -> bool:
+    """Whether a failed or rejected job's source has other content now. The message alone does not tell."""
+    has_failed = job.state in {JobState.FAILED, JobState.REJECTED} and job.replaced_by is None and not job.paid_pages
+    # A source that did not answer could block a thread for each duplicate of the message.
+    if not has_failed or job.reason == SourceUnavailable.reason:
+        return False
+    staged = staged_path(job.job_id)
+    try:
+        content = context.store.write(staged, _read(context, job.document), max_bytes=context.settings.max_file_bytes)
+    except (OrderRefused, SourceUnavailable, Waiting):
+        return False
+    context.store.discard(staged)
+    return content.sha256 != job.document.raw_sha256 and _fits(context, job.document, content)
 
 
 def fetch_source(context: Context, snapshot: Snapshot) -> None:
@@ -92,7 +115,8 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
         records.postpone(job, context.clock() + FETCH_LEASE, counts=False)
     settings, staged = context.settings, staged_path(job.job_id)
     try:
-        check_not_full(settings.storage_quotas, job.tenant)
+        if not job.document.pending_bytes:
+            check_not_full(settings.storage_quotas, job.tenant)
         chunks = _read(context, job.document)
         content = context.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
     except (OrderRefused, SourceUnavailable) as error:
@@ -111,32 +135,61 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
         return False
     finally:
         context.store.discard(staged)
+    if job.redoes is not None:
+        _delete_superseded_files(context, job)
     return True
 
 
 def _read(context: Context, document: Document) -> Iterator[bytes]:
-    source = document.source or ""
+    source = document.source
+    if source is None:
+        return _read_corrected_upload(context, document)
     if split_s3_url(source) is not None:
         return read_s3_source(source, context.settings, document.raw_path)
     allowed = allowed_paths(context.settings, context.store.folder, document.raw_path)
     return read_source(source, allowed=allowed, http=context.http)
 
 
+def _read_corrected_upload(context: Context, document: Document) -> Iterator[bytes]:
+    try:
+        with context.store.open(document.pending_path) as content:
+            while chunk := content.read(CHUNK_BYTES):
+                yield chunk
+    except NotFound:
+        raise OrderRefused("The upload is missing from the file store. Submit it with a new document_id.") from None
+
+
 def _store(context: Context, snapshot: Snapshot, staged: str, content: records.StoredFile) -> None:
     """Move a fetched document into place, unless another worker was first or it was deleted. Enforces the quota."""
-    document_id, path = snapshot.job.document_id, snapshot.job.document.raw_path
-    quotas, tenant = context.settings.storage_quotas, snapshot.job.tenant
+    job, path = snapshot.job, snapshot.job.document.raw_path
 
     def is_wanted() -> bool:
-        return _lacks_file(records.find_document(document_id)) and has_room(quotas, tenant, content.size)
+        current = records.get_job(job.job_id)
+        return _lacks_file(current) and _fits(context, current.document, content)
 
-    with placing(context.store, document_id, {staged: path}, is_wanted), transaction():
+    with placing(context.store, job.document_id, {staged: path}, is_wanted), transaction():
         # Lock the document before the job, in the same order as deletion.
-        is_missing = _lacks_file(records.lock_document(document_id))
+        document = records.lock_document(job.document_id)
+        is_missing = document.raw_sha256 is None and _lacks_file(records.get_job(job.job_id))
         if is_missing and apply(context, snapshot, events.FileStored(content.sha256, content.size)):
-            enforce_quota(quotas, tenant, content.size)
+            clear_pending_bytes(document)
+            if content.size > document.pending_bytes:
+                enforce_quota(context.settings.storage_quotas, job.tenant, content.size - document.pending_bytes)
             context.store.move(staged, path)
 
 
-def _lacks_file(document: Document | None) -> bool:
-    return document is not None and document.raw_sha256 is None and document.deleted_at is None
+def _lacks_file(job: Job) -> bool:
+    """False for a replaced job too: its fetch may have outlasted a cancellation and a correction."""
+    return job.document.raw_sha256 is None and job.document.deleted_at is None and job.replaced_by is None
+
+
+def _fits(context: Context, document: Document, content: records.StoredFile) -> bool:
+    growth = content.size - document.counted_bytes
+    return growth <= 0 or has_room(context.settings.storage_quotas, document.tenant, growth)
+
+
+def _delete_superseded_files(context: Context, job: Job) -> None:
+    """If this fails, the files go when the document is deleted."""
+    with suppress(StoreUnavailable):
+        for path in superseded_files(records.get_job(job.job_id).document):
+            context.store.delete(path)

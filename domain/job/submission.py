@@ -67,7 +67,7 @@ class Submission(BaseModel):
 
     Args:
         document_id: your id for the document, of 1 to 128 characters. Repeating a request with the same id is safe and
-            is not billed again.
+            is not billed again. A document without a result accepts a corrected request.
         user_id: your id for the document's owner, of 1 to 128 characters. Budgets and usage can be per user.
         source: the document's URL (``file://``, ``https://``, or a URL in Parsegate's store). Not set for an upload.
         filename: the name to display and to detect the file type from. Defaults to the last segment of the source.
@@ -211,6 +211,11 @@ def partial_folder(user_id: UUID, document_id: UUID) -> str:
 def partial_path(user_id: UUID, document_id: UUID, writer_id: UUID) -> str:
     """The store path of a partial result's Markdown. Each attempt writes its own, so none replaces what it reads."""
     return f"{partial_folder(user_id, document_id)}/{writer_id}.md"
+
+
+def pending_path(user_id: UUID, document_id: UUID, fingerprint: str) -> str:
+    """The store path of a corrected upload, until it replaces the document's file."""
+    return f"{partial_folder(user_id, document_id)}/{fingerprint}.upload"
 
 
 class ResultPaths(NamedTuple):

@@ -71,8 +71,8 @@ def page_ranges(numbers: Sequence[int]) -> list[str]:
 def _truncation_warning(parsed_pages: int | None) -> str:
     extent = "" if parsed_pages is None else f" after {_pages(parsed_pages)}"
     return (
-        f"The result is truncated{extent}, and the document may have more. To get the rest, submit it again with a "
-        "higher page_ranges.max_pages, or with page_ranges.target_pages set to the missing pages."
+        f"The result is truncated{extent}, and the document may have more. To get the rest, submit it as a new "
+        "document with a higher page_ranges.max_pages, or with page_ranges.target_pages set to the missing pages."
     )
 
 
@@ -91,8 +91,8 @@ def _failed_pages_warning(failed_pages: Sequence[int] | int, failed_locally: boo
     else:
         target = "the pages that the result marks as failed"
     return (
-        f"{_pages(count)} failed to parse. Retry the job to pay for only these. For a higher tier, submit the "
-        f"document again with page_ranges.target_pages set to {target}."
+        f"{_pages(count)} failed to parse. Retry the job, on a higher tier if you like, to pay for only these. "
+        f"For other options, submit a new document with page_ranges.target_pages set to {target}."
     )
 
 

@@ -15,8 +15,8 @@ from uuid import uuid4
 import falcon.asgi
 
 from domain.config.storage_quotas import StorageQuotas
-from domain.errors import OrderRefused
-from domain.job.submission import Submission, describe_size_limit, raw_path
+from domain.errors import OrderRefused, StoreUnavailable
+from domain.job.submission import Submission, describe_size_limit, pending_path, raw_path
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import declared_length, in_chunks
 from gateway.http.bulkhead import Bulkhead
@@ -25,10 +25,12 @@ from gateway.http.middleware import recheck_token
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS
-from models.jobs.records import StoredFile, find_document
+from models.jobs.corrections import why_not_correctable
+from models.jobs.records import StoredFile, find_document, latest_job
 from models.storage.placement import placing
 from models.storage.store import STAGING, Store, Writer
 from models.storage.usage import has_room
+from models.tables import Job
 
 MAX_PARTS: Final = 64
 MAX_CONCURRENT: Final = 512
@@ -51,19 +53,39 @@ class Upload:
     path: str
     content: StoredFile
     is_moved: bool = False
+    placed_at: str | None = None
 
     def placing(self, store: Store, submission: Submission, quotas: StorageQuotas) -> AbstractContextManager[None]:
         """Enter this before the transaction that accepts the submission; see `placement.placing`."""
-        document_id = submission.document_uuid
-        target = raw_path(submission.user_uuid, document_id, submission.display_name)
+        document_id, fingerprint = submission.document_uuid, submission.fingerprint(self.content.sha256)
+        is_new = store.remote is None or find_document(document_id) is None
+        if is_new:
+            target = raw_path(submission.user_uuid, document_id, submission.display_name)
+        else:
+            target = pending_path(submission.user_uuid, document_id, fingerprint)
 
         def is_wanted() -> bool:
-            return find_document(document_id) is None and has_room(quotas, submission.tenant, self.content.size)
+            last = latest_job(document_id)
+            if last is None:
+                wanted = has_room(quotas, submission.tenant, self.content.size)
+            else:
+                wanted = not is_new and self._may_correct(last, submission, quotas)
+            self.placed_at = target if wanted else None
+            return wanted
 
         return placing(store, document_id, {self.path: target}, is_wanted)
 
+    def _may_correct(self, last: Job, submission: Submission, quotas: StorageQuotas) -> bool:
+        document = last.document
+        if document.deleted_at is not None or submission.repeats(document.order_sha256, self.content.sha256):
+            return False
+        growth = self.content.size - document.counted_bytes
+        return why_not_correctable(last, submission) is None and has_room(quotas, submission.tenant, growth)
+
     def move(self, store: Store, target: str) -> None:
         """Move the staged file to its final path."""
+        if self.placed_at not in (None, target):
+            raise StoreUnavailable("Another request submitted the same document during the upload.")
         store.move(self.path, target)
         self.is_moved = True
 

@@ -14,9 +14,10 @@ from domain.errors import OrderConflict
 from domain.job.states import JobState
 from models.db.compiled_queries import Prepared
 from models.db.database import is_postgres, reading, transaction
+from models.jobs.corrections import is_same_request
 from models.jobs.records import Accepted, first_job_id
 from models.service_tables import IdempotencyKey
-from models.tables import Batch, Document, MadeCall
+from models.tables import Batch, Document, Job, MadeCall
 
 RETENTION: Final = timedelta(hours=24)
 """How long keys and calls are kept. An upload may take hours. A document id derived from a key never expires."""
@@ -75,9 +76,12 @@ def response_for_key(key_id: UUID | None, accepted: Accepted, *, is_new_key: boo
     """The job and state to answer a submission with. A key always gets its first answer, whatever has happened since.
 
     Call it in the transaction of `bind_key`.
+
+    Raises:
+        OrderConflict: the key was first used for another of the document's submissions.
     """
     job = accepted.job
-    if key_id is None or accepted.created:
+    if key_id is None or (accepted.created and job.redoes is None):
         return job.job_id, JobState(job.state)
     # A document whose id is the key's was created with this key, even if the key's row has expired since.
     if is_new_key and job.document_id != key_id:
@@ -86,8 +90,12 @@ def response_for_key(key_id: UUID | None, accepted: Accepted, *, is_new_key: boo
         return job.job_id, JobState(job.state)
     key = IdempotencyKey.get_or_none(IdempotencyKey.key_id == key_id)
     if key is None or key.response is None:
-        return first_job_id(job.document_id), JobState.RECEIVED
-    return UUID(key.response["job_id"]), JobState(key.response["state"])
+        job_id, state = first_job_id(job.document_id), JobState.RECEIVED
+    else:
+        job_id, state = UUID(key.response["job_id"]), JobState(key.response["state"])
+    if job_id != job.job_id and not is_same_request(Job.get_by_id(job_id), job):
+        raise OrderConflict("This idempotency key was already used for another submission of the document.")
+    return job_id, state
 
 
 def was_key_used(key_id: UUID) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
 
@@ -15,6 +15,7 @@ from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
 from models.db.compiled_queries import Prepared, PreparedUpdate, create_once
 from models.db.database import is_postgres, reading, transaction, writing
+from models.jobs.corrections import Corrects, find_replaced_job, replace_submission, why_not_correctable
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import create_job
 from models.storage.usage import check_not_full, enforce_quota
@@ -54,74 +55,147 @@ def accept_submission(
     token: str | None = None,
     placeholder_id: UUID | None = None,
     quotas: StorageQuotas = NO_QUOTAS,
+    corrects: Corrects = Corrects.ALWAYS,
 ) -> Accepted:
-    """Create a submission's document and job, or return the job of an identical earlier submission.
+    """Create a submission's document and job, correct a document without a result, or return a repeat's earlier job.
 
-    `content` is given if the file is already in the store; otherwise the source is fetched later. `token` names the
-    submitter's API token, whose budget applies too. With a `placeholder_id`, the document is stored under that id, and
-    its own stays free.
+    `content` is given for an upload, which the caller moves to `upload_path`; otherwise the source is fetched later.
+    `token` names the submitter's API token, whose budget applies too. With a `placeholder_id`, the document is stored
+    under that id, and its own stays free.
 
     Raises:
-        OrderConflict: the `document_id` was used for a different submission or was deleted.
-        StorageQuotaExceeded: the document is new, and `quotas` leaves no room for it.
+        OrderConflict: the `document_id` was deleted, or belongs to a different submission that cannot be corrected.
+        StorageQuotaExceeded: `quotas` leaves no room for the file.
     """
-    document_id, user_id = placeholder_id or submission.document_uuid, submission.user_uuid
+    document_id = placeholder_id or submission.document_uuid
     content_sha256 = content.sha256 if content else None
+    document_columns = _document_columns(submission, document_id, content_sha256)
+    job_columns = _job_columns(submission, document_id) | {
+        "user_metadata": None if user_metadata is None else dict(user_metadata),
+        "batch_id": batch_id,
+        "token": token,
+    }
     with transaction():
         document = create_once(
             Document,
             document_id=document_id,
-            user_id=user_id,
+            user_id=submission.user_uuid,
             external_id=external_id(submission.document_id),
             external_user_id=external_id(submission.user_id),
-            metadata=submission.metadata or None,
             tenant=submission.tenant,
-            order_sha256=submission.fingerprint(content_sha256),
-            source=submission.source,
-            filename=submission.display_name,
-            raw_path=raw_path(user_id, document_id, submission.display_name),
             raw_sha256=content_sha256,
             raw_bytes=content.size if content else None,
             created_at=now,
+            **document_columns,
         )
-        if document is None:
-            return Accepted(_existing_job(document_id, submission, content_sha256), created=False)
-        # A redo copies these columns too.
-        columns = {
-            "tenant": submission.tenant,
-            "tier": submission.tier,
-            "options": submission.options,
-            "tags": list(submission.tags),
-            "priority": submission.priority,
-            "mode": submission.mode,
-            "split": submission.split,
-            "routing": submission.effective_routing,
-            "correlation_id": submission.correlation_id or document_id,
-            "callback_url": submission.callback_url,
-            "user_metadata": None if user_metadata is None else dict(user_metadata),
-            "batch_id": batch_id,
-            "token": token,
-        }
-        job = create_job(document, columns, who=who, why="submitted", now=now, due_at=due_at)
-        if content is None:
-            check_not_full(quotas, submission.tenant)
+        if document is not None:
+            counted_bytes = 0
+            job = create_job(document, job_columns, who=who, why="submitted", now=now, due_at=due_at)
         else:
-            enforce_quota(quotas, submission.tenant, content.size)
+            last = _lock_latest_job(document_id, submission)
+            if (repeated := _repeated_job(last, submission, content_sha256, corrects)) is not None:
+                return Accepted(get_snapshot(repeated.job_id), created=False)
+            counted_bytes = last.document.counted_bytes
+            if content is not None:
+                document_columns["pending_bytes"] = content.size
+            job = _correct(last, document_columns, job_columns, who=who, now=now, due_at=due_at)
+        if content is None and not counted_bytes:
+            check_not_full(quotas, submission.tenant)
+        elif content is not None and content.size > counted_bytes:
+            enforce_quota(quotas, submission.tenant, content.size - counted_bytes)
         return Accepted(Snapshot(job), created=True)
 
 
-def _existing_job(document_id: UUID, submission: Submission, content_sha256: str | None) -> Snapshot:
-    document = Document.get_by_id(document_id)
-    if document.deleted_at is not None:
+def accept_changed_source(submission: Submission, ended: Job, *, who: str, now: datetime, due_at: datetime) -> Snapshot:
+    """Correct a document with its own submission, whose source has other content than the `ended` job saw.
+
+    Returns the document's latest job, which is not a new one if another request was first.
+
+    Raises:
+        OrderConflict: the document was deleted.
+    """
+    with transaction():
+        last = _lock_latest_job(ended.document_id, submission)
+        if last.job_id != ended.job_id or why_not_correctable(last, submission) is not None:
+            return get_snapshot(last.job_id)
+        job_columns = _job_columns(submission, last.document_id) | {"token": last.token}
+        return Snapshot(_correct(last, {}, job_columns, who=who, now=now, due_at=due_at))
+
+
+def upload_path(document: Document) -> str:
+    """Where the upload of a submission that was just accepted belongs."""
+    return document.pending_path if document.raw_sha256 is None else str(document.raw_path)
+
+
+def _document_columns(submission: Submission, document_id: UUID, content_sha256: str | None) -> dict[str, Any]:
+    """The columns that a correction replaces."""
+    return {
+        "order_sha256": submission.fingerprint(content_sha256),
+        "source": submission.source,
+        "filename": submission.display_name,
+        "raw_path": raw_path(submission.user_uuid, document_id, submission.display_name),
+        "metadata": submission.metadata or None,
+    }
+
+
+def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
+    """A redo copies these columns too."""
+    return {
+        "tenant": submission.tenant,
+        "tier": submission.tier,
+        "options": submission.options,
+        "tags": list(submission.tags),
+        "priority": submission.priority,
+        "mode": submission.mode,
+        "split": submission.split,
+        "routing": submission.effective_routing,
+        "correlation_id": submission.correlation_id or document_id,
+        "callback_url": submission.callback_url,
+    }
+
+
+def _lock_latest_job(document_id: UUID, submission: Submission) -> Job:
+    if lock_document(document_id).deleted_at is not None:
         raise OrderConflict(f"Document {submission.document_id} was deleted. Submit it with a new document_id.")
-    job: Job = Job.select().where(Job.document == document_id).order_by(Job.created_at.desc()).get()
+    [job] = _LATEST.rows(document_id)
+    return job
+
+
+def _repeated_job(last: Job, submission: Submission, content_sha256: str | None, corrects: Corrects) -> Job | None:
+    """The job of the submission that this one repeats, or None if it is a correction. Raises `OrderConflict`."""
     # The fingerprint does not tell `provider` from a default, which may have been `auto`.
-    if not submission.repeats(document.order_sha256, content_sha256) or submission.routing not in (None, job.routing):
+    if submission.repeats(last.document.order_sha256, content_sha256) and submission.routing in (None, last.routing):
+        return last
+    obstacle = "Use another document_id." if corrects is Corrects.NEVER else why_not_correctable(last, submission)
+    if obstacle is None and corrects is Corrects.ALWAYS:
+        return None
+    replaced = find_replaced_job(last.document_id, submission, content_sha256)
+    if replaced is None and obstacle is not None:
         raise OrderConflict(
             f"Document {submission.document_id} was already submitted with different content, options or metadata. "
-            "Use another document_id."
+            f"{obstacle}"
         )
-    return get_snapshot(job.job_id)
+    return replaced
+
+
+def _correct(
+    last: Job,
+    document_columns: Mapping[str, Any],
+    job_columns: Mapping[str, Any],
+    *,
+    who: str,
+    now: datetime,
+    due_at: datetime,
+) -> Job:
+    columns = {**job_columns, "redoes": last.job_id, "created_at": time_after(last, now)}
+    job = create_job(last.document, columns, who=who, why=f"correction of job {last.job_id}", now=now, due_at=due_at)
+    replace_submission(job.document, document_columns, job_id=job.job_id)
+    return job
+
+
+def time_after(last: Job, now: datetime) -> datetime:
+    """The `created_at` of a document's next job. That identifies the latest job, and the clock may go backwards."""
+    return max(now, last.created_at + timedelta(microseconds=1))
 
 
 _BY_ID: Final[Prepared[Job]] = Prepared(

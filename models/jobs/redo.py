@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
 from peewee import fn
 
-from domain.errors import OrderConflict
+from domain.errors import FAILURES_BEFORE_PARSING, OrderConflict
 from domain.job.coverage import retryable_pages
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
@@ -18,7 +18,8 @@ from domain.settings import Mode
 from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from models.db.database import reading, transaction
 from models.jobs.attempts import active_attempt
-from models.jobs.records import get_job, latest_job, lock_document
+from models.jobs.corrections import expect_new_file, of_same_submission
+from models.jobs.records import get_job, latest_job, lock_document, time_after
 from models.lifecycle import create_job
 from models.outbox.job_webhooks import add_webhooks, webhooks_of
 from models.tables import Attempt, Document, Job
@@ -117,6 +118,7 @@ def create_retry(
             raise OrderConflict(
                 "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
             )
+        check_retryable(get_job(job.job_id))  # It may have been replaced meanwhile.
         last = latest_job(job.document_id) or job
         if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):
             _check_same_tier(last, tier)
@@ -128,8 +130,12 @@ def create_retry(
         if tier is not None and tier != last.tier:
             check_options(tier, last.options)
             why = f"{why}, on {tier} instead of {last.tier}"
-            if not _has_kept_pages(last.document_id):
+            if not _has_kept_pages(last):
                 pages = PageSet()  # Routing starts again, because it depends on the tier.
+        elif last.reason in FAILURES_BEFORE_PARSING and last.document.source and not _has_kept_pages(last):
+            # The stored file would fail again, but the source may have been corrected.
+            expect_new_file(last.document)
+            pages = PageSet()
         retry = _resubmit(
             last, mode, pages, last=last, who=who, token=token, why=why, now=now, due_at=due_at, tier=tier
         )
@@ -138,7 +144,11 @@ def create_retry(
 
 
 def check_retryable(job: Job) -> None:
-    """Raise `OrderConflict` if the job is running, has every page or was malformed."""
+    """Raise `OrderConflict` if the job is running, has every page, was malformed or was replaced."""
+    if job.replaced_by is not None:
+        raise OrderConflict(
+            f"A corrected submission replaced this job. Use its job, {job.replaced_by}.", reason="nothing_to_retry"
+        )
     if job.state not in WITHOUT_RESULT and not (job.state == JobState.COMPLETED and retryable_pages(job)):
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
         raise OrderConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
@@ -158,17 +168,17 @@ def _check_same_tier(later: Job, tier: str | None) -> None:
         )
 
 
-def _has_kept_pages(document_id: UUID) -> bool:
-    """Whether a document has a result, or pages that were paid for."""
+def _has_kept_pages(job: Job) -> bool:
+    """Whether a job's submission has a result, or pages that were paid for."""
     has_pages = (Job.paid_pages > 0) | (Job.state == JobState.COMPLETED)
-    return bool(Job.select().where(Job.document == document_id, has_pages).exists())
+    return bool(Job.select().where(of_same_submission(job), has_pages).exists())
 
 
 def mixes_tiers(job: Job) -> bool:
     """Whether a job takes over pages that an earlier job paid for on another tier."""
     if job.redoes is None or job.remaining_pages is None:
         return False
-    query = Job.select().where(Job.document == job.document_id, Job.tier != job.tier, Job.paid_pages > 0)
+    query = Job.select().where(of_same_submission(job), Job.tier != job.tier, Job.paid_pages > 0)
     with reading():
         return bool(query.exists())
 
@@ -202,8 +212,7 @@ def _resubmit(
         columns |= {"unrouted_reason": job.unrouted_reason, "routing_note": job.routing_note}
         # Usage counts a saving when its job completes.
         columns["routing_saved"] = 0 if job.state == JobState.COMPLETED else job.routing_saved
-    # The latest job is identified by this time, and the clock may go backwards.
-    columns["created_at"] = max(now, last.created_at + timedelta(microseconds=1))
+    columns["created_at"] = time_after(last, now)
     return create_job(job.document, columns, who=who, why=why, now=now, due_at=due_at)
 
 
@@ -215,7 +224,7 @@ def job_with_result(job: Job) -> Job:
 
 def last_job_with_pages(job: Job) -> Job | None:
     """The latest of a document's earlier jobs that stored a complete or partial result."""
-    is_earlier = Job.document == job.document_id, Job.created_at < job.created_at, Job.parsed_path.is_null(False)
+    is_earlier = of_same_submission(job), Job.created_at < job.created_at, Job.parsed_path.is_null(False)
     with reading():
         found: Job | None = Job.select(Job, Document).join(Document).where(*is_earlier).order_by(*_NEWEST).first()
     return found
@@ -228,7 +237,7 @@ def find_replacement(job: Job) -> Job | None:
             Job.select(Job, Document)
             .join(Document)
             .where(
-                Job.document == job.document_id,
+                of_same_submission(job),
                 Job.redoes.is_null(False),
                 Job.created_at > job.created_at,
                 Job.state == JobState.COMPLETED,

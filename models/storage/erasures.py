@@ -22,6 +22,7 @@ from models.db.database import is_postgres, reading, transaction
 from models.db.purge import Delay, needs_purging, purge, request_purge
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
+from models.jobs.corrections import superseded_files
 from models.jobs.records import lock_document, message_columns
 from models.outbox.deliveries import EVENTS
 from models.recovery.orphans import find_orphans
@@ -175,6 +176,8 @@ def remove_stored(store: Store, document: Document, now: datetime) -> None:
     for job_id in _job_ids(document_id):
         # Files left by interrupted writes.
         store.delete_staged(f"{job_id}.")
+    for path in superseded_files(document):
+        store.delete(path)
     partial_results.delete_all(store, document)
     places = {
         document.raw_path: ResourceKind.RAW_FILE,

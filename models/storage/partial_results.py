@@ -10,6 +10,7 @@ from domain.errors import StoreUnavailable
 from domain.job.states import FINAL
 from domain.job.submission import partial_folder, result_paths
 from models.db.database import reading, writing
+from models.jobs.corrections import of_same_submission
 from models.storage.store import Store
 from models.tables import Document, Job
 
@@ -23,7 +24,7 @@ def delete_files(store: Store, markdown_path: str) -> None:
 
 def delete_superseded(store: Store, job: Job) -> None:
     """Delete the partial results of the jobs that a completed job replaces."""
-    is_earlier = Job.document == job.document_id, Job.created_at < job.created_at, Job.state.in_(list(FINAL))
+    is_earlier = of_same_submission(job), Job.created_at < job.created_at, Job.state.in_(list(FINAL))
     with reading():
         earlier = list(Job.select().where(*is_earlier, Job.partial_bytes > 0))
     for other in earlier:

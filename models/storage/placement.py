@@ -203,4 +203,6 @@ def _is_referenced(owner_id: UUID, path: str) -> bool:
             return False
         if path in {place(document.user_id, owner_id) for place in (parsed_path, pages_path, archive_path)}:
             return bool(Result.select().join(Job).where(Job.document == owner_id).exists())
+        if path == document.pending_path:
+            return document.raw_sha256 is None
         return bool(path == document.raw_path) or path in referenced_paths(owner_id)

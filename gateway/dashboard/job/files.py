@@ -82,7 +82,10 @@ class JobPreview(Page):
 
 
 def _stored_document(job_id: UUID, bearer: Bearer) -> Document:
-    document: Document = visible_job(job_id, bearer).document
+    job = visible_job(job_id, bearer)
+    if job.replaced_by is not None:
+        raise NotFound("A corrected submission has replaced the job's file.")
+    document: Document = job.document
     if document.raw_sha256 is None:
         raise NotFound("The job's file has not been stored.")
     return document

@@ -78,7 +78,7 @@ def load_view(dependencies: Dependencies, job: Job, first_page: int) -> Document
     """Load the pages from `first_page` on. Blocks, but does not use the database."""
     view = DocumentView()
     try:
-        if job.document.raw_sha256 is not None:
+        if job.document.raw_sha256 is not None and job.replaced_by is None:
             with suppress(NotFound), dependencies.store.open_lazily(job.document.raw_path) as content:
                 view.has_original, view.has_preview = True, preview_kind(content.read(HEAD_BYTES)) is not None
         if has_readable_result(job):

@@ -15,7 +15,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.forms import Fields
 from gateway.http.threads import run_in
 from gateway.http.uploads import RefusedFile, Upload, UploadReceiver
-from gateway.v1.documents.resource import accept_upload, uploaded_fields
+from gateway.v1.documents.resource import accept_upload, first_step, uploaded_fields
 from gateway.v1.documents.submission import FIELDS, SubmissionValidator, text_size
 from models.jobs.records import Accepted
 
@@ -49,7 +49,7 @@ class FileSubmitter:
             accepted = await run_in(self._dependencies.pool, self._accept, submission, file, bearer_of(req).name)
         except ITEM_ERRORS as error:
             return Outcome.from_error(name, error)
-        await self._dependencies.enqueue_job("check_budget", accepted.job)
+        await self._dependencies.enqueue_job(first_step(accepted.job), accepted.job)
         return Outcome(name, accepted.job.job_id)
 
     def _accept(self, submission: Submission, upload: Upload, who: str) -> Accepted:

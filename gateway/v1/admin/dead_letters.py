@@ -30,6 +30,7 @@ from gateway.openapi.description import Operation, json_response
 from models.admin.audit_log import ChangeKind, record_change
 from models.admin.dead_letters import open_dead_letters
 from models.admin.tokens import Bearer, Scope
+from models.jobs.corrections import find_replaced_job, why_not_correctable
 from models.jobs.records import find_job, latest_job
 
 LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of dead letters to return per queue.")
@@ -197,7 +198,15 @@ def _estimate_submission_replay(submission: Submission) -> ReplayEstimate:
     job = latest_job(submission.document_uuid)
     if job is None:
         return ReplayEstimate(None, "the document is priced when the request is accepted", submission.document_id)
-    if job.document.deleted_at is not None or job.document.order_sha256 != submission.fingerprint():
+    is_repeat = submission.repeats(job.document.order_sha256)
+    if job.document.deleted_at is None:
+        if not is_repeat and (replaced := find_replaced_job(job.document_id, submission, None)) is not None:
+            return ReplayEstimate(ZERO, "the request was already accepted", job.document.given_id, replaced.job_id)
+        may_correct = not is_repeat or job.reason not in {DEAD_SUBMISSION, JobState.CANCELLED}
+        if may_correct and why_not_correctable(job, submission) is None:
+            explanation = "the document is priced again if the request or its file has changed"
+            return ReplayEstimate(None, explanation, job.document.given_id, job.job_id)
+    if job.document.deleted_at is not None or not is_repeat:
         return ReplayEstimate(
             ZERO,
             "the request would be rejected again because its document_id was deleted or used for another request",

@@ -22,7 +22,14 @@ from gateway.http.serializers import Id
 from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import JSON, Operation, json_response
-from gateway.v1.documents.resource import FIRST_CHECK_DELAY, LOCATION, JobResponse, SubmissionResponse, job_view
+from gateway.v1.documents.resource import (
+    FIRST_CHECK_DELAY,
+    LOCATION,
+    JobResponse,
+    SubmissionResponse,
+    first_step,
+    job_view,
+)
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, Scope
 from models.jobs.cancel import cancel_job
@@ -123,8 +130,7 @@ class JobRetry:
     async def retry(self, job_id: UUID, bearer: Bearer, *, fields: Fields = (), only_once: bool = False) -> Job:
         """Create and enqueue the new job. `fields` are the request's. For `only_once`, see `create_retry`."""
         job = await run_in(self._pool, self._create_retry, job_id, bearer, fields, only_once)
-        actor = "fetch_source" if job.document.raw_sha256 is None else "check_budget"
-        await self._enqueue(actor, job)
+        await self._enqueue(first_step(job), job)
         return job
 
     def _create_retry(self, job_id: UUID, bearer: Bearer, fields: Fields, only_once: bool) -> Job:

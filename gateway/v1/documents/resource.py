@@ -49,10 +49,11 @@ from gateway.v1.documents.submission import (
 )
 from models.admin.tokens import Bearer, Scope
 from models.db.database import transaction
+from models.jobs.corrections import Corrects
 from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
-from models.jobs.records import Accepted, accept_submission, history
+from models.jobs.records import Accepted, accept_submission, history, upload_path
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.storage.store import Store
 from models.tables import History, Job
@@ -201,7 +202,8 @@ class Documents:
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Submit a document (billable).
 
-        Returns 202 and the job once the job and any uploaded file are stored.
+        Returns 202 and the job once the job and any uploaded file are stored. A different request under the
+        `document_id` of a document without a result corrects it, if its latest job has ended.
 
         Raises:
             Problem: 400, 403, 415.
@@ -222,20 +224,18 @@ class Documents:
                         req, text_size(upload.fields), lambda: self._validator.validate(req, uploaded_fields(upload))
                     )
                     accepted, response = await run_in(self._pool, self._store_submission, req, submission, upload)
-                actor = "check_budget"
             case "application/json":
                 body = await read_body(req, MAX_JSON)
                 submission = await self._read(
                     req, len(body), lambda: self._validator.validate(req, json_submission_fields(body))
                 )
                 accepted, response = await run_in(self._pool, self._store_submission, req, submission, None)
-                actor = "fetch_source"
             case _:
                 raise Problem(
                     415, "unsupported_media_type", "Send multipart/form-data with a file, or JSON with source_url."
                 )
         if accepted.created:
-            await self._enqueue(actor, accepted.job)
+            await self._enqueue(first_step(accepted.job), accepted.job)
         return response
 
     def _store_submission(
@@ -247,12 +247,16 @@ class Documents:
             nullcontext() if upload is None else upload.placing(self._store, submission, quotas),
             idempotent_transaction(key_id, f"document {submission.document_uuid}", now) as is_new_key,
         ):
+            # A key stands for one request. One that named the document stays in use after its row has expired.
+            is_key_in_use = key_id is not None and (not is_new_key or key_id == submission.document_uuid)
+            corrects = Corrects.NEVER if is_key_in_use else Corrects.ALWAYS
             if upload is None:
+                due_at = now + FIRST_CHECK_DELAY
                 accepted = accept_submission(
-                    submission, who=who, now=now, due_at=now + FIRST_CHECK_DELAY, token=who, quotas=quotas
+                    submission, who=who, now=now, due_at=due_at, token=who, quotas=quotas, corrects=corrects
                 )
             else:
-                accepted = accept_upload(submission, upload, self._store, quotas, who=who, now=now)
+                accepted = accept_upload(submission, upload, self._store, quotas, who=who, now=now, corrects=corrects)
             job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
         return accepted, {"job_id": str(job_id), "document_id": str(submission.document_id), "state": state}
 
@@ -314,6 +318,7 @@ def accept_upload(
     who: str,
     now: datetime,
     user_metadata: Mapping[str, str] | None = None,
+    corrects: Corrects = Corrects.ALWAYS,
 ) -> Accepted:
     """Accept a submission and move its staged file into place, or do neither. `who` is the token's name.
 
@@ -322,7 +327,7 @@ def accept_upload(
     enters `upload.placing` before it.
 
     Raises:
-        OrderConflict: the `document_id` was used for a different submission.
+        OrderConflict: the `document_id` was used for a different submission that cannot be corrected.
         StorageQuotaExceeded: the file does not fit in the tenant's quota.
         StoreUnavailable: the database or the store is unavailable.
     """
@@ -336,10 +341,16 @@ def accept_upload(
             user_metadata=user_metadata,
             token=who,
             quotas=quotas,
+            corrects=corrects,
         )
         if accepted.created:
-            upload.move(store, accepted.job.document.raw_path)
+            upload.move(store, upload_path(accepted.job.document))
     return accepted
+
+
+def first_step(job: Job) -> str:
+    """The actor that starts on a new job."""
+    return "fetch_source" if job.document.raw_sha256 is None else "check_budget"
 
 
 def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobResponse:

@@ -49,9 +49,9 @@ _FORMAT_HELP: Final = (
     "speaker notes. `forms`: form fields, if they were requested."
 )
 _MISSING_PART_HINTS: Final[Mapping[str, str]] = {
-    "items": "Submit the document on a tier above fast.",
+    "items": "Submit the file as a new document, on a tier above fast.",
     "metadata": "The provider returned none.",
-    "forms": 'Submit the document with processing_options.forms set to "enrich".',
+    "forms": 'Submit the file as a new document, with processing_options.forms set to "enrich".',
 }
 _JSON_OBJECT_START: Final = re.compile(rb'\s*\{\s*"')
 _RESULT_HEADERS: Final[Mapping[str, str]] = {
