@@ -10,7 +10,7 @@ from actors.context import Context, log
 from actors.results.merging import NO_PAGES, merged, read_stored
 from actors.results.staging import stage_result
 from actors.transitions import apply
-from domain.errors import ResultLost
+from domain.errors import FileArchived, ResultLost
 from domain.job import events
 from domain.job.documents import ParsedDocument
 from domain.job.page_sets import PageSet
@@ -68,7 +68,11 @@ def _takes_pages(snapshot: Snapshot) -> bool:
 
 
 def carry_over(context: Context, snapshot: Snapshot) -> Snapshot:
-    """Give a retry or redo its own copy of the pages that the document already has. Other jobs are left alone."""
+    """Give a retry or redo its own copy of the pages that the document already has. Other jobs are left alone.
+
+    Raises:
+        ResultLost: the pages are archived. They can be restored, so they must not be paid for again.
+    """
     job = snapshot.job
     if job.remaining_pages is None or job.parsed_path is not None:
         return snapshot
@@ -79,7 +83,9 @@ def carry_over(context: Context, snapshot: Snapshot) -> Snapshot:
                 remaining, reasons = PageSet.parse(job.remaining_pages), read_reasons(context.store, source)
                 kept = parsed if source.tier == job.tier else _with_tier(parsed, source.tier)
                 return keep_pages(context, snapshot, kept, remaining, why=why, reasons=reasons)
-        except ResultLost:
+        except ResultLost as error:
+            if error.reason == FileArchived.reason:
+                raise
             log.error("earlier pages are lost", job_id=str(job.job_id), source_job_id=str(source.job_id))
     # Before anything is paid, the job still looks for the earlier results at the provider.
     return apply(context, snapshot, events.PagesLost()).snapshot

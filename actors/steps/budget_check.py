@@ -13,7 +13,7 @@ from actors.results.parts import carry_over
 from actors.steps.reuse import work_key_of
 from actors.steps.route_pages import route_pages
 from actors.transitions import apply
-from domain.errors import NotFound, OrderRefused, Permanent, Waiting
+from domain.errors import FileArchived, NotFound, OrderRefused, Permanent, Waiting
 from domain.job import events
 from domain.job.documents import PageCount
 from domain.job.options import check_options
@@ -47,8 +47,8 @@ def check_budget(context: Context, snapshot: Snapshot) -> None:
     if job.turn is not None:
         review(context, job)
         return
-    snapshot = carry_over(context, snapshot)
     try:
+        snapshot = carry_over(context, snapshot)
         snapshot, pricing = _price(context, snapshot)
     except Waiting as error:
         records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
@@ -101,6 +101,8 @@ def _count_pages(context: Context, job: Job) -> PageCount:
     try:
         with context.counter_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
             counted = context.parsers.count(content, document.filename)
+    except FileArchived:
+        raise
     except NotFound as error:
         raise NotFound(
             f"The document is missing from the file store. Submit it with a new document_id. {error}"

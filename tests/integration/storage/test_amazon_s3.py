@@ -9,12 +9,17 @@ from actors.steps.erase import erase_document
 from domain.errors import Permanent
 from domain.job.states import JobState
 from domain.job.submission import Submission
+from models.jobs import attempts
+from models.jobs.records import get_job
+from models.jobs.redo import create_retry
 from models.storage import erasures
 from models.storage.erasures import Removal
 from models.storage.result_archive import open_archive
 from models.storage.results import read_markdown, read_pages
 from models.storage.store import Store
+from models.tables import Job
 from tests.support.database import state_of
+from tests.support.provider.simulator_control import make_pdf
 from tests.support.system.amazon_s3 import running_amazon_s3
 from tests.support.world import world_of
 
@@ -41,6 +46,10 @@ def delete(world, job):
     world.drain()
     erase_document(world.services, job.document_id)
     return {removal.place: removal.outcome for removal in erasures.list_removals(job.document_id)}
+
+
+def retry(world, job):
+    return world.run_until(create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()))
 
 
 @pytest.mark.parametrize("status", [200, 206, 416])
@@ -74,9 +83,11 @@ def test_archived_source_fails_its_job(world, amazon):
     job = world.submit(Submission.model_validate({"document_id": uuid4(), "source": f"{amazon.url}/{key}"}))
     assert (job.state, job.reason) == (JobState.FAILED, "file_archived")
     assert "Restore" in job.message
+    amazon.archived.clear()
+    assert retry(world, job).state == JobState.COMPLETED
 
 
-@pytest.mark.parametrize("step", ["upload_file"])
+@pytest.mark.parametrize("step", ["check_budget", "upload_file"])
 def test_archived_original_fails_its_job_at_no_cost(world, amazon, step):
     job = world.submit_sample()
     world.handle_until(step)
@@ -95,6 +106,18 @@ def test_archived_result_is_a_permanent_error_that_says_to_restore_it(world, ama
         with pytest.raises(Permanent, match="Restore") as raised:
             read(world.services.store, job)
         assert raised.value.reason == "file_archived"
+
+
+def test_retry_does_not_pay_again_for_archived_pages(world, amazon, tmp_path):
+    job = world.run_until(world.submit_file(make_pdf(tmp_path / "a.pdf", ["One.", "Two.", "Three."])))
+    Job.update(failed_pages=[2]).where(Job.job_id == job.job_id).execute()
+    amazon.archived.update(amazon.objects.keys() - {job.document.raw_path})
+    failed = retry(world, get_job(job.job_id))
+    assert (failed.state, failed.reason) == (JobState.FAILED, "file_archived")
+    amazon.archived.clear()
+    assert retry(world, failed).state == JobState.COMPLETED
+    paid = [attempt.target_pages for attempt in attempts.for_document(job.document_id)]
+    assert paid[1:] == ["2"]
 
 
 def test_duplicate_of_an_archived_result_is_parsed(world, amazon):
