@@ -7,15 +7,13 @@ from datetime import datetime, timedelta
 from typing import Any, Final, TypedDict, Unpack
 from uuid import UUID
 
-from peewee import JOIN, Case, fn
+from peewee import fn
 
 from domain.errors import NotFound
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import reading, writing
-from models.jobs.corrections import file_of
-from models.jobs.snapshot import get_snapshot
-from models.tables import Attempt, Document, History, Job, ReplacedSubmission
+from models.tables import Attempt, History, Job
 
 _BATCH_SIZE: Final = 500
 FILE_GONE: Final = "file_gone"
@@ -107,33 +105,6 @@ def set_attempt(attempt: Attempt, **columns: Unpack[Bookkeeping]) -> None:
     with writing():
         _UNSETTLED.run(columns, attempt.attempt_id)
     attempt.__data__.update(columns)
-
-
-def was_sent_before(attempt: Attempt, within: timedelta) -> bool:
-    """True if this installation sent the same bytes at most `within` earlier, and the provider's cache was allowed."""
-    with reading():
-        snapshot = get_snapshot(attempt.job_id)
-        job, has_borrowed = snapshot.job, any(other.borrowed for other in snapshot.attempts[: attempt.number - 1])
-        if attempt.submitted_at is None or job.options.get("disable_cache") or has_borrowed:
-            return False
-        sent_sha256 = Case(None, [(Job.replaced_by.is_null(), Document.raw_sha256)], ReplacedSubmission.raw_sha256)
-        earlier = (
-            Attempt.select()
-            .join(Job)
-            .join(Document)
-            .join(ReplacedSubmission, JOIN.LEFT_OUTER, on=ReplacedSubmission.replaced_by == Job.replaced_by)
-            .where(
-                Attempt.submitted_at.between(attempt.submitted_at - within, attempt.submitted_at),
-                Attempt.attempt_id != attempt.attempt_id,
-                Attempt.base_url == attempt.base_url,
-                Attempt.state.not_in([AttemptState.OPEN, AttemptState.NEVER_MADE]),
-                Attempt.provenance == Provenance.REAL,
-                sent_sha256 == file_of(job)[0],
-                # The job's earlier ranges are other pages.
-                (Attempt.job != attempt.job_id) | Attempt.parsed_pages.is_null(),
-            )
-        )
-        return bool(earlier.exists())
 
 
 def creator_of(provider_job_id: str, *, besides: Attempt) -> Attempt | None:
