@@ -7,7 +7,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from functools import partial
 from random import Random
@@ -19,6 +19,7 @@ from dramatiq.worker import WorkerThread
 
 from actors.broker import EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
+from actors.data_set import ProviderOfOpenData, open_shared_data
 from actors.middleware.limited_client import limited_call
 from actors.scheduler.backlog import Backlog
 from domain.config.servers import display_address
@@ -32,7 +33,7 @@ from llamaparse.client import LlamaParseClient
 from llamaparse.egress.transport import guarded_client
 from models.admin.runtime_settings import Cached, check_writable, configure_mode, instance_id, read_flags
 from models.db.database import DatabaseClock, server_now
-from models.db.startup import configure_budget, open_shared_database, store_url, wait_for
+from models.db.startup import configure_budget, store_url, wait_for
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import WORKER_PATIENCE_S, Store
@@ -54,7 +55,12 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         configured_limits(settings), server_now, slow_s=settings.slow_call_seconds, on_change=events.breaker_changed
     )
     if settings.api_key is not None:
-        client = LlamaParseClient(settings.base_url, settings.api_key.get_secret_value(), proxies=settings.proxies)
+        client = LlamaParseClient(
+            settings.base_url,
+            settings.api_key.get_secret_value(),
+            proxies=settings.proxies,
+            expected=ProviderOfOpenData(settings.base_url),
+        )
         gate = partial(limited_call, key_id=client.key_id)
         provider = LlamaParseProvider(client, private_hosts=settings.private_hosts, gate=gate)
         limiter.close_breakers(unless_key=provider.key_id)
@@ -121,6 +127,7 @@ class Startup(Middleware):
         self._context: Context | None = None
         self._mode: str | None = None
         """The mode at boot. Set only in a process of Dramatiq's CLI."""
+        self._until_shutdown = ExitStack()
         self._shutdown_traces: Callable[[], None] = lambda: None
 
     def context(self) -> Context:
@@ -130,12 +137,11 @@ class Startup(Middleware):
         return self._context
 
     def start(self, broker: RabbitBroker, settings: Settings) -> Context:
-        """Connect to RabbitMQ and the database, and build the context.
+        """Connect to RabbitMQ and build the context. The database must be open.
 
         Raises:
-            BadSetting, StoreUnavailable, WrongSchema: the message says how to fix it.
+            BadSetting, StoreUnavailable: the message says how to fix it.
         """
-        open_shared_database(settings)
         url = settings.amqp_url_with_vhost()
         broker.connect_to(url)
         wait_for(f"RabbitMQ at {display_address(url)}", broker.declare_topology, settings.start_wait_seconds)
@@ -148,7 +154,9 @@ class Startup(Middleware):
         configure_logs()
         with _exit_on_error():
             self._shutdown_traces = configure_traces("worker")
-            context = self.start(broker, read_settings())
+            settings = read_settings()
+            self._until_shutdown.enter_context(open_shared_data(settings, is_worker=True))
+            context = self.start(broker, settings)
             store_configured_mode(context)
             self._mode = context.mode().value
 
@@ -174,4 +182,5 @@ class Startup(Middleware):
         is_in_use = any(isinstance(thread, WorkerThread) for thread in threading.enumerate())
         if self._context is not None and not is_in_use:
             close_context(self._context)
+        self._until_shutdown.close()
         self._shutdown_traces()

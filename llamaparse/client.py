@@ -21,6 +21,7 @@ from domain.config.proxies import Proxies
 from domain.errors import NotFound, OddAnswer, OrderRefused
 from llamaparse.downloads import Downloader
 from llamaparse.egress.address_guard import AddressGuard
+from llamaparse.identity import ExpectedProvider
 from llamaparse.provider import JobStatus
 from llamaparse.responses import JsonResponse
 from llamaparse.result_body import FullResult, read_full_result
@@ -69,9 +70,12 @@ class LlamaParseClient:
         proxies: Proxies | None = None,
         max_result_bytes: int = 256 * MIB,
         max_answer_bytes: int = 8 * MIB,
+        expected: ExpectedProvider | None = None,
     ) -> None:
         self._proxies = proxies or Proxies(os.environ)
-        self._session = Session(base_url, api_key, timeouts=timeouts, transport=transport, proxies=self._proxies)
+        self._session = Session(
+            base_url, api_key, timeouts=timeouts, transport=transport, proxies=self._proxies, expected=expected
+        )
         self._timeouts = timeouts
         self._transport = transport
         self._max_result_bytes = max_result_bytes

@@ -15,9 +15,11 @@ import httpx
 from opentelemetry.trace import SpanKind, Status, StatusCode
 
 from domain.config.proxies import Proxies
-from domain.errors import BadSetting, ParsegateError, StoreUnavailable
+from domain.errors import BadSetting, ParsegateError, ProviderUnavailable, StoreUnavailable
+from domain.settings import SIMULATOR_KEY
 from domain.telemetry.traces import tracer
 from llamaparse.egress.transport import DeadlineTransport
+from llamaparse.identity import ExpectedProvider, probe_through, response_is_simulator
 from llamaparse.responses import (
     JsonResponse,
     RawResponse,
@@ -29,6 +31,14 @@ from llamaparse.responses import (
 )
 
 _ID: Final = re.compile(r"/[^/]*-[^/]*")
+_IS_SIMULATOR: Final = (
+    "the simulator answers at LLAMA_CLOUD_BASE_URL, but this is live work; "
+    "correct the address, or restart Parsegate to use the trial data"
+)
+_IS_NOT_SIMULATOR: Final = (
+    "the simulator no longer answers at LLAMA_CLOUD_BASE_URL, but this is a trial's work; "
+    "start the simulator, or restart Parsegate to use the live data"
+)
 _KEY: Final = re.compile(r"[\x21-\x7e]+")
 _MEDIA_TYPE: Final = re.compile(r"[\w!#$&^.+-]+/[\w!#$&^.+-]+( *; *[\w.-]+=[\w.-]+)*", re.ASCII)
 
@@ -149,6 +159,7 @@ class Session:
         timeouts: Timeouts,
         transport: httpx.BaseTransport | None,
         proxies: Proxies,
+        expected: ExpectedProvider | None = None,
     ) -> None:
         if not _KEY.fullmatch(api_key):
             # The message must not quote the key.
@@ -156,6 +167,7 @@ class Session:
         self.base_url = _checked_base_url(base_url)
         proxies.for_url(self.base_url)  # An invalid proxy stops the start, not every call.
         self._key, self._host = api_key, httpx.URL(self.base_url).host
+        self._expected = expected
         self.key_id = sha256(api_key.encode()).hexdigest()[:12]
         self._timeout = httpx.Timeout(
             connect=timeouts.connect_s, read=timeouts.read_s, write=timeouts.write_s, pool=timeouts.pool_s
@@ -200,13 +212,31 @@ class Session:
         return outcome
 
     def _try_send(self, call: Call, policy: ResponsePolicy) -> RawResponse | ParsegateError:
+        if call.paid and self._may_pay_for_trial():
+            return ProviderUnavailable(_IS_NOT_SIMULATOR)
         try:
             raw = self._transfer(call, policy)
+            refusal = self._refuse_other_provider(raw, policy)
         except (httpx.TransportError, httpx.InvalidURL) as error:  # InvalidURL: too long
             return policy.transport_error(error)
         except StoreUnavailable as error:
             return policy.transport_error(error) if call.paid else error
-        return status_error(raw, policy) or raw
+        return refusal or status_error(raw, policy) or raw
+
+    def _may_pay_for_trial(self) -> bool:
+        """Whether a trial's paid call could reach a provider that bills it. Its response would show that too late."""
+        if self._expected is None or not self._expected.is_simulator() or self._key == SIMULATOR_KEY:
+            return False
+        return not probe_through(self._transport, self.base_url)
+
+    def _refuse_other_provider(self, raw: RawResponse, policy: ResponsePolicy) -> ParsegateError | None:
+        """Return an error if the simulator has replaced another provider at the address, or the reverse."""
+        is_simulator = response_is_simulator(raw.status, raw.headers)
+        if self._expected is None or not (is_simulator or httpx.codes.is_success(raw.status)):
+            return None
+        if self._expected.accepts(is_simulator=bool(is_simulator)):
+            return None
+        return ProviderUnavailable(_IS_SIMULATOR) if is_simulator else policy.invalid(_IS_NOT_SIMULATOR)
 
     def _transfer(self, call: Call, policy: ResponsePolicy) -> RawResponse:
         document, query = call.document, urlencode(call.params, doseq=True)

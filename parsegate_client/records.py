@@ -59,6 +59,7 @@ class Job(Record):
     credits: float = field(default=0, repr=False)
     usd: float = field(default=0, repr=False)
     provenance: str | None = field(default=None, repr=False)
+    simulated: bool = field(default=False, repr=False)
     truncated: bool = field(default=False, repr=False)
     failed_pages: list[int] = field(default_factory=list, repr=False)
     warnings: list[str] = field(default_factory=list, repr=False)

@@ -17,11 +17,13 @@ import httpx
 
 from domain.clock import boot_seconds
 from domain.config.sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
+from domain.config.trial_locations import TRIAL_FOLDER, trial_file
 from domain.errors import OrderRefused, SourceUnavailable
 from domain.settings import Settings
 from llamaparse.egress.redirects import MAX_REDIRECTS, follow_redirects
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
+from models.trial.open_data import is_aside
 
 DEADLINE_S: Final = 600.0
 """The time limit for fetching one document."""
@@ -164,6 +166,8 @@ def allowed_paths(settings: Settings, store: Path | None, raw_path: str) -> Allo
     shared = [own_file.parent.resolve() / own_file.name, *exposed]
     # In a relocated store, only these two folders hold Parsegate's files.
     stored = [store / STAGING, store / FILES, *([] if store_root == default_store.resolve() else [default_store])]
+    # Neither the trial nor live work may read the other's files.
+    stored += [store.parent / STAGING, store.parent / FILES] if is_aside() else [store / TRIAL_FOLDER]
     return AllowedPaths(roots, stored, shared, secret)
 
 
@@ -174,8 +178,9 @@ def _secret_paths(settings: Settings) -> Sequence[Path]:
     private = [*(folder / name for name in PRIVATE_FILES), *copies]
     url = "" if settings.database_url is None else settings.database_url.get_secret_value()
     database_path = unquote(urlsplit(url).path)[1:] if url.startswith("sqlite:") else ""
+    live_files = [Path(path) for path in (folder / "parsegate.db", database_path) if path]
     # SQLite keeps its auxiliary files next to the target of a symlink.
-    databases = [os.path.realpath(path) for path in (folder / "parsegate.db", database_path) if path]
+    databases = [os.path.realpath(path) for live in live_files for path in (live, trial_file(live))]
     database_files = [Path(f"{path}{suffix}") for path in databases for suffix in ("", "-wal", "-shm", "-journal")]
     return [*private, *database_files, *settings.secret_files, folder / ".env", Path(".env").absolute()]
 

@@ -35,6 +35,7 @@ class DocumentData(TypedDict):
     `status_003` is the state's name in the "003" format. `credits` is final once `settled` is true. `parsed_path` is
     the result's store path and `parsed_sha256` its checksum. `reason` and `message` explain why there is no result.
     `truncated` and `failed_pages` (page numbers) flag an incomplete result, and `warnings` says how to get the rest.
+    `simulated` is true if the bundled simulator stood in for the provider.
     """
 
     job_id: str
@@ -50,6 +51,7 @@ class DocumentData(TypedDict):
     pages: int | None
     parsed_pages: int | None
     provenance: str | None
+    simulated: bool
     truncated: bool
     failed_pages: list[int] | None
     warnings: list[str]

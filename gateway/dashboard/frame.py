@@ -21,6 +21,7 @@ from gateway.openapi.description import Operation
 from gateway.v1.documents.filters import MAX_TEXT_LENGTH
 from models.admin.tokens import Bearer, Scope
 from models.money import drifts
+from models.trial.open_data import is_trial
 
 NO_OPERATIONS: Final[Mapping[str, Operation]] = {}
 """Dashboard pages are not described in ``/openapi.json``."""
@@ -85,6 +86,7 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
     return {
         "path": req.path,
         "counts": {"drifts": open_drifts},
+        "is_trial": is_trial(),
         "who": bearer.name,
         "sees_all": bearer.has_scope(Scope.ADMIN),
         "form_key": current_session(req).form_key,

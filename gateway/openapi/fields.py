@@ -37,6 +37,7 @@ _JOB: Final = {
     "finished_at": "When the job reached a final state.",
     "parsed_path": "The path of the result's Markdown in the store.",
     "parsed_sha256": "The SHA-256 of the file at `parsed_path`.",
+    "simulated": "True if the bundled simulator stood in for the provider. The result and cost are then not real.",
     "mode": "The mode that was chosen for this job, or null if it follows the active mode.",
     "reused_from": "The job whose result was copied, at no cost.",
     "redoes": "The earlier job that this one repeats.",

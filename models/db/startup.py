@@ -11,17 +11,25 @@ from typing import Final, TypeVar
 
 from domain.backoff import backoff_s
 from domain.config.servers import display_address
+from domain.config.trial_locations import trial_store_url
 from domain.errors import BadSetting, Misconfigured, StoreRefused, StoreUnavailable
 from domain.money.amounts import ZERO, from_usd
 from domain.settings import Mode, Settings, setting_names
 from models.db.database import open_database
 from models.migrations import check_schema
 from models.money.budgets import configure_daily_budget, reprice
+from models.trial.open_data import is_aside
 
 _T = TypeVar("_T")
 
 
 def store_url(settings: Settings) -> str:
+    """Return the location of the files that belong to the open database."""
+    url = configured_store_url(settings)
+    return trial_store_url(url) if is_aside() else url
+
+
+def configured_store_url(settings: Settings) -> str:
     """Return the file store's location, by default a folder in the data directory."""
     return settings.results_url or str(settings.data_dir.absolute() / "store")
 

@@ -45,6 +45,7 @@ _POSTGRES: Final[Mapping[str, str]] = {
 }
 _END: Final = re.compile(r";[ \t]*(?:\n|$)")
 _ONLY: Final = "-- only: "
+_CREATE: Final = re.compile(r"\s*CREATE (?:OR REPLACE )?(TABLE|VIEW|FUNCTION) (?:IF NOT EXISTS )?(\w+)")
 _NAME: Final = re.compile(r"(\d{4})_(\w+)\.sql")
 
 
@@ -61,6 +62,12 @@ def steps() -> list[tuple[int, str, str]]:
 def newest() -> int:
     """The number of the newest migration that this program knows."""
     return steps()[-1][0]
+
+
+def created_objects() -> list[tuple[str, str]]:
+    """The kind and name of every table, view and function that a migration creates. A later one may have dropped it."""
+    matches = (_CREATE.match(statement) for _, _, sql in steps() for statement in _statements(sql))
+    return list(dict.fromkeys((match[1], match[2]) for match in matches if match is not None))
 
 
 def applied() -> int:

@@ -13,6 +13,7 @@ from domain.wire.events import DocumentData, EventType, cloud_event, encode_even
 from models.jobs.snapshot import Snapshot
 from models.outbox import deliveries
 from models.storage.completeness import completeness_of
+from models.trial.open_data import is_simulated
 
 
 def add_event(
@@ -44,6 +45,7 @@ def _event_data(snapshot: Snapshot) -> DocumentData:
         "pages": job.pages,
         "parsed_pages": job.parsed_pages if has_result else None,
         "provenance": job.provenance if has_result else None,
+        "simulated": is_simulated(job),
         **completeness_of(job),
         "credits": float(to_credits(job.cost)),
         "settled": all(attempt.settled_at is not None for attempt in snapshot.attempts),

@@ -6,12 +6,15 @@ import re
 from typing import Final
 from urllib.parse import unquote
 
+from domain.config.trial_locations import TRIAL_FOLDER
 from domain.errors import OrderRefused
 from domain.settings import Settings
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import FILES, STAGING
+from models.trial.open_data import is_aside
 
 MAX_KEY_BYTES: Final = 1024
+_STORE_FOLDERS: Final = tuple(f"{prefix}{name}/" for prefix in ("", f"{TRIAL_FOLDER}/") for name in (FILES, STAGING))
 _AMBIGUOUS: Final = re.compile(r"(^|[/\\])\.{0,2}([/\\]|$)|[\x00-\x1f\x7f]")
 """Empty and dot segments, which compatible stores and proxies may resolve, and control characters."""
 
@@ -27,7 +30,8 @@ def locate(source: str, settings: Settings, raw_path: str | None = None) -> tupl
         raise OrderRefused(detail, reason="source_refused")
     # An upload service may keep its raw files in Parsegate's store, so a submission may name its own file there.
     stored = [_path_below(settings.results_url or "", bucket, form) or "" for form in (key, unquote(key))]
-    if not any(path != raw_path and path.startswith((f"{FILES}/", f"{STAGING}/")) for path in stored):
+    own_path = f"{TRIAL_FOLDER}/{raw_path}" if is_aside() else raw_path
+    if not any(path != own_path and path.startswith(_STORE_FOLDERS) for path in stored):
         for root in map(str, settings.source_roots):
             if (path := _path_below(root, bucket, key)) is not None:
                 return root, path

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import dataclass, field
 from typing import Any, Final
+
+import click
 
 from domain.config.sources import TOKEN_FILE, URL_FILE
 from domain.errors import BadSetting
 from domain.settings import Settings, read_settings
-from parsegate.runtime.data_folder import read_line
+from parsegate.cli.data_choice import ONLY_TRIAL_NOTE, TRIAL_NOTE, DataChoice, data_choice
+from parsegate.runtime.data_folder import is_locked, read_line
 from parsegate_client import AuthenticationError, Client, ConnectionFailed, ParsegateError, UnexpectedResponse
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
@@ -45,24 +49,87 @@ def connect(
 ) -> Client:
     """Check that the server is up and is Parsegate, without sending it the token, and return a client for it.
 
+    Without `settings`, a command that `reads_data` gets the data that it chose. If no local server has that data, one
+    serves it until the command ends.
+
     Raises:
         BadSetting: the token is missing or malformed.
         parsegate_client.ParsegateError: the server is unreachable, or is not Parsegate.
     """
-    server = find_server(settings or read_settings())
+    choice = data_choice() if settings is None else None
+    settings = settings or read_settings()
+    server = find_server(settings)
     if server.token is None:
         raise BadSetting(
             "No API token found. Set PARSEGATE_TOKEN, or run this in the directory where 'parsegate up' runs."
         )
     if not (server.token.isascii() and server.token.isprintable()):
         raise BadSetting("PARSEGATE_TOKEN contains invalid characters. Use a token from 'parsegate token create'.")
-    client = Client(server.url, server.token, timeout=timeout_s, max_retries=max_retries)
+    url = server.url if choice is None else _url_to_read(settings, server, choice)
+    client = Client(url, server.token, timeout=timeout_s, max_retries=max_retries)
     try:
         client.ping()
     except BaseException:
         client.close()
         raise
     return client
+
+
+def _url_to_read(settings: Settings, server: Server, choice: DataChoice) -> str:
+    """Return the URL of a server with the chosen data, and say so if that is the trial's."""
+    serves_trial = _uses_trial_data(server)
+    if serves_trial is None:
+        if server.is_configured or is_locked(settings.data_dir):
+            return server.url
+        return _serve_stored_data(settings, choice) or server.url
+    if choice.wants_trial and not serves_trial:
+        url = None if server.is_configured else _serve_stored_data(settings, choice)
+        if url is None:
+            raise BadSetting("--simulator was given, but the server uses the live data. Leave out --simulator.")
+        return url
+    # A script may read both streams as one, and jobs say `simulated` themselves.
+    flags = click.get_current_context().params
+    is_table = not (flags.get("as_json") or flags.get("as_csv"))
+    if serves_trial and (sys.stderr.isatty() or (choice.shows_money and is_table)):
+        click.echo(TRIAL_NOTE, err=True)
+    return server.url
+
+
+def is_server_running(settings: Settings) -> bool:
+    """Whether a server runs on the data folder, or at the configured URL."""
+    if is_locked(settings.data_dir):
+        return True
+    server = find_server(settings)
+    is_known = server.is_configured or (settings.data_dir / URL_FILE).exists()
+    return is_known and server.token is not None and _uses_trial_data(server) is not None
+
+
+def _uses_trial_data(server: Server) -> bool | None:
+    """Ask a server whether it uses the trial's data. Return None if it cannot be reached."""
+    try:
+        with Client(server.url, server.token, timeout=RESPONSE_TIMEOUT_S, max_retries=0) as client:
+            return bool(call(client, "GET", "/v1/mode").get("simulator"))
+    except ParsegateError as error:
+        # The command's own request reports any other problem.
+        return None if type(error) is ConnectionFailed else False
+
+
+def _serve_stored_data(settings: Settings, choice: DataChoice) -> str | None:
+    """Serve the chosen data until the command ends, and return the URL. Return None if there is no database."""
+    from models.db.startup import database_url
+    from models.trial.marker import DataSet
+    from parsegate.cli.commands.state import existing_database
+    from parsegate.runtime.data_folder import database_exists
+    from parsegate.runtime.reader import running_reader
+
+    if not database_exists(database_url(settings)):
+        return None
+    command = click.get_current_context()
+    wanted = DataSet.TRIAL if choice.wants_trial else DataSet.LIVE
+    opened = command.with_resource(existing_database(settings, wanted))
+    if opened is DataSet.TRIAL:
+        click.echo(TRIAL_NOTE if choice.wants_trial else ONLY_TRIAL_NOTE, err=True)
+    return command.with_resource(running_reader(settings))
 
 
 def call(

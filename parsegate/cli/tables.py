@@ -32,7 +32,7 @@ def print_job_list(jobs: Sequence[Job]) -> None:
             "job": job["job_id"],
             "state": job["state"],
             "reason": job["reason"] or "-",
-            "provenance": job["provenance"] or "-",
+            "provenance": _provenance(job),
             "credits": f"{job['credits']:g}",
             "submitted": format_time(job["created_at"]),
             "file": job["filename"],
@@ -165,6 +165,11 @@ def _job_table(jobs: Sequence[Job], headings: Sequence[str]) -> Table:
     return table
 
 
+def _provenance(job: Job) -> str:
+    provenance = str(job["provenance"] or "-")
+    return f"{provenance} (simulated)" if job.get("simulated") else provenance
+
+
 def _state_cell(job: Job) -> Text:
     return Text(str(job["state"]), STATE_STYLES.get(job["state"], "cyan"))
 
@@ -192,7 +197,7 @@ _COLUMNS: Final[Mapping[str, Callable[[Job], Text]]] = {
     "credits": lambda job: Text(f"{job['credits']:g}"),
     "dollars": lambda job: Text(format_dollars(job["usd"])),
     "state": _state_cell,
-    "provenance": lambda job: Text(str(job["provenance"] or "-")),
+    "provenance": lambda job: Text(_provenance(job)),
     "seconds": _seconds_cell,
 }
 

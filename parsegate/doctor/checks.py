@@ -38,6 +38,9 @@ from models.migrations import check_schema
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.recovery.checkpoint import read_restored
 from models.storage.store import Store
+from models.trial.marker import DataSet
+from models.trial.selection import open_data_to_read
+from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.connection import call, connect, describe_error
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
@@ -216,7 +219,11 @@ def _check_database(settings: Settings) -> str:
     if is_postgres() and int(version.partition(".")[0]) < MIN_POSTGRESQL_VERSION:
         raise BadSetting(f"PostgreSQL {version} is not supported. Upgrade to {MIN_POSTGRESQL_VERSION} or newer.")
     name = "PostgreSQL" if is_postgres() else "SQLite"
-    return f"{name} {version} at {redact_url(url)} has the current schema"
+    message = f"{name} {version} at {redact_url(url)} has the current schema"
+    # The checks that follow look at this data.
+    if open_data_to_read(settings, wanted_data(settings)) is DataSet.TRIAL:
+        return f"{message}; checking the trial's data, which is simulated"
+    return message
 
 
 def _check_connection() -> Iterator[Finding]:

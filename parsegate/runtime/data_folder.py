@@ -8,28 +8,27 @@ import os
 import re
 import secrets
 from collections.abc import Callable, Iterator
-from datetime import datetime
 from pathlib import Path
 from typing import Final, TextIO
-from urllib.parse import unquote, urlsplit
 
 from pydantic import SecretStr
 
 from domain.config.sources import LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE
+from domain.config.trial_locations import SIMULATED_SINCE_FILE, sqlite_path, trial_file
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Settings
 
 USERS_LOCK_FILE: Final = "parse-lock"
 """Every ``parsegate parse`` that uses the directory's server holds a shared lock on this file."""
-_SIMULATED_FILE: Final = "simulated-since"
 _DATABASE_FILE: Final = "parsegate.db"
-_INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, _SIMULATED_FILE, "store")
+_DATABASE_FILES: Final = (_DATABASE_FILE, trial_file(Path(_DATABASE_FILE)).name)
+_INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, SIMULATED_SINCE_FILE, "store")
 
 
 def is_internal(path: Path, data_dir: Path) -> bool:
     """Whether an absolute path is, or is below, something that Parsegate keeps in this or another data directory."""
     return any(
-        (part.name in _INTERNAL_NAMES or part.name.startswith(_DATABASE_FILE))
+        (part.name in _INTERNAL_NAMES or part.name.startswith(_DATABASE_FILES))
         and (part.parent == data_dir or os.path.exists(part.parent / _DATABASE_FILE))
         for part in (path, *path.parents)
     )
@@ -73,17 +72,13 @@ def read_secret_keys(path: Path) -> tuple[str, ...]:
 
 def database_exists(url: str) -> bool:
     """False for a SQLite database whose file does not exist."""
-    return not url.startswith("sqlite:") or _sqlite_path(url).exists()
-
-
-def _sqlite_path(url: str) -> Path:
-    return Path(unquote(urlsplit(url).path)[1:])
+    return not url.startswith("sqlite:") or sqlite_path(url).exists()
 
 
 def check_database_file(url: str) -> None:
     """Raise `BadSetting` for a missing SQLite database, which opening would create."""
     if not database_exists(url):
-        path = _sqlite_path(url)
+        path = sqlite_path(url)
         raise BadSetting(
             f"No database found at {path}. Run this in the directory where 'parsegate up' runs, set "
             "PARSEGATE_DATA_DIR, or create a database with 'parsegate db migrate'."
@@ -95,22 +90,6 @@ def read_line(path: Path) -> str | None:
     try:
         return path.read_text().strip()
     except (OSError, UnicodeDecodeError):
-        return None
-
-
-def record_provider(data_dir: Path, now: datetime, *, is_simulated: bool) -> None:
-    """Record a server's start, for `simulated_since`."""
-    if not is_simulated:
-        (data_dir / _SIMULATED_FILE).unlink(missing_ok=True)
-    elif simulated_since(data_dir) is None:
-        write_private(data_dir / _SIMULATED_FILE, now.isoformat())
-
-
-def simulated_since(data_dir: Path) -> datetime | None:
-    """Since when every server on the data directory has used the simulator; None if the last one did not."""
-    try:
-        return datetime.fromisoformat(read_line(data_dir / _SIMULATED_FILE) or "")
-    except ValueError:
         return None
 
 

@@ -15,6 +15,7 @@ import dramatiq
 import actors
 from actors.broker import EmbeddedBroker
 from actors.context import log
+from actors.data_set import identify_provider
 from actors.middleware.chain import build_middleware
 from actors.recovery.in_doubt import recover_after_restart
 from actors.recovery.lost_simulator import resend_simulated
@@ -28,10 +29,13 @@ from gateway.publishing.publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
 from models.admin.tokens import Scope, create_token, find_bearer, revoke_token
 from models.db.database import DatabaseClock, close_connection, open_database
-from models.db.startup import check_startup_settings, database_url, wait_for
+from models.db.startup import check_startup_settings, database_url, open_shared_database, wait_for
 from models.jobs.attempts import last_sent_before
 from models.migrations import migrate
-from parsegate.runtime.data_folder import lock_data_dir, read_line, record_provider, with_secret_key, write_private
+from models.trial.marker import DataSet
+from models.trial.selection import Provider, open_data_for
+from models.trial.watcher import exit_process, watching
+from parsegate.runtime.data_folder import lock_data_dir, read_line, with_secret_key, write_private
 from parsegate.runtime.gateway import running_gateway, serving, thread_pool
 from parsegate.runtime.scheduler import running_scheduler
 from parsegate.runtime.supervisor import Component, RunningServer
@@ -46,11 +50,23 @@ ProviderOverride = Callable[[Settings, socket.socket], contextlib.AbstractContex
 
 @contextlib.contextmanager
 def running_up(
-    settings: Settings, host: str, port: int, provider: ProviderOverride | None = None, *, is_idle: bool = False
+    settings: Settings,
+    host: str,
+    port: int,
+    provider: ProviderOverride | None = None,
+    *,
+    is_idle: bool = False,
+    keeps_mode: bool = False,
+    before_work: Callable[[], None] = lambda: None,
 ) -> Iterator[RunningServer]:
     """Run the gateway, workers and scheduler in this process: embedded, unless RabbitMQ is configured.
 
-    An embedded stack that `is_idle` answers requests but runs no job, and does not offer itself to other commands.
+    It uses the trial's data if its provider is the simulator, and otherwise the live data.
+
+    Args:
+        is_idle: an embedded stack answers requests but runs no job, and does not offer itself to other commands.
+        keeps_mode: an embedded stack leaves the installation's mode as it is.
+        before_work: called once the data is open, before any job runs.
 
     Raises:
         Misconfigured, StoreUnavailable: the message says how to fix it.
@@ -66,16 +82,21 @@ def running_up(
         settings = with_secret_key(settings)
         check_startup_settings(settings)
         _migrate(settings)
+        if lock is None:
+            open_shared_database(settings)
+        databases = open_data_for(
+            settings, identify_provider(settings) if provider is None else Provider(DataSet.TRIAL)
+        )
+        before_work()
         if not had_key:
             _warn_if_key_was_lost()
-        if not is_idle:
-            record_provider(settings.data_dir, DatabaseClock()(), is_simulated=provider is not None)
         if lock is not None:
             running = stack.enter_context(
-                _embedded(settings, listener, is_simulated=provider is not None, is_idle=is_idle)
+                _embedded(settings, listener, is_simulated=provider is not None, is_idle=is_idle, keeps_mode=keeps_mode)
             )
         else:
-            worker, scheduler = stack.enter_context(running_worker(settings))
+            stack.enter_context(watching(databases, exit_process))
+            worker, scheduler = stack.enter_context(running_worker(settings, is_simulated=provider is not None))
             idle_queues = partial(actors.broker.consumer_status.idle_queues, worker)
             gateway = stack.enter_context(running_gateway(settings, listener, idle_queues))
             running = RunningServer(gateway.url, (*scheduler, *gateway.components))
@@ -104,14 +125,15 @@ def _migrate(settings: Settings) -> None:
 
 @contextlib.contextmanager
 def _embedded(
-    settings: Settings, listener: socket.socket, *, is_simulated: bool, is_idle: bool
+    settings: Settings, listener: socket.socket, *, is_simulated: bool, is_idle: bool, keeps_mode: bool
 ) -> Iterator[RunningServer]:
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
         context = build_context(settings, broker)
         stack.callback(close_context, context)
-        store_configured_mode(context)
+        if not keeps_mode:
+            store_configured_mode(context)
         for middleware in build_middleware(lambda: context):
             broker.add_middleware(middleware)
         declare_actors(broker, lambda: context)
@@ -137,10 +159,14 @@ def _embedded(
 
 
 @contextlib.contextmanager
-def running_worker(settings: Settings) -> Iterator[tuple[dramatiq.Worker, tuple[Component, ...]]]:
-    """Run worker threads and a scheduler in this process, over RabbitMQ."""
+def running_worker(
+    settings: Settings, *, is_simulated: bool
+) -> Iterator[tuple[dramatiq.Worker, tuple[Component, ...]]]:
+    """Run worker threads and a scheduler in this process, over RabbitMQ. The database must be open."""
     context = actors.boot.start(actors.broker, settings)
     store_configured_mode(context)
+    if is_simulated:
+        resend_simulated(context)
     worker = dramatiq.Worker(actors.broker, worker_threads=WORKER_THREADS)
     worker.start()
     try:

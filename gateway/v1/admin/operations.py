@@ -9,14 +9,14 @@ from datetime import datetime
 from typing import Annotated, Final, Literal
 
 import falcon.asgi
-from pydantic import BaseModel, ConfigDict, SecretStr, ValidationError
+from pydantic import BaseModel, ConfigDict, ValidationError
 from typing_extensions import TypedDict
 
 from domain.config.sources import redact_url
 from domain.errors import Misconfigured, StoreUnavailable
 from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import Route, configured_limits
-from domain.settings import SIMULATOR_KEY, Mode, Settings
+from domain.settings import Mode, Settings
 from domain.spelling import spelled_as
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -34,6 +34,7 @@ from models.migrations import check_schema
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import EndpointStatus, list_breakers
 from models.ratelimit.limiter import RateLimiter
+from models.trial.open_data import is_trial
 
 DATABASE_TIMEOUT_S: Final = 5.0
 MAX_BODY: Final = 64 * 1024
@@ -71,7 +72,7 @@ class ProviderEndpointResponse(TypedDict):
 
 
 class ModeResponse(TypedDict):
-    """The current mode and the provider's status. `simulator` is true if the server runs with ``--simulator``."""
+    """The current mode and the provider's status. `simulator` is true if the server uses the trial data."""
 
     mode: Mode
     source: str
@@ -207,7 +208,7 @@ class ModeResource:
             "mode": mode.mode,
             "source": mode.source,
             "provider": redact_url(self._settings.base_url) if self._settings.api_key is not None else None,
-            "simulator": self._settings.api_key == SecretStr(SIMULATOR_KEY),
+            "simulator": is_trial(),
             "endpoints": [_serialize_endpoint(view) for view in list_breakers(self._clock())],
             "out_of_credits_until": time_text(exhausted_until),
         }

@@ -16,6 +16,7 @@ from llamaparse.simulator.api import control, files, parse
 from llamaparse.simulator.api.asgi import AsgiApp
 from llamaparse.simulator.api.downloads import Downloads
 from llamaparse.simulator.api.http import send_json
+from llamaparse.simulator.api.identity import Identity
 from llamaparse.simulator.api.network_faults import NetworkFaults, error_body
 from llamaparse.simulator.errors import INTERNAL, UNAUTHORIZED, ApiError
 from llamaparse.simulator.settings import SimulatorSettings
@@ -90,7 +91,7 @@ def _create_app(simulator: Simulator) -> AsgiApp:
     app.add_route("/_sim/expire-links", control.ExpireLinks(simulator))
     app.add_route("/_sim/forget-jobs", control.ForgetJobs(simulator))
     app.add_route("/_sim/download/{path:path}", Downloads(simulator))
-    return NetworkFaults(cast(AsgiApp, app), simulator)
+    return Identity(NetworkFaults(cast(AsgiApp, app), simulator))
 
 
 async def _handle_api_error(_req: Request, resp: Response, error: ApiError, _params: dict[str, object]) -> None:

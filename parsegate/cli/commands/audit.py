@@ -10,6 +10,7 @@ import click
 from models.admin.audit_log import ChangeKind
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call_once
+from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
 
 
@@ -24,6 +25,7 @@ from parsegate.cli.formatting import format_dollars
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--before", type=click.IntRange(1), default=None, help="Continue from a previous page.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> None:
     """Show administrative changes, newest first. For a job's history, use 'parsegate jobs show'.
 

@@ -16,6 +16,7 @@ from domain.job.states import JobState
 from parsegate.cli.commands.money import file_part, show_quote
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
+from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import sentence
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
 from parsegate_client import APIError, AuthenticationError, Client
@@ -112,6 +113,7 @@ def mode() -> None:
 
 @mode.command("show")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def show_mode(as_json: bool) -> None:
     """Show the current mode and any open circuit breakers.
 

@@ -11,7 +11,8 @@ from pydantic import SecretStr
 from domain.config.sources import redact_url
 from domain.settings import Settings, is_secret, setting_names, validate_settings
 from domain.telemetry.logs import configure_logs
-from models.db.startup import database_url, store_url
+from models.db.startup import configured_store_url, database_url
+from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import sentence
 
 MASK = "********"
@@ -20,6 +21,7 @@ MASK = "********"
 @click.command()
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--management", metavar="URL", help="RabbitMQ's management URL, to also check its policies.")
+@reads_data
 def doctor(as_json: bool, management: str | None) -> None:
     """Check settings and dependencies, and suggest fixes. This changes nothing.
 
@@ -55,7 +57,7 @@ def display_settings(settings: Settings) -> list[tuple[str, str]]:
     """Return each effective setting by its environment name, with secrets masked and derived defaults filled in."""
     derived = {
         "database_url": redact_url(database_url(settings)),
-        "results_url": redact_url(store_url(settings)),
+        "results_url": redact_url(configured_store_url(settings)),
         "data_dir": str(settings.data_dir.absolute()),
     }
     return [

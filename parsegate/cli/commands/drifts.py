@@ -11,6 +11,7 @@ import click
 
 from parsegate.cli.commands.parameters import CREDITS
 from parsegate.cli.connection import call_once
+from parsegate.cli.data_choice import reads_data
 
 
 @click.group()
@@ -25,6 +26,7 @@ def drifts() -> None:
 @click.option("--all", "every", is_flag=True, help="Include explained discrepancies.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=100, show_default=True, help="Maximum rows.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def list_drifts(every: bool, limit: int, as_json: bool) -> None:
     """List unexplained billing discrepancies, newest first.
 

@@ -15,6 +15,7 @@ from parsegate.cli.commands.client import print_outcomes, print_warnings
 from parsegate.cli.commands.parameters import SECONDS, Choice, confirm
 from parsegate.cli.commands.retry import retry_jobs
 from parsegate.cli.connection import call, call_once, connect
+from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
 from parsegate_client import Client
@@ -33,6 +34,7 @@ def jobs() -> None:
 @jobs.command("show")
 @click.argument("job_id", type=JOB_ID)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def show_job(job_id: str, as_json: bool) -> None:
     """Show a job and its history.
 
@@ -62,6 +64,7 @@ def show_job(job_id: str, as_json: bool) -> None:
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--cursor", default=None, help="Continue from a previous page.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def list_jobs(
     states: Sequence[str],
     text: str | None,
@@ -161,6 +164,7 @@ def delete_jobs(job_ids: Sequence[str], yes: bool, as_json: bool) -> None:
 @jobs.command("erasure")
 @click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def show_erasures(job_ids: Sequence[str], as_json: bool) -> None:
     """Show what a deletion removed, where and when.
 

@@ -10,6 +10,7 @@ import click
 
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call_once
+from parsegate.cli.data_choice import reads_data
 
 LIMIT_NAMES: Final = ("parse", "upload", "read", "hourly", "in_flight")
 
@@ -25,6 +26,7 @@ def limits() -> None:
 @limits.command("show")
 @click.option("--waiting", type=click.IntRange(0, 1000), default=20, show_default=True, help="Maximum jobs listed.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def show_limits(waiting: int, as_json: bool) -> None:
     """Show the effective rate limits and why jobs are waiting.
 

@@ -19,6 +19,7 @@ from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_
 from domain.money.budgets import parse_budget_key
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
+from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.submission_options import (
     check_document_id,
@@ -110,6 +111,7 @@ def budget() -> None:
 
 @budget.command("show")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_money
 def show_budget(as_json: bool) -> None:
     """Show each budget's limit, spending and forecast.
 
@@ -167,7 +169,7 @@ def _build_change(amount: str | None, name: str, extra: str | None, until: str |
     parsed = _parse_amount(amount or extra or "")
     if extra is not None and parsed is None:
         raise click.UsageError("A temporary increase cannot be unlimited. Set the budget itself to unlimited.")
-    if (until is not None) != (extra is not None and parsed is not None and parsed.millicredits() > 0):
+    if (until is not None) != (extra is not None and parsed is not None and parsed.value > 0):
         raise click.UsageError("Use --extra AMOUNT together with --until TIME. --extra 0 takes no --until.")
     change: dict[str, Any] = {"budget": _parse_key(name)}
     if parsed is None:
@@ -210,6 +212,7 @@ def _parse_time(text: str) -> str:
 @click.option("--tenant", default=None, help="Filter by tenant.")
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_money
 def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_csv: bool, as_json: bool) -> None:
     """Report settled costs. Dates are in the budget's time zone.
 

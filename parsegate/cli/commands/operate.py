@@ -26,8 +26,10 @@ from models.db.startup import database_url
 from models.migrations import migrate
 from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
+from models.trial.marker import DataSet
 from parsegate.cli.commands.parameters import CALLER_ID, NAME, USD, Choice, confirm
-from parsegate.cli.commands.state import existing_database
+from parsegate.cli.commands.state import database_to_read, existing_database
+from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
 from parsegate.runtime.data_folder import lock_data_dir
 
@@ -92,13 +94,14 @@ def _parse_expiry(text: str, now: datetime) -> datetime:
 
 @token.command("list")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def list_all(as_json: bool) -> None:
     """List tokens with their budgets, last use and expiry.
 
     Example: parsegate token list
     """
     settings = read_settings()
-    with existing_database(settings):
+    with database_to_read(settings):
         now, tokens = server_now(), list_tokens()
         budgets = _token_budgets([row.name for row in tokens], settings, now)
         rows = [
@@ -209,7 +212,8 @@ def migrate_schema(new_installation: bool) -> None:
 @db.command("restored")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @click.option("--undo", is_flag=True, help="Remove the mark and resume billable calls immediately.")
-def restored(yes: bool, undo: bool) -> None:
+@click.option("--simulator", is_flag=True, help="Mark the trial's data instead of the live data.")
+def restored(yes: bool, undo: bool, simulator: bool) -> None:
     """Mark the database as restored from a backup.
 
     Run this before starting Parsegate on the restored database, which may lack jobs that were already paid for.
@@ -219,15 +223,16 @@ def restored(yes: bool, undo: bool) -> None:
     Example: parsegate db restored
     """
     settings = read_settings()
+    data_set = DataSet.TRIAL if simulator else DataSet.LIVE
     if undo:
-        _undo_restored(settings, yes)
+        _undo_restored(settings, data_set, yes)
         return
     if not yes and not confirm("Was this database restored from a backup, and is Parsegate stopped?"):
         raise click.Abort
     with ExitStack() as stack:
         if settings.amqp_url is None:
             stack.enter_context(lock_data_dir(settings.data_dir))
-        stack.enter_context(existing_database(settings))
+        stack.enter_context(existing_database(settings, data_set))
         restore = mark_restored(server_now())
     if restore.copied_at == restore.at:
         # `db migrate` in the wrong folder creates an empty database, which would leave the restored one unmarked.
@@ -242,9 +247,9 @@ def restored(yes: bool, undo: bool) -> None:
     )
 
 
-def _undo_restored(settings: Settings, yes: bool) -> None:
+def _undo_restored(settings: Settings, data_set: DataSet, yes: bool) -> None:
     if not yes and not confirm("Does this database contain every job that was paid for?"):
         raise click.Abort
-    with existing_database(settings):
+    with existing_database(settings, data_set):
         undone = unmark_restored(server_now())
     click.echo("Mark removed. Billable calls resume." if undone else "Nothing to undo: no restore is pending.")

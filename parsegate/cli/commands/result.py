@@ -17,6 +17,7 @@ from domain.errors import OddAnswer
 from domain.result.artifacts import safe_name
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call, connect
+from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 from parsegate_client import Client, ParsegateError
 
@@ -43,6 +44,7 @@ FORMATS = ("markdown", "text", "json", "items", "metadata", "forms")
     multiple=True,
     help="Write this file to standard output instead. With --save-artifacts, save only this one; may be repeated.",
 )
+@reads_data
 def result(job_id: str, form: str, list_artifacts: bool, folder: Path | None, names: Sequence[str]) -> None:
     """Print a job's result, or list or save its images and other files.
 

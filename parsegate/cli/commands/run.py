@@ -70,16 +70,15 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
 
     Example: parsegate gateway --host 0.0.0.0 --port 8080
     """
+    from actors.data_set import open_shared_data
     from gateway.server.threaded import bind
-    from models.db.startup import open_shared_database
     from parsegate.runtime.gateway import running_gateway
     from parsegate.runtime.supervisor import wait_for_signal
 
     configure_telemetry("gateway")
     listener = bind(host, port)
     settings = _read_settings(proxy_headers)
-    open_shared_database(require_secret_key(settings))
-    with running_gateway(settings, listener) as server:
+    with open_shared_data(require_secret_key(settings), is_worker=False), running_gateway(settings, listener) as server:
         print_mode(settings)
         print_ready(server.url)
         wait_for_signal(server.components)
@@ -96,16 +95,16 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
 
     Example: parsegate worker --processes 2 --threads 8
     """
+    from actors.data_set import open_shared_data
     from domain.wire.messages import QUEUES
     from models.admin.runtime_settings import configure_mode
     from models.db.database import close_connection, server_now
-    from models.db.startup import open_shared_database
 
     configure_logs()
     settings = read_settings()
-    open_shared_database(require_secret_key(settings))
-    configure_mode(settings.effective_mode, now=server_now())
-    print_mode(settings)
+    with open_shared_data(require_secret_key(settings), is_worker=True):
+        configure_mode(settings.effective_mode, now=server_now())
+        print_mode(settings)
     close_connection()
     # The empty --path prevents imports from the working directory. The fork timeout lets the metrics exporter wait for
     # workers that are waiting for RabbitMQ.
@@ -137,6 +136,7 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
     Example: parsegate clock
     """
     import actors
+    from actors.data_set import open_shared_data
     from parsegate.runtime.scheduler import running_scheduler
     from parsegate.runtime.supervisor import wait_for_signal
 
@@ -146,11 +146,12 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
         from prometheus_client import start_http_server
 
         start_http_server(metrics_port, metrics_host)
-    context = actors.boot.start(actors.broker, settings)
-    with running_scheduler(context) as parts:
-        print_mode(settings)
-        click.echo("ready")
-        wait_for_signal(parts)
+    with open_shared_data(settings, is_worker=False):
+        context = actors.boot.start(actors.broker, settings)
+        with running_scheduler(context) as parts:
+            print_mode(settings)
+            click.echo("ready")
+            wait_for_signal(parts)
 
 
 @click.command()
@@ -230,10 +231,14 @@ def configure_telemetry(process_name: str) -> None:
 def print_mode(settings: Settings, *, simulator: bool = False) -> None:
     """Print the effective mode and its source on standard error. The database must be open."""
     from models.admin.runtime_settings import effective_mode
+    from models.trial.open_data import is_trial
 
     has_provider = settings.api_key is not None or simulator
     effective = effective_mode(settings.mode or (Mode.REAL if has_provider else Mode.MOCK), settings.mode_source)
-    provider_name = "the simulator" if simulator else redact_url(settings.base_url)
+    provider_name = redact_url(settings.base_url)
+    if is_trial():
+        is_separate = settings.api_key is not None and not simulator
+        provider_name = f"the simulator at {provider_name}" if is_separate else "the simulator"
     description = {
         Mode.REAL: f"documents are parsed by {provider_name}",
         Mode.MOCK: "documents are parsed locally, at no cost",
@@ -245,6 +250,8 @@ def print_mode(settings: Settings, *, simulator: bool = False) -> None:
         else effective.source
     )
     click.echo(f"mode {effective.mode.value} ({source}): {description}", err=True)
+    if is_trial():
+        click.echo("trial data: jobs, results and spending are simulated, and kept apart from live work", err=True)
 
 
 def _print_login(settings: Settings, url: str) -> None:

@@ -25,8 +25,11 @@ from models.jobs.listing import find_by_id_prefix
 from models.jobs.records import find_job
 from models.outbox.deliveries import GIVE_UP_AFTER
 from models.outbox.job_webhooks import reseal
+from models.trial.databases import Databases
+from models.trial.marker import DataSet
 from parsegate.cli.commands.parameters import NAME
-from parsegate.cli.commands.state import existing_database
+from parsegate.cli.commands.state import existing_database, wanted_data
+from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID
 from parsegate.runtime.data_folder import database_exists, read_secret_keys, write_private
 
@@ -60,6 +63,7 @@ def secrets() -> None:
 
 @secrets.command("webhook")
 @click.argument("prefix", metavar="JOB_ID", type=JOB_ID)
+@reads_data
 def webhook_secret(prefix: str) -> None:
     """Print a job's webhook secret, to sign a test event.
 
@@ -78,7 +82,7 @@ def _resolve_job_id(settings: Settings, prefix: str) -> UUID:
     lowest, highest = id_range(prefix)
     if lowest == highest:
         return lowest
-    with existing_database(settings):
+    with existing_database(settings, wanted_data(settings)):
         matches: list[UUID] = [job.job_id for job in find_by_id_prefix(prefix, None)]
     if len(matches) != 1:
         raise click.ClickException(describe_no_single_match(prefix, [str(job_id) for job_id in matches]))
@@ -159,9 +163,12 @@ def _record_rotation(settings: Settings, keys: Sequence[str], *, finish: bool, f
     if not database_exists(database_url(settings)):
         return ["No database was found, so the rotation is not in the audit log and no stored secrets are affected."]
     try:
-        with existing_database(settings):
-            if finish and not force:
+        if finish and not force:
+            with existing_database(settings, DataSet.LIVE):
                 _check_key_age()
+        if finish:
+            _reseal_trial(settings, keys)
+        with existing_database(settings, DataSet.LIVE):
             reencrypted = reseal([bytes.fromhex(key) for key in keys]) if finish else 0
             in_flight = count_sent() if finish else 0
             details = {"finished": finish, "keys": 1 if finish else len(keys) + 1}
@@ -180,6 +187,15 @@ def _record_rotation(settings: Settings, keys: Sequence[str], *, finish: bool, f
             f"Jobs still at the provider: {in_flight:,}. If their webhooks are rejected, Parsegate polls for them."
         )
     return notes
+
+
+def _reseal_trial(settings: Settings, keys: Sequence[str]) -> None:
+    """Re-encrypt the secrets of a trial that lies beside the live data. Both use the same key."""
+    with existing_database(settings, DataSet.LIVE) as opened:
+        databases = Databases(database_url(settings))
+        if opened is DataSet.LIVE and databases.has_trial():
+            databases.open_trial()
+            reseal([bytes.fromhex(key) for key in keys])
 
 
 def _check_key_age() -> None:
@@ -201,7 +217,7 @@ class TooSoon(OrderRefused):
 def _unknown_job_warning(settings: Settings, job_id: UUID) -> str | None:
     """Return a warning if the job cannot be found, otherwise None."""
     try:
-        with existing_database(settings):
+        with existing_database(settings, wanted_data(settings)):
             exists = find_job(job_id) is not None
     except ParsegateError as error:
         return f"Could not check whether job {job_id} exists: {error}"

@@ -8,10 +8,12 @@ import click
 
 from domain.config.storage_quotas import format_size
 from parsegate.cli.connection import call, connect
+from parsegate.cli.data_choice import reads_data
 
 
 @click.command()
 @click.option("--json", "as_json", is_flag=True, help="Print JSON, with sizes in bytes.")
+@reads_data
 def storage(as_json: bool) -> None:
     """Show how much each tenant stores, and its quota (PARSEGATE_STORAGE_QUOTA).
 

@@ -10,6 +10,7 @@ import click
 
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call, call_once, connect
+from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
 
 
@@ -24,6 +25,7 @@ def webhooks() -> None:
 @webhooks.command("rejected")
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON, including headers.")
+@reads_data
 def show_rejected(limit: int, as_json: bool) -> None:
     """List rejected incoming webhooks, newest first.
 
@@ -70,6 +72,7 @@ def _describe_body(item: Mapping[str, Any]) -> str:
 @click.option("--job", "job_id", type=JOB_ID, default=None, help="Filter by job.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def show_deliveries(state: str | None, job_id: str | None, limit: int, as_json: bool) -> None:
     """List outgoing callbacks and their outcome, newest first.
 
@@ -115,6 +118,7 @@ def redeliver(delivery_ids: Sequence[object]) -> None:
 
 @webhooks.command("endpoints")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@reads_data
 def show_endpoints(as_json: bool) -> None:
     """List failing and disabled callback endpoints.
 

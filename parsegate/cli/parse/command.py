@@ -7,16 +7,16 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
 from domain.errors import OrderRefused
-from domain.settings import read_settings
+from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.parse.jobs import Jobs
-from parsegate.cli.parse.manifest import Manifest, open_manifest
+from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.names import FORMATS
 from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.plan import Planner, may_be_billed
@@ -25,6 +25,8 @@ from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.runner import Runner
 from parsegate.cli.parse.server import Server, open_server
 from parsegate.cli.submission_options import check_document_id, submission_options
+
+MODES: Final = {"local": Mode.MOCK, "real": Mode.REAL, "hybrid": Mode.HYBRID}
 
 
 @click.command()
@@ -48,6 +50,11 @@ from parsegate.cli.submission_options import check_document_id, submission_optio
 )
 @submission_options
 @click.option("--stdin-name", metavar="NAME", help="The file name of standard input, such as report.docx.")
+@click.option(
+    "--mode",
+    type=Choice(list(MODES)),
+    help="The parser for this run. local is free and needs no key. Default: the server's mode.",
+)
 @click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
 @click.option("--retry-failed", is_flag=True, help="Also retry documents that failed permanently. May be billed.")
 @click.option("--dry-run", is_flag=True, help="Show the quote without submitting.")
@@ -57,6 +64,7 @@ def parse(
     formats: Sequence[str],
     fields: Mapping[str, Any],
     stdin_name: str | None,
+    mode: str | None,
     simulator: bool,
     retry_failed: bool,
     dry_run: bool,
@@ -73,6 +81,9 @@ def parse(
         raise click.BadParameter("Name a folder. Results are not written to standard output.", param_hint="--output")
     settings, formats = read_settings(), list(dict.fromkeys(formats))
     report = Report(Path(output), formats)
+    chosen_mode = None if mode is None else MODES[mode]
+    if chosen_mode is not None:
+        fields = {**fields, "mode": chosen_mode.value}
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with open_manifest(Path(output), report.note) as manifest:
@@ -80,7 +91,9 @@ def parse(
             if not inputs:
                 raise OrderRefused("Found no documents to parse. Hidden files and earlier results are skipped.")
             check_document_id(fields, len(inputs))
-            with open_server(settings, simulator=simulator, dry_run=dry_run, note=report.note) as server:
+            with open_server(
+                settings, simulator=simulator, dry_run=dry_run, note=report.note, mode=chosen_mode
+            ) as server:
                 _parse(inputs, server, manifest, formats, fields, report, retry_all=retry_failed, dry_run=dry_run)
     except KeyboardInterrupt:
         report.note(
@@ -91,6 +104,15 @@ def parse(
         signal.signal(signal.SIGTERM, previous)
     if not report.is_success:
         raise click.exceptions.Exit(1)
+
+
+def _forget_simulated_jobs(inputs: Sequence[Input], manifest: Manifest) -> None:
+    """Make a live run replace the simulator's results, even if it has only the local parser."""
+    for item in inputs:
+        entry = manifest.by_source(item.source)
+        if entry is not None and entry.origin == Origin.SIMULATOR and entry.job_id is not None:
+            entry.forget_job()
+            manifest.save(entry)
 
 
 def _parse(
@@ -105,6 +127,8 @@ def _parse(
     dry_run: bool,
 ) -> None:
     check_fields(server.client, fields)
+    if not server.is_trial and not dry_run:
+        _forget_simulated_jobs(inputs, manifest)
     writer = Writer(manifest, server.client, formats)
     jobs = Jobs(server, manifest, writer, fields, retry_all=retry_all)
     with report.progress("Reading"):

@@ -18,7 +18,7 @@ from domain.settings import Mode
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.plan import Task, file_signature, is_retryable, needs_better_parser
-from parsegate.cli.parse.server import Server
+from parsegate.cli.parse.server import Server, trial_name
 from parsegate_client import APIError
 
 Job = Mapping[str, Any]
@@ -95,6 +95,11 @@ class Jobs:
         latest = self._client.request("GET", "/v1/documents", params=filters).json()["items"]
         job = self._find(latest[0]["job_id"] if latest else entry.job_id)
         if job is None:
+            if self._is_elsewhere(entry) and self._server.name == trial_name(entry.server):
+                raise FileFailed(
+                    f"Its job {entry.job_id} is live work, which the simulator never takes over. "
+                    "Run this without the simulator, or use another output folder."
+                )
             if self._is_elsewhere(entry):
                 raise FileFailed(
                     f"Its job {entry.job_id} is on another server ({entry.server}). Set PARSEGATE_URL or "

@@ -40,7 +40,7 @@ class Origin(IntEnum):
     LOCAL_PARSER = 0
     SIMULATOR = 1
     LOOPBACK_PROVIDER = 2
-    """A provider on the server's own host, which is usually `parsegate simulator`."""
+    """A provider on the server's own host. In earlier releases, that included `parsegate simulator`."""
     PROVIDER = 3
 
 

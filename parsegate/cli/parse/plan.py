@@ -19,8 +19,8 @@ from parsegate.cli.parse.names import Namer
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.report import Report
 
-LABEL_FIELDS: Final = frozenset({"tags", "metadata", "priority", "document_id", "user_id"})
-"""Request fields that do not affect the result, so that changing them parses nothing again."""
+LABEL_FIELDS: Final = frozenset({"tags", "metadata", "priority", "document_id", "user_id", "mode"})
+"""Request fields whose change parses nothing again. They do not affect the result, or `Origin` accounts for them."""
 PERMANENT_REASONS: Final = frozenset(
     {
         *("UNSUPPORTED_FILE_TYPE", "PDF_IS_PROTECTED", "PDF_IS_BROKEN", "NO_DATA_FOUND_IN_FILE"),

@@ -6,11 +6,13 @@ import contextlib
 import fcntl
 import logging
 import os
+import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from pathlib import Path
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 from domain.config.sources import LOCK_FILE, redact_url
@@ -35,9 +37,10 @@ class Server:
     """A server that is ready for documents.
 
     Args:
-        name: its configured URL, or its data folder.
+        name: its configured URL, or its data folder. The trial's data has another name than the live data.
         is_temporary: it stops when this command ends.
         parser: what parses its documents, in words.
+        is_trial: it uses the trial's data.
     """
 
     client: Client
@@ -45,13 +48,23 @@ class Server:
     is_temporary: bool
     origin: Origin
     parser: str
+    is_trial: bool = False
+
+
+class _ProviderWorkWaits(Exception):
+    """The data folder has work that a server without an API key must not touch."""
 
 
 @contextlib.contextmanager
-def open_server(settings: Settings, *, simulator: bool, dry_run: bool, note: Note) -> Iterator[Server]:
+def open_server(
+    settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None = None
+) -> Iterator[Server]:
     """Use the configured server, or the one that runs on the data folder, or else start one there.
 
     A configured server is never replaced, because a second ledger could pay for the same documents again.
+
+    Args:
+        mode: the mode that the caller gives its jobs. For the local parser, a started server calls no provider.
 
     Raises:
         BadSetting: a setting is missing, or `simulator` was asked for and the server does not use it.
@@ -62,20 +75,41 @@ def open_server(settings: Settings, *, simulator: bool, dry_run: bool, note: Not
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
-            is_temporary = stack.enter_context(_local_server(settings, simulator, dry_run, note))
+            start = partial(_embedded_stack, simulator=simulator, dry_run=dry_run, note=note, mode=mode)
+            try:
+                is_temporary = stack.enter_context(_local_server(settings, start, dry_run, note))
+            except _ProviderWorkWaits:
+                note(f"{settings.data_dir} has unfinished work for LlamaParse, so this run keeps no jobs there.")
+                settings = stack.enter_context(_scratch_settings(settings))
+                name = str(settings.data_dir)
+                is_temporary = stack.enter_context(_local_server(settings, start, dry_run, note))
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
-        origin, parser = _describe_parser(client)
+        status = client.request("GET", "/v1/mode").json()
+        origin, parser = _describe_parser(status, mode)
         if simulator and origin > Origin.SIMULATOR:
             raise BadSetting(
                 f"--simulator was given, but the server for {name} sends documents to {parser}. "
-                "Leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
+                "Stop that server, leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
             )
-        yield Server(client, name, is_temporary, origin, parser)
+        is_trial = bool(status.get("simulator"))
+        yield Server(client, trial_name(name) if is_trial else name, is_temporary, origin, parser, is_trial)
 
 
-def _describe_parser(client: Client) -> tuple[Origin, str]:
-    status = client.request("GET", "/v1/mode").json()
-    if status["mode"] == Mode.MOCK:
+def trial_name(name: str) -> str:
+    """Return the name of a server's trial data, given that of its live data."""
+    return f"{name} (trial)"
+
+
+@contextlib.contextmanager
+def _scratch_settings(settings: Settings) -> Iterator[Settings]:
+    with tempfile.TemporaryDirectory(prefix="parsegate-local-") as folder:
+        yield settings.model_copy(update={"data_dir": Path(folder), "database_url": None, "results_url": None})
+
+
+def _describe_parser(status: Mapping[str, Any], mode: Mode | None) -> tuple[Origin, str]:
+    if mode is Mode.MOCK:
+        return Origin.LOCAL_PARSER, "the local parser, at no cost"
+    if mode is None and status["mode"] == Mode.MOCK:
         advice = "" if status["provider"] else " Set LLAMA_CLOUD_API_KEY to use LlamaParse."
         return Origin.LOCAL_PARSER, f"the local parser, at no cost (mock mode).{advice}".removesuffix(".")
     if status.get("simulator"):
@@ -86,7 +120,7 @@ def _describe_parser(client: Client) -> tuple[Origin, str]:
 
 
 @contextlib.contextmanager
-def _local_server(settings: Settings, simulator: bool, dry_run: bool, note: Note) -> Iterator[bool]:
+def _local_server(settings: Settings, start: Callable[[Settings], Stack], dry_run: bool, note: Note) -> Iterator[bool]:
     """Make sure that a server runs on the data folder. Yield whether this process runs it."""
     folder = settings.data_dir
     with contextlib.ExitStack() as stack:
@@ -96,7 +130,7 @@ def _local_server(settings: Settings, simulator: bool, dry_run: bool, note: Note
         except OSError as error:
             raise StoreUnavailable(f"Cannot use the data directory {folder}: {error.strerror}.") from error
         fcntl.flock(users, fcntl.LOCK_SH)
-        is_own = _start_unless_running(stack, settings, partial(_embedded_stack, settings, simulator, dry_run, note))
+        is_own = _start_unless_running(stack, settings, partial(start, settings))
         yield is_own
         if is_own and not dry_run:
             wait_for_lock(users, lambda: note("Waiting for another 'parsegate parse' that uses this one's server."))
@@ -120,17 +154,31 @@ def _start_unless_running(stack: contextlib.ExitStack, settings: Settings, start
         time.sleep(START_POLL_S)
 
 
-def _embedded_stack(settings: Settings, simulator: bool, dry_run: bool, note: Note) -> Stack:
-    from parsegate.cli.parse.earlier_jobs import check_earlier_jobs
+def _embedded_stack(settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None) -> Stack:
+    from models.db.startup import check_startup_settings
+    from parsegate.cli.parse.earlier_jobs import has_work_for_provider, note_earlier_jobs
     from parsegate.runtime.stack import running_up
 
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
     # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
     settings = settings.model_copy(update={"public_url": None})
-    if not dry_run:
-        check_earlier_jobs(settings, simulator=simulator, note=note)
-    if not simulator:
-        return running_up(settings, "127.0.0.1", 0, is_idle=dry_run)
-    from parsegate.runtime.simulator import running_simulator
+    is_offline = mode is Mode.MOCK and not simulator
+    if is_offline:
+        settings = settings.model_copy(update={"api_key": None, "mode": Mode.MOCK})
+    elif mode is not None and not simulator:
+        check_startup_settings(settings.model_copy(update={"mode": mode}))
 
-    return running_up(settings, "127.0.0.1", 0, running_simulator, is_idle=dry_run)
+    def before_work() -> None:
+        if is_offline and has_work_for_provider():
+            raise _ProviderWorkWaits
+        if not dry_run and not is_offline:
+            note_earlier_jobs(settings.data_dir, note)
+
+    provider = None
+    if simulator:
+        from parsegate.runtime.simulator import running_simulator
+
+        provider = running_simulator
+    return running_up(
+        settings, "127.0.0.1", 0, provider, is_idle=dry_run, keeps_mode=is_offline, before_work=before_work
+    )

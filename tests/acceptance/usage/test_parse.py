@@ -21,8 +21,8 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from llamaparse.simulator import SimulatorSettings, serve
-from tests.support.provider.simulator_control import API_KEY, QUICK, make_pdf
+from tests.support.provider.other_provider import serve_other_provider
+from tests.support.provider.simulator_control import API_KEY, make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.system.processes import Program, environment_without_settings
 from tests.support.system.servers import free_port
@@ -71,7 +71,7 @@ def job_states(data_dir="parsegate-data"):
 
 
 def real(simulator, budget="10"):
-    """Settings that treat a separate simulator as the provider. Neither cache can hide a duplicate job."""
+    """Settings for live work with this provider. Neither cache can hide a duplicate job."""
     return {
         "LLAMA_CLOUD_BASE_URL": simulator.base_url,
         "LLAMA_CLOUD_API_KEY": API_KEY,
@@ -105,7 +105,7 @@ class Site:
 @pytest.fixture(scope="module")
 def shared_site(tmp_path_factory):
     folder = tmp_path_factory.mktemp("server")
-    with serve(SimulatorSettings(**QUICK)) as simulator, httpx.Client(base_url=simulator.base_url) as provider:
+    with serve_other_provider() as simulator, httpx.Client(base_url=simulator.base_url) as provider:
         port = str(free_port())
         environment = real(simulator) | at_noon() | {"PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}"}
         with Program("up", "--port", port, folder=folder, environment=environment) as up:
@@ -123,7 +123,7 @@ def site(shared_site):
 
 @pytest.fixture
 def simulator():
-    with serve(SimulatorSettings(**QUICK)) as server:
+    with serve_other_provider() as server:
         yield server
 
 
@@ -401,10 +401,11 @@ def test_unfinished_jobs_of_another_output_folder_stay_with_their_provider(simul
     zone = at_noon()
     pdf("trial/a.pdf", 2), pdf("trial/b.pdf", 2), pdf("in/c.pdf", 2), pdf("in/d.pdf", 2)
     parse("trial", "-o", "tried", "--simulator", environment=zone | {"PARSEGATE_DAILY_BUDGET_USD": "0.01"}, status=1)
-    parse("in", "-o", "out", environment=real(simulator, "0.018") | zone, status=1)
-    states = ["cancelled", "completed", "completed", "deferred"]
+    parse("in", "-o", "out", environment=real(simulator, "0.01") | zone, status=1)
+    states = ["completed", "deferred"]
     assert (job_states(), len(results())) == (states, 1), "the trial's waiting job must not be paid for"
-    parse("trial", "-o", "tried", "--simulator", environment=zone, status=1)
+    parse("trial", "-o", "tried", "--simulator", environment=zone)
+    assert len(results("tried")) == 2
     assert job_states() == states, "the simulator must not take over a real job"
 
     pdf("many/0.pdf")

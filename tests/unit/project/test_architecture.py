@@ -20,7 +20,7 @@ LATE = {
     ("parsegate/cli/__init__.py", "_describe_other_error"),
     ("parsegate/cli/job_ids.py", "resolve_job_id"),
     ("parsegate/cli/parse/server.py", "_embedded_stack"),
-    ("parsegate/cli/parse/server.py", "_cancel_trials"),
+    ("parsegate/cli/connection.py", "_serve_stored_data"),
 }
 """Functions that load what most processes of their kind never need."""
 

@@ -1,0 +1,1 @@
+"""Keeps trial data, which the simulator produced, apart from live data. See docs/decisions/0061-trial-data.md."""

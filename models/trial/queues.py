@@ -1,0 +1,95 @@
+"""Hands RabbitMQ's queues over from one data set to the other. Their names are public, so both use the same ones."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, Final
+
+import pika
+import structlog
+from pika.adapters.utils.connection_workflow import AMQPConnectorException
+from pika.exceptions import AMQPError, ChannelClosedByBroker
+
+from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error
+from domain.errors import OrderConflict, OrderRefused
+from domain.job.submission import Submission
+from domain.settings import Settings
+from domain.wire.messages import QUEUES, validate_message
+from models.admin.pika_patch import ignore_undecodable_headers
+from models.db.database import server_now
+from models.jobs.records import accept_submission
+
+SUBMITTER: Final = "submit message"
+_QUEUE: Final = "submit"
+_NOT_FOUND: Final = 404
+
+log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
+
+
+def has_workers(settings: Settings) -> bool:
+    """Whether any process consumes one of the queues. Raises `StoreUnavailable`."""
+    with _connection(settings) as connection:
+        for queue in QUEUES:
+            with _unless_missing():
+                if connection.channel().queue_declare(queue, passive=True).method.consumer_count:
+                    return True
+    return False
+
+
+def record_waiting_submissions(settings: Settings) -> None:
+    """Turn the submissions that wait in the queue into jobs of the open database, so that no trial takes them.
+
+    Other messages stay in the queue. They name a job that the trial does not have, or are dead-lettered as invalid.
+    """
+    with _connection(settings) as connection, _unless_missing():
+        channel = connection.channel()
+        # Publishers may go on, so take only what is there now.
+        for _ in range(channel.queue_declare(_QUEUE, passive=True).method.message_count):
+            method, _properties, body = channel.basic_get(_QUEUE)
+            if method is None:
+                return
+            if _record(settings, body, method.exchange):
+                channel.basic_ack(method.delivery_tag)
+
+
+def _record(settings: Settings, body: bytes, exchange: str) -> bool:
+    """Create the job for a `submit` message, and return whether the message is no longer needed."""
+    try:
+        message = validate_message(body, _QUEUE, exchange)
+    except OrderRefused:
+        return False
+    if message.actor_name != "submit_document":
+        return False
+    submission = Submission.model_validate(message.kwargs).with_default_routing(settings.routing)
+    now = server_now()
+    try:
+        accept_submission(submission, who=SUBMITTER, now=now, due_at=now)
+    except (OrderConflict, OrderRefused) as error:
+        log.warning("waiting submission rejected", document_id=str(submission.document_id), error=str(error))
+        return False
+    return True
+
+
+@contextmanager
+def _unless_missing() -> Iterator[None]:
+    try:
+        yield
+    except ChannelClosedByBroker as error:
+        if error.reply_code != _NOT_FOUND:
+            raise
+
+
+@contextmanager
+def _connection(settings: Settings) -> Iterator[Any]:
+    ignore_undecodable_headers()
+    url = build_amqp_url(settings.amqp_url_with_vhost(), name="parsegate switch", blocked_timeout_s=BLOCKED_TIMEOUT_S)
+    try:
+        connection = pika.BlockingConnection(pika.URLParameters(url))
+        try:
+            yield connection
+        finally:
+            with suppress(AMQPError):
+                connection.close()
+    except (AMQPError, AMQPConnectorException, OSError) as error:
+        raise classify_broker_error(error) from error

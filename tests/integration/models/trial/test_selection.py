@@ -1,0 +1,150 @@
+"""Choosing between trial and live data, also in databases of earlier releases and after a crash."""
+
+from hashlib import sha256
+
+import pytest
+from pydantic import SecretStr
+
+from actors.steps.source import allowed_paths
+from domain.errors import BadSetting, OrderRefused, StoreUnavailable
+from domain.job.states import JobState
+from domain.settings import SIMULATOR_KEY
+from models.admin.tokens import Scope, create_token, find_bearer
+from models.db.database import close_connection, open_database
+from models.db.startup import database_url, store_url
+from models.jobs.records import get_job
+from models.money.ledger_check import find_ledger_inconsistencies
+from models.storage.store import Store
+from models.tables import Attempt, Job
+from models.trial.marker import DataSet
+from models.trial.open_data import is_simulated, is_trial
+from models.trial.selection import Provider, open_data_for, open_data_to_read
+from tests.support.database import state_of
+from tests.support.world import world_of
+
+LIVE, TRIAL = Provider(DataSet.LIVE, "https://provider.test"), Provider(DataSet.TRIAL)
+
+
+class Installation:
+    """A world's database and store, which servers and commands open in turn."""
+
+    def __init__(self, world, url):
+        self.world = world
+        self.settings = world.services.settings.model_copy(update={"database_url": SecretStr(url)})
+
+    def start(self, provider):
+        self._reopen()
+        open_data_for(self.settings, provider)
+
+    def read(self, wanted):
+        self._reopen()
+        return open_data_to_read(self.settings, wanted)
+
+    def _reopen(self):
+        close_connection()
+        open_database(database_url(self.settings))
+
+    def parse(self, *, simulated=False):
+        job = self.world.run_until(self.world.submit_sample(options={"disable_cache": True}))
+        if simulated:
+            key_id = sha256(SIMULATOR_KEY.encode()).hexdigest()[:12]
+            Attempt.update(key_id=key_id).where(Attempt.job == job.job_id).execute()
+        return job
+
+    def write_simulated_since(self):
+        (self.world.folder / "simulated-since").write_text(self.world.now().isoformat())
+
+    def has_file(self, path):
+        return Store(store_url(self.settings)).exists(path)
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+def site(request, simulator, tmp_path):
+    with state_of(request.param, tmp_path) as url, world_of(simulator, tmp_path) as world:
+        yield Installation(world, url)
+
+
+def job_ids():
+    return {job.job_id for job in Job.select()}
+
+
+def test_a_released_trial_moves_aside_with_its_files_and_tokens(site):
+    site.write_simulated_since()
+    token = create_token("ours", Scope.READ, now=site.world.now())
+    done, waiting = site.parse(simulated=True), site.world.submit_sample()
+    assert site.read(DataSet.LIVE) is DataSet.TRIAL
+
+    site.start(LIVE)
+    assert (is_trial(), job_ids(), site.has_file(done.parsed_path)) == (False, set(), False)
+    assert find_bearer(token, site.world.now()) is not None
+
+    site.start(TRIAL)
+    assert (is_trial(), job_ids(), site.has_file(done.parsed_path)) == (True, {done.job_id, waiting.job_id}, True)
+    assert find_ledger_inconsistencies() == []
+
+
+def test_released_jobs_that_cannot_be_told_apart_are_live(site):
+    jobs = {site.parse(simulated=True).job_id, site.world.submit_sample().job_id}
+    site.start(TRIAL)
+    assert job_ids() == set()
+    site.start(LIVE)
+    assert job_ids() == jobs
+
+
+def test_released_jobs_of_a_separate_simulator_stay_with_it(site):
+    job = site.parse()
+    site.start(Provider(DataSet.TRIAL, site.settings.base_url))
+    assert (is_trial(), job_ids()) == (True, {job.job_id})
+
+
+def test_a_trials_jobs_among_released_live_ones_are_marked_and_never_paid_for(site):
+    paid, live_waiting = site.parse(), site.world.submit_sample()
+    site.world.queue.clear()
+    site.write_simulated_since()
+    trial_waiting = site.world.submit_sample()
+    site.start(LIVE)
+    jobs = [get_job(job.job_id) for job in (paid, live_waiting, trial_waiting)]
+    assert [(job.state, is_simulated(job)) for job in jobs] == [
+        (JobState.COMPLETED, False),
+        (JobState.RECEIVED, False),
+        (JobState.CANCELLED, False),
+    ]
+
+
+def test_a_record_of_simulated_starts_is_ignored_if_workers_have_paid_since(site):
+    site.write_simulated_since()
+    site.parse()
+    waiting = site.world.submit_sample()
+    site.start(LIVE)
+    assert get_job(waiting.job_id).state == JobState.RECEIVED
+
+
+def test_the_next_start_completes_an_interrupted_move(site):
+    site.start(TRIAL)
+    job = site.parse()
+    obstacle = site.world.folder / "store" / "trial"
+    obstacle.write_text("not a folder")
+    with pytest.raises(StoreUnavailable):
+        site.start(LIVE)
+    obstacle.unlink()
+    site.start(TRIAL)
+    assert (job_ids(), site.has_file(job.parsed_path)) == ({job.job_id}, True)
+    site.start(LIVE)
+    assert (job_ids(), site.has_file(job.parsed_path)) == (set(), False)
+
+
+def test_live_work_cannot_name_the_trials_files_as_sources(site):
+    site.start(TRIAL)
+    job = site.parse()
+    site.start(LIVE)
+    folder = site.world.folder
+    allowed = allowed_paths(site.settings, folder / "store", job.document.raw_path)
+    for path in (folder / "store" / "trial" / job.parsed_path, folder / "parsegate.trial.db"):
+        with pytest.raises(OrderRefused):
+            allowed.check(path, str(path))
+
+
+def test_asking_for_a_trial_that_does_not_exist_is_an_error(site):
+    site.start(LIVE)
+    with pytest.raises(BadSetting):
+        site.read(DataSet.TRIAL)
