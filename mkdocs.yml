@@ -35,6 +35,7 @@ nav:
       - money.md
       - page-ranges.md
       - routing.md
+      - compare.md
       - rate-limits.md
       - modes.md
       - local-parser.md

@@ -34,6 +34,9 @@ class LazyCommand:
 
 COMMANDS: Final = {
     "parse": LazyCommand("parsegate.cli.parse.command", "parse", "Parse files, folders and URLs into a folder."),
+    "compare": LazyCommand(
+        "parsegate.cli.compare.command", "compare", "Compare the local parser with LlamaParse on sampled pages."
+    ),
     "demo": LazyCommand("parsegate.cli.commands.demo", "demo", "Parse the bundled samples with the simulator."),
     "up": LazyCommand("parsegate.cli.commands.run", "up", "Run the gateway, workers and scheduler in one process."),
     "gateway": LazyCommand("parsegate.cli.commands.run", "gateway", "Run only the HTTP gateway."),

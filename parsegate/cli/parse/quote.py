@@ -26,18 +26,18 @@ _COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sh
 def check_fields(client: Client, fields: Mapping[str, Any]) -> None:
     """Raise the client's error for invalid options, once instead of for every file."""
     # With two documents, a selection of pages that they lack is not an error of the request.
-    _price(client, [{"pages": 1}] * 2, fields)
+    price_counts(client, [{"pages": 1}] * 2, fields)
 
 
 def same_routings(client: Client, fields: Mapping[str, Any]) -> list[str | None]:
     """The values of `routing` that mean the same as the request's: naming the server's default changes nothing."""
-    default = "auto" if "paid_pages" in _price(client, [{"pages": 1}], {}) else "provider"
+    default = "auto" if "paid_pages" in price_counts(client, [{"pages": 1}], {}) else "provider"
     return [None, default] if fields.get("routing", default) == default else []
 
 
 def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> Iterator[str]:
     """Yield the price, and what happens if it exceeds the budget."""
-    sample = _price(client, [{"pages": 1}] * 2, fields)
+    sample = price_counts(client, [{"pages": 1}] * 2, fields)
     if sample["mode"] == "mock":
         yield f"Quote: {count(len(tasks), 'document')}, at no cost."
         return
@@ -71,7 +71,7 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
         yield from (f"{count(number, 'document')}: {note}" for note, number in notes.items())
         yield from price_notes(unbounded)
         yield rate_note(sample)
-        yield from _budget_lines(_price(client, counts, without_page_selection(fields)))
+        yield from budget_lines(price_counts(client, counts, without_page_selection(fields)))
     if unpriced := len(tasks) - priced:
         yield (
             f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
@@ -79,11 +79,13 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
         )
 
 
-def _price(client: Client, counts: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> Any:
+def price_counts(client: Client, counts: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> Any:
+    """Quote documents by their page counts, without uploading them."""
     return client.request("POST", "/v1/quote", json={"documents": counts, **fields}).json()
 
 
-def _budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
+def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
+    """Yield what happens to the quoted documents that exceed the budget."""
     over = [file for file in quote["files"] if not file["fits"]]
     if not over:
         return

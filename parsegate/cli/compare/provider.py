@@ -1,0 +1,126 @@
+"""Gets the provider's result for each sampled page, through the jobs that ``parse`` uses.
+
+Each page has a job of its own, whose idempotency key comes from the file's content and the page's number. So no later
+run pays for a page again, whichever other pages it samples.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections import deque
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from decimal import Decimal
+from typing import Any, Final, cast
+
+from domain.job.states import JobState
+from parsegate.cli.compare.survey import SampledPage
+from parsegate.cli.formatting import sentence
+from parsegate.cli.parse.jobs import Job, Jobs
+from parsegate.cli.parse.manifest import Entry, Manifest, Origin
+from parsegate.cli.parse.outputs import Writer
+from parsegate.cli.parse.plan import Task
+from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.runner import Runner
+from parsegate.cli.parse.server import Server
+from parsegate_client import APIError
+
+FORMATS: Final = ("json",)
+FALLBACK: Final = "The server fell back to the local parser, so there is no provider result to compare with."
+NO_BUDGET: Final = "The budget does not cover this page. Raise the budget, or run the command again later."
+
+
+@dataclass(frozen=True)
+class ProviderPage:
+    """The provider's Markdown for a page, or else the `problem`."""
+
+    markdown: str = ""
+    problem: str = ""
+
+
+@dataclass(frozen=True)
+class ProviderResults:
+    """The outcome for each sampled page, in their order, and what this run paid."""
+
+    pages: Sequence[ProviderPage]
+    usd: Decimal
+
+
+def parse_sample(
+    sample: Sequence[SampledPage], server: Server, manifest: Manifest, fields: Mapping[str, Any]
+) -> ProviderResults:
+    """Run a job for each page. Raises the client's error if the server is lost."""
+    writer = Writer(manifest, server.client, FORMATS)
+    by_task = {}
+    for page in sample:
+        page_fields = {**fields, "options": {"page_ranges": {"target_pages": str(page.number)}}}
+        by_task[_task(page, fields)] = Jobs(server, manifest, writer, page_fields, retry_all=False)
+    jobs, outcomes = _PageJobs(by_task), _Outcomes(manifest)
+    with outcomes.progress("Parsing", len(sample)):
+        Runner(server.client, cast(Jobs, jobs), outcomes).run(deque(by_task))
+    for task in by_task:
+        if task.entry.state == JobState.DEFERRED and task.entry.job_id is not None:
+            # It would be paid for when there is budget, with no report to show it.
+            with contextlib.suppress(APIError):
+                server.client.cancel(task.entry.job_id)
+    return ProviderResults([outcomes.pages[page.name] for page in sample], outcomes.usd)
+
+
+def _task(page: SampledPage, fields: Mapping[str, Any]) -> Task:
+    name = f"compare-{page.file.digest}-{page.number}"
+    item = replace(page.file.input, shown=page.name)
+    if not item.label.lower().endswith(".pdf"):  # the provider goes by the name
+        item = replace(item, label=f"{item.label}.pdf")
+    return Task(item, Entry(name, name, name, fingerprint=fields["tier"]), page.file.signature)
+
+
+class _PageJobs:
+    """Gives each task the steps that have its page selection."""
+
+    def __init__(self, by_task: Mapping[Task, Jobs]) -> None:
+        self._by_task = by_task
+
+    def start(self, task: Task) -> Job:
+        job = self._by_task[task].start(task)
+        # An earlier run's job fell back to the local parser. Starting again replaces such a job.
+        while task.entry.origin == Origin.LOCAL_PARSER and not task.is_new:
+            job = self._by_task[task].start(task)
+        return job
+
+    def check(self, task: Task) -> Job:
+        return self._by_task[task].check(task)
+
+
+class _Outcomes(Report):
+    """Collects each page's result instead of announcing its file."""
+
+    def __init__(self, manifest: Manifest) -> None:
+        super().__init__(manifest.folder, FORMATS)
+        self.pages: dict[str, ProviderPage] = {}
+        self.usd = Decimal(0)
+
+    def finished(self, name: str, entry: Entry, job: Mapping[str, Any], *, is_new: bool) -> None:
+        if is_new:
+            self.usd += Decimal(str(job["usd"]))
+        if job["state"] != JobState.COMPLETED:
+            self.failed(name, f"{sentence(job['message'] or job['state'])} ({job['reason']}, job {job['job_id']})")
+            return
+        if entry.origin == Origin.LOCAL_PARSER:
+            self.failed(name, FALLBACK)
+            return
+        pages = json.loads((self._folder / entry.outputs["json"][0]).read_bytes())["pages"]
+        if len(pages) != 1:
+            self.failed(name, f"The provider returned {len(pages):,} pages instead of one.")
+        elif not pages[0]["success"]:
+            self.failed(name, f"The provider could not parse it: {sentence(pages[0]['error'] or 'no reason given')}")
+        else:
+            self.pages[name] = ProviderPage(pages[0]["markdown"] or pages[0]["text"])
+            self._count("parsed")
+
+    def failed(self, name: str, message: str) -> None:
+        self.pages[name] = ProviderPage(problem=message)
+        super().failed(name, message)
+
+    def deferred(self, name: str, starts_at: str | None, message: str | None, usd: float) -> None:
+        self.failed(name, NO_BUDGET)
