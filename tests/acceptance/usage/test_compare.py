@@ -15,7 +15,7 @@ from tests.support.samples.mixed_pdfs import marker, mixed_pdf
 from tests.support.system.processes import environment_without_settings
 from tests.support.waiting import until
 
-COMMAND = [PARSEGATE, "compare", "in", "-o", "report.html", "--tier", "agentic"]
+ARGUMENTS = ["in", "-o", "report.html", "--tier", "agentic"]
 
 
 @pytest.fixture(autouse=True)
@@ -31,9 +31,13 @@ def simulator():
         yield server
 
 
-def compare(*arguments, environment=None, status=0):
+def compare(*arguments, **options):
+    return run("compare", *ARGUMENTS, *arguments, **options)
+
+
+def run(*arguments, environment=None, status=0):
     done = subprocess.run(
-        [*COMMAND, *arguments],
+        [PARSEGATE, *arguments],
         env=environment_without_settings() | (environment or {}),
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -102,7 +106,8 @@ def test_the_report_never_replaces_a_document():
 
 def test_an_interrupted_run_resumes_without_paying_twice(simulator):
     httpx.put(f"{simulator.base_url}/_sim/pause").raise_for_status()
-    with subprocess.Popen(COMMAND, env=environment_without_settings() | real(simulator)) as process:
+    command = [PARSEGATE, "compare", *ARGUMENTS]
+    with subprocess.Popen(command, env=environment_without_settings() | real(simulator)) as process:
         until(lambda: stats(simulator)["jobs_created"] == 3, 60)
         process.send_signal(signal.SIGINT)
         assert process.wait(60) == 130
