@@ -128,9 +128,13 @@ class Result(Record):
 
 @dataclass(frozen=True, kw_only=True)
 class _Priced(Record):
-    """The part of a quote that depends on routing. `pages` includes the `local_pages`, which are free."""
+    """What a quote and its files have in common.
+
+    `pages` includes the `local_pages`, which are free. Unless `is_upper_bound` is true, the cost can exceed the quote.
+    """
 
     pages: int
+    is_upper_bound: bool = False
     local_pages: int = field(default=0, repr=False)
     saved_credits: float = field(default=0, repr=False)
     saved_usd: float = field(default=0, repr=False)
@@ -143,7 +147,7 @@ class _Priced(Record):
 
 @dataclass(frozen=True, kw_only=True)
 class FileQuote(_Priced):
-    """A document's maximum cost. `error` is a reason code if it cannot be priced."""
+    """A document's price. `price_note` says why it can cost more, and `error` why it cannot be priced."""
 
     filename: str
     pages_guessed: bool
@@ -152,14 +156,16 @@ class FileQuote(_Priced):
     fits: bool
     reason: str | None = None
     routing_note: str | None = field(default=None, repr=False)
+    price_note: str | None = field(default=None, repr=False)
     error: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
 class Quote(_Priced):
-    """The maximum cost of some documents, and whether they fit the budgets now.
+    """The price of some documents, and whether they fit the budgets now.
 
-    If they do not fit, `starts_at` is when they will, or None if they never will.
+    If they do not fit, `starts_at` is when they will, or None if they never will. `usd` assumes `usd_per_credit`,
+    which comes from `rate_source` (a plan, or `setting`) and is dated `rate_date`.
     """
 
     tier: str
@@ -167,6 +173,9 @@ class Quote(_Priced):
     usd: float
     fits: bool
     starts_at: datetime | None = None
+    usd_per_credit: float | None = field(default=None, repr=False)
+    rate_source: str | None = field(default=None, repr=False)
+    rate_date: str | None = field(default=None, repr=False)
     files: list[FileQuote] = field(repr=False)
 
 

@@ -78,8 +78,6 @@ def quote_notes(quote: Mapping[str, Any]) -> Iterator[str]:
         yield f"Routing parses {pages} locally, which saves {saved}."
     if any(file["pages_guessed"] for file in quote["files"]):
         yield "~ is an estimate and <= the page limit. The limit's price is reserved, but only parsed pages are billed."
-    if any("sheets" in file for file in quote["files"]):
-        yield "Spreadsheets are priced by sheets and cells at an assumed rate. A page limit may not cap their bill."
     if not is_paid:
         yield "In mock mode, documents are parsed locally at no cost. The prices shown are for LlamaParse."
         return

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -179,13 +179,3 @@ def without_page_selection(fields: Mapping[str, Any]) -> dict[str, Any]:
     """The fields for pricing an earlier quote's page counts, to which the selection has already been applied."""
     options = {name: value for name, value in fields.get("options", {}).items() if name != "page_ranges"}
     return {**fields, "options": options}
-
-
-def estimate_notes(files: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a note if a quote is no upper bound: without the caller's own limit, an estimated document continues."""
-    has_own_limit = (fields.get("options") or {}).get("page_ranges")
-    if not has_own_limit and any(file["pages_guessed"] and "sheets" not in file for file in files):
-        yield (
-            "A document that is longer than its estimated page limit continues within the budget, and costs more. "
-            "--max-pages prevents that."
-        )

@@ -43,6 +43,7 @@ from models.trial.selection import open_data_to_read
 from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.connection import call, connect, describe_error
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
+from parsegate.doctor.price_check import describe_rate
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
 
 TIMEOUT_S: Final = 5.0
@@ -92,7 +93,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
             "documents", _check_overdue_jobs, "start 'parsegate clock' and 'parsegate worker', or 'parsegate up'"
         )
         close_connection()
-    running = None
+    running = mode_response = None
     if settings.client_url is not None or (settings.data_dir / URL_FILE).exists():
         gateway, mode_response = _check_gateway(settings)
         yield gateway
@@ -105,6 +106,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     yield _run_check(
         "store", lambda: _check_store(settings), "check PARSEGATE_RESULTS_URL or PARSEGATE_DATA_DIR, and the disk"
     )
+    yield Finding("prices", True, describe_rate(settings, ask_gateway=mode_response is not None))
     yield _check_ocr()
     fix = "start RabbitMQ, or check the host, user, password and vhost in PARSEGATE_AMQP_URL"
     yield _run_check("RabbitMQ", lambda: _check_rabbitmq(settings), fix)

@@ -14,10 +14,12 @@ from typing_extensions import TypedDict
 
 from domain.errors import NotFound
 from domain.ids import CallerId
+from domain.job.coverage import runs_in_ranges
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
 from domain.money.amounts import ZERO, Millicredits
+from domain.money.upper_bounds import has_unknown_options
 from domain.wire.dead_letters import DEAD_SUBMISSION, DeadLetter
 from domain.wire.messages import QUEUES, Message
 from gateway.dependencies import Dependencies
@@ -41,10 +43,14 @@ _EARLIEST: Final = datetime.min.replace(tzinfo=UTC)
 
 
 class ReplayCost(TypedDict):
-    """The maximum cost of a replay, or null if the pages have not been counted yet. `words` explains the cost."""
+    """The price of a replay, or null if the pages have not been counted yet. `words` explains it.
+
+    Unless `is_upper_bound` is true, the job can go on to cost more.
+    """
 
     credits: float | None
     usd: float | None
+    is_upper_bound: bool
     words: str
 
 
@@ -173,13 +179,22 @@ class DeadLetterService:
             "cost": {
                 "credits": None if replay.max_cost is None else credits_number(replay.max_cost),
                 "usd": None if replay.max_cost is None else usd_number(replay.max_cost, price),
+                "is_upper_bound": _is_upper_bound(replay),
                 "words": replay.explanation,
             },
         }
 
 
+def _is_upper_bound(replay: ReplayEstimate) -> bool:
+    if not replay.max_cost or replay.job_id is None:
+        return replay.max_cost is not None
+    job = find_job(replay.job_id)
+    # The estimate is the price of one range, and leaves out the headroom of an estimated page count.
+    return job is not None and not (job.pages_guessed or runs_in_ranges(job) or has_unknown_options(job.options))
+
+
 def estimate_replay(summary: LetterSummary) -> ReplayEstimate:
-    """Estimate the maximum cost of replaying a dead letter now."""
+    """Estimate the cost of replaying a dead letter now."""
     message = summary.message
     if message is None:
         failed = latest_job(summary.stand_in_id)

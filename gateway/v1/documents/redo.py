@@ -147,7 +147,7 @@ class Redo:
             "credits": credits_number(total),
             "usd": usd_number(total, prices.usd_per_credit),
             "is_upper_bound": is_covered and (fits or not self._settings.has_later_prices(now)),
-            **rate_fields(prices.rate),
+            **rate_fields(prices.rate),  # type: ignore[typeddict-item]  # mypy wants the optional keys too
             "fits": fits,
         }
 

@@ -220,7 +220,7 @@ class Quotes:
             "credits": credits_number(total),
             "usd": usd_number(total, prices.usd_per_credit),
             "is_upper_bound": all(file["is_upper_bound"] for file in files),
-            **rate_fields(prices.rate),
+            **rate_fields(prices.rate),  # type: ignore[typeddict-item]  # mypy wants the optional keys too
             "fits": bool(fits) and all(fit.fits for fit in fits),
             "starts_at": starts_at(fits) if fits else NEVER,
             "waiting": count_waiting(),

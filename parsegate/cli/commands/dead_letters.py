@@ -151,4 +151,5 @@ def _format_cost(letter: Mapping[str, Any]) -> str:
         return f"cost not known yet: {cost['words']}"
     if not cost["credits"]:
         return f"no cost: {cost['words']}"
-    return f"costs at most {cost['credits']:g} credits ({format_dollars(cost['usd'])}): {cost['words']}"
+    bound = "at most" if cost["is_upper_bound"] else "about"
+    return f"costs {bound} {cost['credits']:g} credits ({format_dollars(cost['usd'])}): {cost['words']}"

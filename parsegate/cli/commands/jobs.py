@@ -18,6 +18,7 @@ from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
+from parsegate.cli.quote_notes import rate_note
 from parsegate_client import Client
 
 
@@ -209,7 +210,7 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
 def redo_jobs(provenance: str, dry_run: bool, yes: bool, as_json: bool) -> None:
     """Re-parse fallback results with LlamaParse.
 
-    Shows the maximum cost first. Once the new results are ready, the original jobs return them too.
+    Shows the price first. Once the new results are ready, the original jobs return them too.
 
     Example: parsegate jobs redo --provenance mock
     """
@@ -233,12 +234,17 @@ def _print_redo(response: Mapping[str, Any]) -> None:
         "This fits today's budget." if response["fits"] else "This exceeds today's remaining budget, so some will wait."
     )
     more = " More results remain: run the command again afterwards." if response["more"] else ""
+    bound = "at most" if response["is_upper_bound"] else "about"
+    pages_bound = f"{bound} " if response["pages_guessed"] else ""
     click.echo(
-        f"{pluralize(response['documents'], 'document')}, {'at most ' if response['pages_guessed'] else ''}"
-        f"{pluralize(response['pages'], 'page')}: at most "
+        f"{pluralize(response['documents'], 'document')}, {pages_bound}"
+        f"{pluralize(response['pages'], 'page')}: {bound} "
         f"{pluralize(response['credits'], 'credit')} "
         f"({format_dollars(response['usd'])}). {fits}{more}"
     )
+    if not response["is_upper_bound"]:
+        click.echo("It can cost more, for example if a document is longer than estimated.", err=True)
+    click.echo(rate_note(response), err=True)
 
 
 def _print_job(job: Mapping[str, Any]) -> None:

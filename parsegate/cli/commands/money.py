@@ -17,13 +17,14 @@ from domain.clock import format_utc, parse_deadline
 from domain.errors import OrderRefused
 from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_amount_or_unlimited
 from domain.money.budgets import parse_budget_key
+from domain.money.upper_bounds import MayCostMore
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
+from parsegate.cli.quote_notes import price_notes, rate_note
 from parsegate.cli.submission_options import (
     check_document_id,
-    estimate_notes,
     form_fields,
     submission_options,
     without_page_selection,
@@ -39,7 +40,7 @@ GROUPINGS: Final = ("day", "month", "tenant", "user", "token", "tag", "tier", "p
 @submission_options
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) -> None:
-    """Show the maximum cost of documents and when parsing could start. Nothing is stored or billed.
+    """Show the price of documents and when parsing could start. Nothing is stored or billed.
 
     Files count against the budget in the order given. A file that cannot be priced, such as audio, is listed with the
     reason, and the exit status is 1.
@@ -65,8 +66,7 @@ def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) 
         from parsegate.cli.tables import print_table
 
         print_table(quote_table(response))
-        estimated = () if response["mode"] == "mock" else estimate_notes(response["files"], fields)
-        for line in (*quote_notes(response), *estimated):
+        for line in (*quote_notes(response), *price_notes(response["files"]), rate_note(response)):
             click.echo(line)
     if any("error" in file for file in response["files"]):
         raise click.exceptions.Exit(1)
@@ -80,10 +80,20 @@ def _combine_quotes(client: Client, parts: Sequence[Mapping[str, Any]], fields: 
     body = {"documents": counted, **without_page_selection(fields)}
     response = call(client, "POST", "/v1/quote", json=body) if counted else parts[0]
     priced = iter(response["files"])
-    # Only the request that had the file knows why routing is off for it.
-    notes = ({"routing_note": file["routing_note"]} if "routing_note" in file else {} for file in files)
-    merged = [file if "error" in file else next(priced) | note for file, note in zip(files, notes, strict=True)]
-    return {**response, "files": merged}
+    merged = [file if "error" in file else _merge_file(file, next(priced)) for file in files]
+    return {**response, "files": merged, "is_upper_bound": all(file["is_upper_bound"] for file in merged)}
+
+
+def _merge_file(first: Mapping[str, Any], combined: Mapping[str, Any]) -> dict[str, Any]:
+    """Complete a file's combined quote with what only the request that had the file and its page selection knows."""
+    merged = dict(combined)
+    if "routing_note" in first:
+        merged["routing_note"] = first["routing_note"]
+    is_still_capped = first["is_upper_bound"] and combined["pages"] >= first["pages"]
+    if is_still_capped and combined.get("price_note") == MayCostMore.CONTINUES:
+        merged["is_upper_bound"] = True
+        del merged["price_note"]
+    return merged
 
 
 def _quote(client: Client, files: Sequence[Path], fields: Mapping[str, Any]) -> dict[str, Any]:

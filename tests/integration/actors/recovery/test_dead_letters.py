@@ -204,8 +204,12 @@ def test_replay_reports_the_maximum_cost_of_the_next_attempt(graves: DeadLetterQ
     costs = {(one["actor"], one["job_id"]): one["cost"] for one in listed(gateway)}
     assert costs.pop(("check_budget", str(waiting)))["credits"] is None
     priced = costs.pop(("start_parse", str(counted)))
-    assert (priced["credits"], priced["usd"]) == (3, 0.00375)
+    assert (priced["credits"], priced["usd"], priced["is_upper_bound"]) == (3, 0.00375, True)
     assert [cost["credits"] for cost in costs.values()] == [0, 0, 0]
+
+    Job.update(split=True).execute()
+    [first_range] = [one["cost"] for one in listed(gateway) if one["cost"]["credits"]]
+    assert first_range["is_upper_bound"] is False
 
 
 def test_replaying_an_already_accepted_submission_costs_nothing(tmp_path: Path) -> None:

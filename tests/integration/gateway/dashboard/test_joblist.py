@@ -50,6 +50,13 @@ def test_review_shows_the_cost_and_changes_nothing(site):
     assert retries() == []
 
 
+def test_review_promises_no_maximum_for_estimated_pages(site):
+    job, user = failed_job(pages=4), site.log_in(Scope.SUBMIT)
+    assert "cost up to" in user.send("jobs/bulk", do="retry", **ticked(job)).text
+    Job.update(pages_guessed=True).execute()
+    assert "cost up to" not in user.send("jobs/bulk", do="retry", **ticked(job)).text
+
+
 def test_concurrent_and_repeated_confirmations_retry_each_job_once(site):
     jobs, user = [failed_job() for _ in range(3)], site.log_in(Scope.SUBMIT)
     form = confirmation(user.send("jobs/bulk", do="retry", all="on", state="failed"))

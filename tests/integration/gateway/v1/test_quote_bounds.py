@@ -4,9 +4,13 @@ import json
 from datetime import timedelta
 
 import pytest
+from click.testing import CliRunner
 
+import parsegate_client
 from domain.money.budgets import GLOBAL_DAY
 from gateway.dependencies import host_now
+from models.admin.tokens import Scope
+from parsegate.cli.commands import money
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway, settings_of
 from tests.support.money import hold, limit, pdf
@@ -68,3 +72,30 @@ def test_a_waiting_document_may_start_after_a_price_change(gateway):
 def test_a_total_that_leaves_out_a_file_is_no_upper_bound(gateway):
     files = [("file", ("a.pdf", pdf(1))), ("file", ("empty.pdf", b""))]
     assert gateway.client().post("/v1/quote", files=files).json()["is_upper_bound"] is False
+
+
+def test_the_client_reports_the_bound_and_the_rate(gateway):
+    with parsegate_client.Client(gateway.url, gateway.token(Scope.READ)) as client:
+        quote = client.quote(pages=2, tier="agentic_plus")
+    assert (quote.credits, quote.usd, quote.files[0].is_upper_bound) == (50, 0.075, True)
+    assert (quote.usd_per_credit, quote.rate_date, quote.rate_source) == (0.0015, "2026-11-25", "pay_as_you_go")
+
+
+@pytest.mark.parametrize("flags", [(), ("--max-pages", "3")])
+@pytest.mark.parametrize("files_per_request", [2, 4])
+def test_the_command_shows_the_rate_and_the_bound(gateway, tmp_path, monkeypatch, flags, files_per_request):
+    monkeypatch.setattr(money, "MAX_FILES_PER_REQUEST", files_per_request)
+    path = tmp_path / "a.txt"
+    path.write_bytes(NOTES)
+    runner = CliRunner(env={"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(Scope.READ)})
+    arguments = [*[str(path)] * 4, *flags]
+
+    text = runner.invoke(money.quote, arguments).output
+    output = runner.invoke(money.quote, [*arguments, "--json"]).stdout
+    # The gateway runs in this process, so its log lines are in the output too.
+    quote, _ = json.JSONDecoder().raw_decode(output, output.index("{\n"))
+
+    assert "$1.50 per 1,000 credits" in text
+    assert "2026-11-25" in text
+    assert quote["is_upper_bound"] is bool(flags)
+    assert ("--max-pages" in text) is not bool(flags)
