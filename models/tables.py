@@ -321,7 +321,7 @@ class History(Base):
 class Budget(Base):
     """A spending limit in millicredits per window; NULL is unlimited. `budget` is a `BudgetKey` as text.
 
-    `usd` is the limit as entered, if it was in dollars. `extra` is a temporary increase until `extra_until`.
+    `extra` is a temporary increase until `extra_until`. `usd` and `extra_usd` are the amounts as entered in dollars.
     `configured` is the value of the setting that the limit was last taken from.
     """
 
@@ -329,6 +329,7 @@ class Budget(Base):
     amount = BigIntegerField(null=True)
     usd = TextField(null=True)
     extra = BigIntegerField(default=0)
+    extra_usd = TextField(null=True)
     extra_until = OptionalUtcField()
     configured = TextField(null=True)
     changed_at = UtcField()

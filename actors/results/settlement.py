@@ -20,6 +20,7 @@ from llamaparse.provider import JobStatus, Provider, ProviderJob
 from models.jobs import attempts
 from models.jobs.snapshot import Snapshot, locked
 from models.money import drifts
+from models.money.price_history import past_prices
 from models.tables import Attempt
 
 STOP_POLLING_AFTER: Final = timedelta(days=30)
@@ -56,7 +57,7 @@ def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPendin
     """What to settle an ended attempt at, or when to ask again if its cost is not known yet."""
     now, bill = context.clock(), with_cache_hit(attempt, bill)
     since = attempt.submitted_at or attempt.created_at
-    prices = context.settings.prices_at(since)
+    prices = past_prices(context.settings, since)
     settled = decide_settlement(
         bill,
         reserved=Millicredits(attempt.estimate),

@@ -19,7 +19,7 @@ from models.jobs.idempotency import delete_expired_keys
 from models.jobs.queue import wake_deferred, wake_next
 from models.jobs.schedule import claim_due, has_due_polls, next_due, next_waiting_due, wake_all
 from models.leases import ADMISSION_ENQUEUED, LEASE, RECONCILE_ENQUEUED
-from models.money.budgets import reprice
+from models.money.dollar_limits import apply_current_rate
 from models.recovery.checkpoint import next_scan
 from models.storage.usage import merge_changes
 
@@ -91,8 +91,8 @@ def _enqueue(context: Context, actor_name: str, **ids: UUID) -> None:
 
 def reprice_budgets(context: Context) -> None:
     """Apply today's price to budgets set in dollars, and wake deferred jobs if a limit grew."""
-    now, settings = context.clock(), context.settings
-    if reprice(settings.prices_at(now).usd_per_credit, now=now, zone=settings.budget_timezone):
+    now = context.clock()
+    if apply_current_rate(context.settings, now):
         wake_deferred(now)
 
 

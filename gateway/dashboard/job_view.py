@@ -47,7 +47,7 @@ class JobView:
             job.provenance if shows_result(job) else None,
             job.tier,
             pages,
-            formatter.amount(job.cost),
+            formatter.priced_for(job).amount(job.cost),
             formatter.time(job.created_at),
             job.message,
             completeness["warnings"],

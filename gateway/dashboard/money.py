@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from decimal import Decimal
 from typing import Final
@@ -14,6 +14,7 @@ from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
 from domain.money.budgets import GLOBAL_DAY, Period, Window, hour_starts, reached_thresholds, window_at
 from domain.money.budgets import Scope as BudgetScope
 from domain.money.forecast import Forecast
+from domain.money.prices import CreditRate
 from domain.money.settlement import DriftKind
 from domain.settings import SIMULATOR_KEY, Settings
 from gateway.v1.money.budget import can_see_budget
@@ -21,8 +22,9 @@ from models.admin.tokens import Bearer, Scope
 from models.money import drifts
 from models.money.budgets import Balance, list_balances
 from models.money.forecasts import forecast_budgets
+from models.money.price_history import past_prices
 from models.money.settled_sums import spent_by_hour
-from models.tables import Drift
+from models.tables import Drift, Job
 
 MAX_DRIFTS: Final = 100
 MAX_TENANTS: Final = 20
@@ -127,6 +129,7 @@ class MoneyOverview:
     audience: str
     at: str
     is_simulated: bool
+    rate: CreditRate
     has_no_daily_budget: bool
     budgets: Sequence[BudgetView]
     total: Amount
@@ -175,10 +178,19 @@ class Formatter:
     zone: ZoneInfo
     usd_per_credit: Decimal
     now: datetime
+    settings: Settings
 
     @classmethod
     def at(cls, now: datetime, settings: Settings) -> Formatter:
-        return cls(settings.budget_timezone, settings.prices_at(now).usd_per_credit, now)
+        return cls(settings.budget_timezone, settings.prices_at(now).usd_per_credit, now, settings)
+
+    def priced_at(self, moment: datetime) -> Formatter:
+        """Return a formatter that converts at the price of an earlier time."""
+        return replace(self, usd_per_credit=past_prices(self.settings, moment).usd_per_credit)
+
+    def priced_for(self, job: Job) -> Formatter:
+        """Return a formatter that converts a job's amounts as the API does."""
+        return self.priced_at(job.finished_at or job.updated_at)
 
     def amount(self, millicredits: int) -> Amount:
         return Amount(format_usd(to_usd(millicredits, self.usd_per_credit)), format_credits_with_unit(millicredits))
@@ -211,6 +223,7 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
         audience=viewer.description,
         at=f"{now.astimezone(zone):%H:%M:%S %Z}",
         is_simulated=settings.api_key is not None and settings.api_key.get_secret_value() == SIMULATOR_KEY,
+        rate=settings.prices_at(now).rate,
         has_no_daily_budget=all(drift.key != GLOBAL_DAY for drift in all_balances),
         budgets=[budget_view(drift, by_budget[drift.key], settings.thresholds, formatter) for drift in visible],
         total=formatter.amount(sum(map(sum, spent.values()))),
@@ -338,6 +351,7 @@ def tenant_views(
 
 def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
     attempt = drift.attempt
+    formatter = formatter.priced_at(drift.at)
     explained = drift.explained_at
     return DriftView(
         drift_id=drift.drift_id,

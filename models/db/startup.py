@@ -16,8 +16,10 @@ from domain.errors import BadSetting, Misconfigured, StoreRefused, StoreUnavaila
 from domain.money.amounts import ZERO, from_usd
 from domain.settings import Mode, Settings, setting_names
 from models.db.database import open_database
+from models.jobs.queue import wake_deferred
 from models.migrations import check_schema
-from models.money.budgets import configure_daily_budget, reprice
+from models.money.budgets import configure_daily_budget
+from models.money.dollar_limits import apply_current_rate
 from models.trial.open_data import is_aside
 
 _T = TypeVar("_T")
@@ -131,4 +133,5 @@ def configure_budget(settings: Settings, now: datetime) -> None:
         configure_daily_budget(None, "unlimited", now=now, zone=zone)
     else:
         configure_daily_budget(from_usd(usd, price), f"{usd:f}", now=now, zone=zone, usd=usd)
-    reprice(price, now=now, zone=zone)
+    if apply_current_rate(settings, now):
+        wake_deferred(now)

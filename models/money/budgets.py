@@ -15,7 +15,7 @@ from peewee import Select, Value, fn
 
 from domain.clock import format_utc
 from domain.errors import NotFound, OrderRefused
-from domain.money.amounts import ZERO, Millicredits, from_usd, to_credits
+from domain.money.amounts import ZERO, Millicredits, to_credits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, Window, parse_budget_key, window_at
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
@@ -100,7 +100,7 @@ def set_budget(
     amount is allowed and blocks new jobs.
 
     Args:
-        usd: the dollar amount that `amount` was converted from, kept for `reprice`.
+        usd: the dollar amount that `amount` was converted from, kept for when the price of a credit changes.
     """
     usd_text = None if usd is None else f"{usd:f}"
     window = window_at(key.period, now, zone)
@@ -126,39 +126,20 @@ def _audit_value(amount: int | None, usd: str | None) -> dict[str, Any]:
     return {"credits": None if amount is None else float(to_credits(amount)), "usd": usd}
 
 
-_USD_BUDGETS: Final[Prepared[Budget]] = Prepared(lambda: Budget.select().where(Budget.usd.is_null(False)))
-
-
-def reprice(usd_per_credit: Decimal, *, now: datetime, zone: ZoneInfo) -> bool:
-    """Convert dollar limits to credits at the current price. Return True if any limit changed.
-
-    An open window's limit is never raised, because its spending so far was bought at the old price.
-    """
-    with reading():
-        rows = _USD_BUDGETS.rows()
-    changed = False
-    for row in rows:
-        amount = from_usd(Decimal(row.usd or 0), usd_per_credit)
-        if amount == row.amount:
-            continue
-        key = parse_budget_key(row.budget)
-        unchanged = (Budget.budget == row.budget) & (Budget.usd == row.usd) & (Budget.amount == row.amount)
-        with transaction():
-            # Skip the budget if its limit was changed concurrently.
-            if Budget.update(amount=amount).where(unchanged).execute():
-                BudgetWindow.update(amount=amount).where(
-                    BudgetWindow.budget == row.budget,
-                    BudgetWindow.window_name >= window_at(key.period, now, zone).name,
-                    BudgetWindow.amount > amount,
-                ).execute()
-                changed = True
-    return changed
-
-
 def grant_extra(
-    key: BudgetKey, extra: Millicredits, until: datetime, *, who: str, now: datetime, zone: ZoneInfo
+    key: BudgetKey,
+    extra: Millicredits,
+    until: datetime,
+    *,
+    who: str,
+    now: datetime,
+    zone: ZoneInfo,
+    usd: Decimal | None = None,
 ) -> None:
     """Raise a budget's limit by `extra` until the given time. This replaces an earlier increase, and 0 removes it.
+
+    Args:
+        usd: see `set_budget`.
 
     Raises:
         NotFound: the budget is not set.
@@ -171,6 +152,7 @@ def grant_extra(
             raise NotFound(f"No limit is set for {key.description}.")
         after = {"credits": float(to_credits(extra)), "until": format_utc(until)}
         record_change(ChangeKind.BUDGET_INCREASE, str(key), who=who, now=now, after=after)
+        Budget.update(extra_usd=None if usd is None else f"{usd:f}").where(Budget.budget == str(key)).execute()
         _update_budget(key, window_at(key.period, now, zone), now, who, extra=extra, extra_until=until)
 
 

@@ -29,7 +29,7 @@ from domain.money.amounts import Millicredits, from_usd, to_usd
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, applicable_budgets, window_at
 from models.db.database import database, transaction
 from models.jobs import attempts, records
-from models.money import budgets, ledger, ledger_check
+from models.money import budgets, dollar_limits, ledger, ledger_check
 from models.money.ledger import Refusal
 from models.tables import TABLES, Attempt, BudgetWindow, LedgerEntry
 from tests.support import arrange
@@ -258,7 +258,7 @@ class Ledger(RuleBasedStateMachine):
             for place, opened in self.opened.items():
                 if place[0] == budget and place[1] >= self.window_of(budget) and (opened.amount or 0) > amount:
                     self.opened[place] = replace(opened, amount=amount)
-        assert budgets.reprice(price, now=self.now, zone=ZONE) == changed
+        assert dollar_limits.reprice(price, now=self.now, zone=ZONE) == changed
 
     @rule(extra=amounts, hours=st.integers(1, 40))
     def grant(self, extra: Millicredits, hours: int) -> None:

@@ -106,7 +106,8 @@ def _call_entries(job_id: UUID) -> Iterator[TimelineEntry]:
 
 
 def _ledger_entry(entry: LedgerEntry, formatter: Formatter) -> TimelineEntry:
-    amount, budget = formatter.amount(abs(entry.amount)), parse_budget_key(entry.budget).description
+    amount = formatter.priced_at(entry.at).amount(abs(entry.amount))
+    budget = parse_budget_key(entry.budget).description
     description = f"{amount.credits} ({amount.usd}) {LEDGER_LABELS[entry.kind]} {budget}, {entry.window_name}"
     return TimelineEntry(entry.at, "money", f"{description}: {entry.why}")
 

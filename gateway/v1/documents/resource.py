@@ -54,6 +54,7 @@ from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted, accept_submission, history, upload_path
+from models.money.price_history import past_prices
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.storage.store import Store
 from models.tables import History, Job
@@ -354,8 +355,9 @@ def first_step(job: Job) -> str:
 
 
 def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobResponse:
-    """Serialize a job. Dollars use the price on the day that it finished or was last updated."""
-    prices, has_result = settings.prices_at(job.finished_at or job.updated_at), shows_result(job)
+    """Serialize a job. Dollars use the price at the time that it finished or was last updated."""
+    prices = past_prices(settings, job.finished_at or job.updated_at)
+    has_result = shows_result(job)
     return {
         "job_id": str(job.job_id),
         "document_id": str(job.document.given_id),

@@ -176,7 +176,7 @@ class BudgetResource:
             set_budget(change.key, change.amount, who=who, now=now, zone=self._zone, usd=change.usd)
         else:
             until = change.until or now + _EXPIRE_IMMEDIATELY
-            grant_extra(change.key, change.amount or ZERO, until, who=who, now=now, zone=self._zone)
+            grant_extra(change.key, change.amount or ZERO, until, who=who, now=now, zone=self._zone, usd=change.usd)
 
 
 def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> None:

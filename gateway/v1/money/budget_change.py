@@ -117,7 +117,7 @@ class BudgetChange:
 
     Args:
         amount: the new limit, or the temporary increase if `is_extra`. None means unlimited.
-        usd: the limit in dollars, if it was given in dollars.
+        usd: the limit or increase in dollars, if it was given in dollars.
         until: when the increase expires. None for a limit, or when an increase is removed.
     """
 
@@ -152,7 +152,7 @@ def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime | N
         raise OrderRefused("until applies only to extra_usd or extra_credits. A limit does not expire.")
     if amount is None:
         return BudgetChange(_parse_key(body), None)
-    usd = amount.value if amount.unit is Unit.USD and not is_extra else None
+    usd = amount.value if amount.unit is Unit.USD else None
     return BudgetChange(_parse_key(body), amount.millicredits(usd_per_credit), is_extra, until, usd)
 
 

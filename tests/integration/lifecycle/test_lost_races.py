@@ -19,7 +19,7 @@ from domain.money.budgets import GLOBAL_DAY
 from models.db.database import transaction
 from models.jobs import batches, records
 from models.jobs.redo import create_retry
-from models.money import budgets, thresholds
+from models.money import budgets, dollar_limits, thresholds
 from models.storage import erasures
 from models.tables import Attempt, Budget, Job, LedgerEntry
 from tests.support import arrange
@@ -66,7 +66,7 @@ def test_manually_set_limit_survives_repricing() -> None:
 
     set_limit(800, "1")
     overtaken(
-        lambda: budgets.reprice(Decimal("0.0025"), now=NOW, zone=ZONE),
+        lambda: dollar_limits.reprice(Decimal("0.0025"), now=NOW, zone=ZONE),
         lambda: set_limit(2000, "5"),
     )
     assert (Budget.get().amount, Budget.get().usd) == (2_000_000, "5")

@@ -46,7 +46,7 @@ INVALID_AMOUNTS: list[Any] = [
         ({"budget": "tenant:acme/month", "limit_usd": "unlimited"}, BudgetChange(ACME, None)),
         (
             {"extra_usd": 5, "until": UNTIL},
-            BudgetChange(GLOBAL_DAY, 4_000_000, True, datetime(2026, 11, 25, 18, tzinfo=UTC)),  # type: ignore[arg-type]
+            BudgetChange(GLOBAL_DAY, 4_000_000, True, datetime(2026, 11, 25, 18, tzinfo=UTC), Decimal(5)),
         ),
         ({"extra_credits": 0}, BudgetChange(GLOBAL_DAY, 0, True)),  # type: ignore[arg-type]
     ],

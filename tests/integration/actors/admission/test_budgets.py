@@ -36,7 +36,7 @@ from models.db.startup import configure_budget
 from models.jobs import queue, records
 from models.jobs.cancel import cancel_job
 from models.jobs.snapshot import get_snapshot
-from models.money import budgets, ledger, ledger_check
+from models.money import budgets, dollar_limits, ledger, ledger_check
 from models.tables import Attempt, BudgetWindow, Delivery, Drift, Job, LedgerEntry
 from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
@@ -791,10 +791,10 @@ def test_cheaper_credits_do_not_enlarge_an_open_window(make: WorldFactory) -> No
     budgets.set_budget(month, Millicredits(CREDITS), who="test", now=world.now(), zone=ZONE, usd=usd)
     world.run_until(submit(world, "a"))
     price = Decimal("0.000625")
-    assert budgets.reprice(price, now=world.now(), zone=ZONE)
+    assert dollar_limits.reprice(price, now=world.now(), zone=ZONE)
     found = budgets.get_balance(month, world.now(), ZONE)
     assert (found.limit, found.remaining, found.usd) == (CREDITS, 0, usd)
-    assert not budgets.reprice(price, now=world.now(), zone=ZONE)
+    assert not dollar_limits.reprice(price, now=world.now(), zone=ZONE)
     with transaction():
         ledger.open_window(str(month), "2030-05", price)
     assert BudgetWindow.get(BudgetWindow.window_name == "2030-05").amount == 2 * CREDITS
