@@ -137,11 +137,16 @@ def _parse(
         is_billed = partial(may_be_billed, origin=server.origin, retry_all=retry_all)
         if lost := [task for task in tasks if not is_billed(task.entry) and jobs.is_lost(task)]:
             report.say(f"The server no longer has {count(len(lost), 'document')}, which must be parsed again.")
+        if unfinished := sum(jobs.pays_for_gaps(task) for task in tasks):
+            report.say(
+                f"No quote for the missing pages of {count(unfinished, 'incomplete result')}. "
+                "Only those pages are billed, and the budget applies."
+            )
         if billable := [task for task in tasks if is_billed(task.entry)] + lost:
             for line in quote_lines(server.client, billable, fields):
                 report.say(line)
             report.say(f"Documents are parsed by {server.parser}.")
-        elif dry_run:
+        elif dry_run and not unfinished:
             report.say("There is nothing new to submit.")
         del billable, lost
     if not dry_run:

@@ -10,7 +10,7 @@ import contextlib
 import hashlib
 import json
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from domain.job.states import FINAL, WAITING, JobState, Provenance
@@ -19,15 +19,19 @@ from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.plan import Task, file_signature, is_retryable, needs_better_parser
 from parsegate.cli.parse.server import Server, trial_name
-from parsegate_client import APIError
+from parsegate_client import APIError, Conflict
 
 Job = Mapping[str, Any]
 MAX_USED_KEYS: Final = 20
 GONE: Final = (404, 410)
 
 
+class Unchanged(Exception):
+    """The input keeps the result that it has. The message, if any, says why its missing pages were not added."""
+
+
 class Jobs:
-    """The steps of a task. They raise `FileFailed` or the client's errors, and can run in several threads."""
+    """The steps of a task. They raise `FileFailed`, `Unchanged` or the client's errors, and are thread-safe."""
 
     def __init__(
         self, server: Server, manifest: Manifest, writer: Writer, fields: Mapping[str, Any], *, retry_all: bool
@@ -38,11 +42,31 @@ class Jobs:
     def is_lost(self, task: Task) -> bool:
         """Whether the server no longer has the task's job, so that `start` would submit the input again."""
         entry = task.entry
+        if entry.has_gaps and self._writer.is_complete(entry):
+            return False
         return entry.job_id is not None and not self._is_elsewhere(entry) and self._find(entry.job_id) is None
+
+    def pays_for_gaps(self, task: Task) -> bool:
+        """Whether `start` would pay for pages that the task's result lacks."""
+        entry = task.entry
+        if not entry.has_gaps or needs_better_parser(entry, self._server.origin):
+            return False
+        completed = _newest_completed(self._jobs_of(entry.document_id))
+        return completed is not None and self._wants_rest(completed)
 
     def start(self, task: Task) -> Job:
         """Find or create the task's job. A job that failed in an earlier run is retried if that may help."""
+        entry = task.entry
+        if entry.has_gaps and not needs_better_parser(entry, self._server.origin):
+            jobs = self._jobs_of(entry.document_id)
+            if any(job["job_id"] == entry.job_id for job in jobs):
+                return self._fill_gaps(task, jobs)
+            if self._writer.is_complete(entry):
+                raise Unchanged  # A new job would pay for every page again.
         job = self._recorded_job(task)
+        if job is not None and self._needs_split(job):
+            task.replaces, job = job["job_id"], None
+            entry.forget_job()
         was_unfinished = job is not None and task.entry.state not in FINAL
         if job is None:
             self._writer.check(task.entry)
@@ -52,13 +76,53 @@ class Jobs:
         if is_earlier and is_retryable(job["state"], job["reason"], retry_all=self._retry_all):
             is_earlier = False
             self._writer.check(task.entry)
-            job = self._get(self._client.request("POST", f"/v1/documents/{job['job_id']}/retry").json()["job_id"])
+            job = self._retry(job)
+        elif is_earlier and not was_unfinished and job["state"] == JobState.COMPLETED and job["warnings"]:
+            return self._fill_gaps(task, self._jobs_of(job["document_id"]))
         task.is_new = not is_earlier or was_unfinished or job["state"] not in FINAL
         return self._advance(task, job)
 
     def check(self, task: Task) -> Job:
         """Fetch the task's job, and write its result if it has completed."""
-        return self._advance(task, self._get(task.entry.job_id))
+        return self._advance(task, self._get(task.job_id))
+
+    def _needs_split(self, job: Job) -> bool:
+        """Whether this run asks for `split`, and the budget has kept an earlier job without it from starting."""
+        is_held_up = job["state"] in {JobState.DEFERRED, JobState.REJECTED} and not job["parsed_pages"]
+        return bool(self._fields.get("split")) and not job["split"] and is_held_up
+
+    def _fill_gaps(self, task: Task, jobs: Sequence[Job]) -> Job:
+        """Write a document's best result, and find or create the retry that pays for only the pages that it lacks."""
+        entry, latest, completed = task.entry, jobs[0], _newest_completed(jobs)
+        assert completed is not None
+        was_written = completed["job_id"] == entry.job_id and self._writer.is_complete(entry)
+        task.is_new = completed["job_id"] == entry.rest_job_id
+        self._advance(task, completed)
+        if latest["state"] in FINAL:
+            if not self._wants_rest(completed):
+                if was_written:
+                    raise Unchanged
+                return completed
+            self._writer.check(entry)
+            try:
+                latest = self._retry(latest)
+            except Conflict as error:
+                raise Unchanged(str(error)) from None
+        task.is_new, entry.rest_job_id = True, latest["job_id"]
+        self._manifest.save(entry)
+        return self._advance(task, self._get(latest["job_id"]))
+
+    def _wants_rest(self, job: Job) -> bool:
+        is_truncated = job["truncated"] and job["remaining_pages"]
+        is_wanted = is_truncated or (self._retry_all and job["failed_pages"])
+        return bool(is_wanted) and self._server.origin != Origin.LOCAL_PARSER
+
+    def _retry(self, job: Job) -> Job:
+        return self._get(self._client.retry(job["job_id"]).job_id)
+
+    def _jobs_of(self, document_id: str | None) -> list[Job]:
+        """A document's jobs, newest first."""
+        return [job.raw for job in self._client.jobs(document_id=document_id)]
 
     def _get(self, job_id: str | None) -> Job:
         job: Job = self._client.request("GET", f"/v1/documents/{job_id}").json()
@@ -66,10 +130,16 @@ class Jobs:
 
     def _advance(self, task: Task, job: Job) -> Job:
         entry = task.entry
+        if job["job_id"] == entry.rest_job_id and job["state"] != JobState.COMPLETED:
+            return job  # The entry keeps its result.
         if (entry.job_id, entry.state) != (job["job_id"], job["state"]):
             self._record(task, job)
         if job["state"] == JobState.COMPLETED:
             entry.warnings = list(job["warnings"])
+            entry.remaining_pages = job["remaining_pages"] if job["truncated"] else None
+            entry.parsed_pages = job["parsed_pages"] or 0
+            if entry.fingerprint in task.fingerprints.equivalents():
+                entry.result_fingerprint = task.fingerprints.of_result(job)
             try:
                 self._writer.write(entry)
             finally:
@@ -79,7 +149,7 @@ class Jobs:
     def _record(self, task: Task, job: Job) -> None:
         entry = task.entry
         if entry.job_id != job["job_id"]:
-            entry.outputs = {}
+            entry.outputs, entry.rest_job_id = {}, None
         entry.job_id, entry.document_id = job["job_id"], job["document_id"]
         entry.state, entry.reason = job["state"], job["reason"]
         if (job["provenance"] == Provenance.MOCK or job.get("fallback_pages")) and job["state"] in FINAL:
@@ -140,6 +210,7 @@ class Jobs:
     def _submit(self, task: Task) -> Job:
         entry = task.entry
         entry.origin, entry.server = self._server.origin, self._server.name
+        entry.fingerprint = task.fingerprints.request
         for _ in range(MAX_USED_KEYS):
             try:
                 return self._send(task)
@@ -176,3 +247,7 @@ class Jobs:
         scope = self._manifest.folder_id if is_fresh else None
         parts = [entry.name, entry.fingerprint, entry.origin, entry.generation, scope, self._fields.get("document_id")]
         return f"parse-{hashlib.sha256(json.dumps(parts).encode()).hexdigest()}"
+
+
+def _newest_completed(jobs: Sequence[Job]) -> Job | None:
+    return next((job for job in jobs if job["state"] == JobState.COMPLETED), None)

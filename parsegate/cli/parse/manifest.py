@@ -16,6 +16,7 @@ from typing import Any, Final
 from uuid import uuid4
 
 from domain.errors import StoreUnavailable
+from domain.job.states import JobState
 from parsegate.runtime.data_folder import wait_for_lock
 
 STATE_FOLDER: Final = ".parsegate"
@@ -57,6 +58,9 @@ class Entry:
         origin: an `Origin`: of the result, or of the server while there is no result.
         server: the URL or data folder of the server that has the job.
         outputs: the paths that were written from this job, by format.
+        result_fingerprint: like `fingerprint`, but without the options that had no effect on the completed job.
+        remaining_pages: the pages that a truncated result lacks.
+        rest_job_id: a retry for the pages that the result lacks. It replaces `job_id` once it completes.
     """
 
     name: str
@@ -72,10 +76,21 @@ class Entry:
     reason: str | None = None
     warnings: list[str] = field(default_factory=list)
     outputs: dict[str, list[str]] = field(default_factory=dict)
+    result_fingerprint: str = ""
+    parsed_pages: int = 0
+    remaining_pages: str | None = None
+    rest_job_id: str | None = None
+
+    @property
+    def has_gaps(self) -> bool:
+        """Whether there is a result that lacks something, which the server may have or get by now."""
+        return self.state == JobState.COMPLETED and bool(self.warnings)
 
     def forget_job(self) -> None:
         self.document_id = self.job_id = self.state = self.reason = None
         self.warnings, self.outputs = [], {}
+        self.remaining_pages = self.rest_job_id = None
+        self.result_fingerprint = ""
 
 
 class Manifest:

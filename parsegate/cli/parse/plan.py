@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import json
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -11,16 +10,13 @@ from typing import Any, Final
 from uuid import uuid4
 
 from domain.job.states import FINAL, JobState
-from domain.job.submission import extension
-from domain.money.pricing import DEFAULT_TIER
+from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.report import Report
 
-LABEL_FIELDS: Final = frozenset({"tags", "metadata", "priority", "document_id", "user_id", "mode"})
-"""Request fields whose change parses nothing again. They do not affect the result, or `Origin` accounts for them."""
 PERMANENT_REASONS: Final = frozenset(
     {
         *("UNSUPPORTED_FILE_TYPE", "PDF_IS_PROTECTED", "PDF_IS_BROKEN", "NO_DATA_FOUND_IN_FILE"),
@@ -45,9 +41,15 @@ class Task:
     input: Input
     entry: Entry
     signature: tuple[int, int] | None
+    fingerprints: Fingerprints
     replaces: str | None = None
     correlation_id: str = field(default_factory=lambda: str(uuid4()))
     is_new: bool = False
+
+    @property
+    def job_id(self) -> str | None:
+        """The job to wait for."""
+        return self.entry.rest_job_id or self.entry.job_id
 
 
 def file_signature(path: str) -> tuple[int, int]:
@@ -85,9 +87,7 @@ class Planner:
     ) -> None:
         """`same_routings` are other values of `routing`, None included, whose results this run would keep."""
         self._manifest, self._writer, self._origin, self._report = manifest, writer, origin, report
-        self._options = {"tier": DEFAULT_TIER} | {name: fields[name] for name in fields.keys() - LABEL_FIELDS}
-        unrouted = {name: value for name, value in self._options.items() if name != "routing"}
-        self._same_options = [unrouted | ({"routing": routing} if routing else {}) for routing in same_routings]
+        self._fields, self._same_routings = fields, same_routings
 
     def tasks(self, inputs: Sequence[Input]) -> Iterator[Task]:
         new = (item.label for item in inputs if self._manifest.by_source(item.source) is None)
@@ -98,46 +98,52 @@ class Planner:
             except FileFailed as error:
                 self._report.failed(item.shown, str(error))
                 continue
-            if self._writer.is_complete(task.entry) and not needs_better_parser(task.entry, self._origin):
+            is_final = not task.entry.has_gaps and not needs_better_parser(task.entry, self._origin)
+            if is_final and self._writer.is_complete(task.entry):
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task
 
     def _task(self, item: Input, namer: Namer, sources: set[str]) -> Task:
-        signature, fingerprint = self._fingerprint(item)
-        recorded = self._manifest.by_source(item.source) or self._moved(item, fingerprint, sources)
+        signature, content = _read(item)
+        fingerprints = Fingerprints(content, item.filename, self._fields, self._same_routings)
+        recorded = self._manifest.by_source(item.source) or self._moved(item, content, sources)
         entry = replace(recorded or Entry(namer.name(item.label), "", item.label), source=item.source)
-        task = Task(item, entry, signature)
-        content = fingerprint.partition(" ")[0]
-        same = [f"{content} {_options_hash(item, options)}" for options in self._same_options]
-        if entry.fingerprint not in (fingerprint, *same):
-            task.replaces = None if entry.state in FINAL else entry.job_id
+        task = Task(item, entry, signature, fingerprints)
+        if not _is_current(entry, fingerprints):
+            task.replaces = entry.rest_job_id if entry.state in FINAL else entry.job_id
             # A renamed or copied file takes its result from the original's job.
-            like = self._manifest.completed(fingerprint, self._origin) or Entry("", "", "", fingerprint)
+            completed = (self._manifest.completed(one, self._origin) for one in fingerprints.sufficient())
+            like = next(filter(None, completed), None) or Entry("", "", "", fingerprints.request)
             task.entry = replace(like, name=entry.name, source=item.source, label=item.label, outputs={})
         if recorded is None or recorded.source != item.source:
             self._manifest.save(entry)
         return task
 
-    def _moved(self, item: Input, fingerprint: str, sources: set[str]) -> Entry | None:
+    def _moved(self, item: Input, content: str, sources: set[str]) -> Entry | None:
         """Find the entry that this file had before its tree was moved or copied."""
         others = (entry for entry in self._manifest.by_label(item.label) if entry.source not in sources)
-        content = fingerprint.partition(" ")[0]
-        return next((entry for entry in others if entry.fingerprint.partition(" ")[0] == content), None)
-
-    def _fingerprint(self, item: Input) -> tuple[tuple[int, int] | None, str]:
-        signature, content = None, item.source
-        if not item.is_url:
-            try:
-                signature = file_signature(item.location)
-                with open(item.location, "rb") as file:
-                    content = hashlib.file_digest(file, "sha256").hexdigest()
-            except OSError as error:
-                raise FileFailed(f"Cannot read it: {error.strerror}.") from None
-            if not signature[0]:
-                raise FileFailed("The file is empty.")
-        return signature, f"{content} {_options_hash(item, self._options)}"
+        return next(
+            (entry for entry in others if entry.fingerprint.partition(" ")[0] == content.partition(" ")[0]), None
+        )
 
 
-def _options_hash(item: Input, options: Mapping[str, Any]) -> str:
-    return hashlib.sha256(json.dumps([extension(item.filename), options], sort_keys=True).encode()).hexdigest()
+def _is_current(entry: Entry, fingerprints: Fingerprints) -> bool:
+    if entry.state == JobState.COMPLETED:
+        return fingerprints.is_served_by(entry)
+    return entry.fingerprint in fingerprints.equivalents()
+
+
+def _read(item: Input) -> tuple[tuple[int, int] | None, str]:
+    """Return a file's signature and hash. A URL stands for its own content."""
+    if item.is_url:
+        return None, item.source
+    try:
+        signature = file_signature(item.location)
+        with open(item.location, "rb") as file:
+            content = hashlib.file_digest(file, "sha256").hexdigest()
+    except OSError as error:
+        raise FileFailed(f"Cannot read it: {error.strerror}.") from None
+    if not signature[0]:
+        raise FileFailed("The file is empty.")
+    return signature, content

@@ -36,6 +36,12 @@ def format_time(text: str) -> str:
     return f"{text[:16].replace('T', ' ')} UTC"
 
 
+def describe_wait(starts_at: str | None, message: str | None) -> str:
+    """Say when a deferred job starts, and why it waits."""
+    start = f"Expected to start at {format_time(starts_at)}." if starts_at else "Starts when there is budget."
+    return f"{start} {message or ''}".rstrip()
+
+
 class Report:
     """Prints the quote, results and summary on standard output, and everything else on standard error."""
 
@@ -82,7 +88,11 @@ class Report:
             self._usd += Decimal(str(job["usd"]))
         if job["state"] != JobState.COMPLETED:
             message = sentence(job["message"] or f"The job was {job['state']}")
-            self.failed(name, f"{message} ({job['reason']}, job {job['job_id']})")
+            message = f"{message} ({job['reason']}, job {job['job_id']})"
+            if job["job_id"] == entry.rest_job_id:
+                self.unchanged(name, entry, why=message)
+            else:
+                self.failed(name, message)
             return
         paths = ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
         fallback = " (local parser)" if entry.origin == Origin.LOCAL_PARSER else ""
@@ -90,8 +100,11 @@ class Report:
         self.say(f"{outcome:<9} {name} -> {paths}{fallback}")
         self._has_result(outcome, name, entry)
 
-    def unchanged(self, name: str, entry: Entry) -> None:
-        self._has_result("unchanged", name, entry)
+    def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
+        """Report an input that keeps its result. `why` is the reason that its missing pages were not added."""
+        self._has_result("incomplete" if entry.remaining_pages else "unchanged", name, entry)
+        if why:
+            self.note(f"warning   {name}: The missing pages are not parsed yet. {why}")
 
     def failed(self, name: str, message: str) -> None:
         self.note(f"failed    {name}: {message}")
@@ -100,8 +113,7 @@ class Report:
     def deferred(self, name: str, starts_at: str | None, message: str | None, usd: float) -> None:
         """Report a job that waits for budget. A split job has already paid `usd` for its first pages."""
         self._deferred_usd += Decimal(str(usd))
-        start = f"Expected to start at {format_time(starts_at)}." if starts_at else "Starts when there is budget."
-        self.note(f"deferred  {name}: {start} {message or ''}".rstrip())
+        self.note(f"deferred  {name}: {describe_wait(starts_at, message)}")
         self._count("deferred")
 
     def waiting(self, name: str, message: str | None) -> None:
@@ -112,16 +124,21 @@ class Report:
             self.note(f"waiting   {name}: {message}")
 
     def summary(self, *, is_server_temporary: bool) -> None:
-        order = ("parsed", "fetched", "unchanged", "deferred", "failed")
+        order = ("parsed", "fetched", "unchanged", "incomplete", "deferred", "failed")
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
         partial = f", plus {format_usd(self._deferred_usd)} so far for deferred documents" if self._deferred_usd else ""
         self.say(f"{counts}. Cost: {format_usd(self._usd)}{partial}. Results are in {self._folder}.")
-        if self._counts["incomplete"]:
-            self.note(f"{count(self._counts['incomplete'], 'result')} may be incomplete. See the warnings above.")
+        raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
+        if self._counts["warned"]:
+            self.note(f"{count(self._counts['warned'], 'result')} may be incomplete. See the warnings above.")
+        if self._counts["truncated"]:
+            self.note(
+                f"To get the rest of {count(self._counts['truncated'], 'truncated result')}, run this again when there "
+                f"is budget ({raise_it}). Only the missing pages are billed."
+            )
         for parser, number in self._stand_ins.items():
             self.note(f"{count(number, 'result')} came from {parser}. A run with LlamaParse replaces such results.")
         if self._counts["deferred"]:
-            raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
             self.note(
                 f"To get the deferred results, run this again after their start, or with more budget ({raise_it})."
             )
@@ -129,7 +146,8 @@ class Report:
     def _has_result(self, outcome: str, name: str, entry: Entry) -> None:
         for warning in entry.warnings:
             self.note(f"warning   {name}: {warning}")
-        self._counts["incomplete"] += bool(entry.warnings)
+        self._counts["warned"] += bool(entry.warnings)
+        self._counts["truncated"] += bool(entry.remaining_pages)
         if parser := _STAND_INS.get(entry.origin):
             self._stand_ins[parser] += 1
         self._count(outcome)

@@ -16,10 +16,10 @@ from domain.job.states import FINAL, JobState
 from domain.settings import Mode
 from parsegate.cli.connection import describe_error
 from parsegate.cli.formatting import sentence
-from parsegate.cli.parse.jobs import Job, Jobs
+from parsegate.cli.parse.jobs import Job, Jobs, Unchanged
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Task
-from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.report import Report, describe_wait
 from parsegate_client import AuthenticationError, Client, ConnectionFailed, ParsegateError
 
 THREADS: Final = 4
@@ -76,7 +76,10 @@ class Runner:
             for _ in range(THREADS):
                 self._steps.put(None)
         for task, (starts_at, message, usd) in self._deferred.items():
-            self._report.deferred(task.input.shown, starts_at, message, usd)
+            if task.entry.rest_job_id is None:
+                self._report.deferred(task.input.shown, starts_at, message, usd)
+            else:
+                self._report.unchanged(task.input.shown, task.entry, why=describe_wait(starts_at, message))
 
     def _work(self) -> None:
         while (work := self._steps.get()) is not None and not self._is_stopped:
@@ -118,7 +121,7 @@ class Runner:
         page = self._client.request("GET", "/v1/documents", params={"state": _RUNNING, "limit": 1000}).json()
         listed, found = {job["job_id"]: job for job in page["items"]}, []
         for task, backoff in self._running.items():
-            if job := listed.get(task.entry.job_id):
+            if job := listed.get(task.job_id):
                 self._report.waiting(task.input.shown, job["message"])
             elif task not in self._busy and (page["next_cursor"] is None or now >= backoff.due):
                 backoff.pause_s = min(2 * backoff.pause_s + 1, MAX_CHECK_S)
@@ -133,7 +136,9 @@ class Runner:
             return
         self._busy.discard(task)
         backoff, was_deferred = self._running.pop(task, _Backoff()), self._deferred.pop(task, None) is not None
-        if isinstance(outcome, Exception):
+        if isinstance(outcome, Unchanged):
+            self._report.unchanged(task.input.shown, task.entry, why=str(outcome))
+        elif isinstance(outcome, Exception):
             self._fail(task, outcome)
         elif outcome["state"] == JobState.DEFERRED:
             starts_at = outcome.get("expected_start_at") or outcome["due_at"]

@@ -1,0 +1,107 @@
+"""A later run of ``parsegate parse`` pays only for what the output folder lacks."""
+
+import json
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from tests.acceptance.usage.test_parse import in_tmp_path, pdf, shared_site, site
+from tests.support.waiting import until
+
+__all__ = ["in_tmp_path", "shared_site", "site"]
+
+ADDED_FIELDS = ("result_fingerprint", "parsed_pages", "remaining_pages", "rest_job_id")
+
+
+class User:
+    """A user with a daily budget of its own, who parses on a tier that costs one credit a page."""
+
+    def __init__(self, site, credits):
+        self.site, self.user_id = site, uuid4().hex
+        self.set_budget(credits)
+
+    def set_budget(self, credits):
+        budget = {"budget": f"user:{self.user_id}/day", "limit_credits": credits}
+        self.site.http.put("/v1/budget", json=budget).raise_for_status()
+
+    def parse(self, *flags, status=0):
+        return self.site.parse("in", "-o", "out", "--tier", "fast", "--user-id", self.user_id, *flags, status=status)
+
+    def jobs(self):
+        return self.site.http.get("/v1/documents", params={"user_id": self.user_id}).json()["items"]
+
+    def credits(self):
+        return sum(job["credits"] for job in self.jobs())
+
+
+def as_released():
+    """Remove from the record what the previous release did not write."""
+    with closing(sqlite3.connect("out/.parsegate/manifest.db")) as database, database:
+        paths = [f"$.{name}" for name in ADDED_FIELDS]
+        database.execute("UPDATE entries SET entry = json_remove(entry, ?, ?, ?, ?)", paths)
+
+
+def long_text():
+    """Write a text file of eight pages. It is estimated at fewer, because the estimate skips embedded data."""
+    Path("in").mkdir()
+    pages = [f"data:image/png;base64,{uuid4().hex * 80}" for _ in range(8)]
+    Path("in/a.txt").write_text("\n".join([*pages, "The end"]))
+
+
+@pytest.mark.parametrize("is_paid_meanwhile", [False, True])
+def test_a_truncated_result_warns_and_a_later_run_delivers_the_rest(site, is_paid_meanwhile):
+    long_text()
+    user = User(site, 5)
+    assert "truncated" in user.parse()
+    as_released()
+    if is_paid_meanwhile:
+        user.set_budget(100)
+        site.http.post(f"/v1/documents/{user.jobs()[0]['job_id']}/retry").raise_for_status()
+        until(lambda: user.jobs()[0]["state"] == "completed", 60)
+    else:
+        assert "missing pages" in user.parse("--dry-run")
+        output = user.parse()
+        assert ("truncated" in output, "unchanged" in output) == (True, False)
+        assert "The end" not in Path("out/a.md").read_text()
+        user.set_budget(100)
+    assert "truncated" not in user.parse()
+    assert "The end" in Path("out/a.md").read_text()
+    assert "1 unchanged" in user.parse()
+    assert user.credits() == 8
+
+
+def test_a_truncated_result_that_the_server_has_deleted_is_not_paid_for_again(site):
+    long_text()
+    user = User(site, 5)
+    user.parse()
+    site.http.delete(f"/v1/documents/{user.jobs()[0]['job_id']}").raise_for_status()
+    user.set_budget(100)
+    assert ("truncated" in user.parse(), user.jobs()) == (True, [])
+
+
+def test_adding_split_pays_only_for_the_document_that_needs_it(site):
+    pdf("in/short.pdf", 2)
+    pdf("in/long.pdf", 12)
+    user = User(site, 10)
+    user.parse(status=1)
+    as_released()
+    assert "1 unchanged, 1 deferred" in user.parse("--split", status=1)
+    user.set_budget(100)
+    user.parse()
+    assert "2 unchanged" in user.parse("--split")
+    assert (user.credits(), len(user.jobs())) == (14, 3)
+
+
+def test_flags_that_cannot_change_a_result_pay_nothing(site):
+    pdf("in/short.pdf", 2)
+    pdf("in/long.pdf", 5)
+    user = User(site, 100)
+    user.parse("--max-pages", "3")
+    defaults = {"version": "latest", "crop_box": None, "processing_control": {"timeouts": {"base_in_seconds": 600}}}
+    assert "2 unchanged" in user.parse("--max-pages", "3", "--routing", "auto", "--options", json.dumps(defaults))
+    assert "1 parsed, 1 unchanged" in user.parse("--max-pages", "9")
+    assert "2 unchanged" in user.parse()
+    assert "2 parsed" in user.parse("--max-pages", "1")
