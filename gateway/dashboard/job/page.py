@@ -114,6 +114,7 @@ class JobPage(Page):
             "may_retry": may_change
             and is_own
             and (state in WITHOUT_RESULT or has_gaps)
+            and job.replaced_by is None
             and job.reason != MALFORMED_SUBMISSION,
         }
 
