@@ -118,3 +118,11 @@ def test_only_the_files_that_exceed_the_storage_quota_are_refused(site):
     assert "uses 3 B of 5 B" in answer.text
     assert sorted(job.document.filename for job in Job.select()) == ["a.txt", "c.txt"]
     assert len(site.gateway.files()) == 2
+
+
+def test_a_bulk_retry_refuses_a_tier_and_a_single_retry_uses_it(site):
+    job, user = failed_job(tier="agentic"), site.log_in(Scope.SUBMIT)
+    assert user.send("jobs/bulk", do="retry", confirmed="on", tier="fast", **ticked(job)).status_code == 422
+    assert retries() == []
+    user.send(f"jobs/{job.job_id}/retry", tier="fast")
+    assert [retry.tier for retry in retries()] == ["fast"]
