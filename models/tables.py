@@ -125,6 +125,8 @@ class Job(Base):
 
     `replaced_by` is the job of the corrected submission that replaced this job's.
 
+    `simulated` marks a trial's job that an earlier release left in live data; see `models.trial.open_data`.
+
     `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader. `message` is for people; `message_code`
     is set for the messages that the program must recognize later.
     """
@@ -186,6 +188,7 @@ class Job(Base):
     routing_note = TextField(null=True)
     local_pages = IntegerField(default=0)
     routing_saved = BigIntegerField(default=0)
+    simulated = BooleanField(default=False)
     replaced_by = UUIDField(null=True)
 
 

@@ -12,6 +12,7 @@ from domain.job.states import JobState
 from domain.result.completeness import Completeness
 from gateway.dashboard.money import Amount, Formatter
 from models.tables import Job
+from models.trial.open_data import is_simulated
 
 JOBS_PATH: Final = "/dashboard/jobs"
 
@@ -31,6 +32,7 @@ class JobView:
     submitted_at: str
     message: str | None
     warnings: Sequence[str]
+    is_simulated: bool
 
     @classmethod
     def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness) -> JobView:
@@ -51,4 +53,5 @@ class JobView:
             formatter.time(job.created_at),
             job.message,
             completeness["warnings"],
+            is_simulated(job),
         )

@@ -32,7 +32,7 @@ def is_trial() -> bool:
 
 def is_simulated(job: Job) -> bool:
     """Whether the simulator stood in for the provider. Earlier releases left such jobs in live data too."""
-    return is_trial()
+    return is_trial() or job.simulated
 
 
 def is_aside() -> bool:

@@ -93,7 +93,7 @@ def disarm_trial_jobs(evidence: Evidence, settings: Settings) -> None:
         # An older job is a live one that the simulator took over. It must not be lost.
         job_ids = [job.job_id for job in unfinished if evidence.since is not None and job.created_at >= evidence.since]
         is_marked = evidence.is_trial_job() & (Job.state.in_(list(FINAL)) | Job.job_id.in_(job_ids))
-        Job.update(work_key=None).where(is_marked).execute()
+        Job.update(simulated=True, work_key=None).where(is_marked).execute()
         for job_id in job_ids:
             cancel_job(
                 job_id, who="upgrade", now=now, instance=instance_id(now), exchange=settings.amqp_url is not None

@@ -58,6 +58,7 @@ from models.money.price_history import past_prices
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.storage.store import Store
 from models.tables import History, Job
+from models.trial.open_data import is_simulated
 
 FIRST_CHECK_DELAY: Final = timedelta(seconds=60)
 """When the scheduler picks up a new job whose message was lost."""
@@ -106,6 +107,7 @@ class JobResponse(TypedDict):
     credits: float
     usd: float
     provenance: Provenance | None
+    simulated: bool
     truncated: bool
     failed_pages: list[int] | None
     warnings: list[str]
@@ -381,6 +383,7 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobRes
         "credits": credits_number(job.cost),
         "usd": usd_number(job.cost, prices.usd_per_credit),
         "provenance": Provenance(job.provenance) if job.provenance and has_result else None,
+        "simulated": is_simulated(job),
         **completeness,
         "reason": job.reason,
         "message": job.message,

@@ -107,7 +107,7 @@ def test_a_trials_jobs_among_released_live_ones_are_marked_and_never_paid_for(si
     assert [(job.state, is_simulated(job)) for job in jobs] == [
         (JobState.COMPLETED, False),
         (JobState.RECEIVED, False),
-        (JobState.CANCELLED, False),
+        (JobState.CANCELLED, True),
     ]
 
 
