@@ -36,7 +36,7 @@ class Balance:
 
     Args:
         amount: the limit per window; None means unlimited.
-        usd: the limit as entered, if it was given in dollars.
+        usd, extra_usd: the limit and the increase as entered, if they were given in dollars.
         extra: the temporary increase; 0 once it has expired.
     """
 
@@ -50,6 +50,7 @@ class Balance:
     spent: Millicredits
     changed_by: str
     changed_at: datetime
+    extra_usd: Decimal | None = None
 
     @property
     def in_credits(self) -> bool:
@@ -310,4 +311,5 @@ def _build_balance(row: Budget, window: Window, state: BudgetWindow | None, now:
         spent=Millicredits(state.spent) if state is not None else ZERO,
         changed_by=row.changed_by,
         changed_at=row.changed_at,
+        extra_usd=Decimal(row.extra_usd) if has_extra and row.extra_usd is not None else None,
     )

@@ -13,7 +13,7 @@ import falcon.asgi
 from typing_extensions import TypedDict
 
 from domain.errors import NotFound
-from domain.money.amounts import ZERO, format_credits_with_unit, format_usd, to_usd
+from domain.money.amounts import ZERO, format_credits_with_unit, format_usd, from_usd, to_usd
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, Window, window_at
 from domain.money.budgets import Scope as Whose
 from domain.money.forecast import Forecast
@@ -227,13 +227,13 @@ class _BudgetSerializer:
             "unit": "credits" if balance.in_credits else "usd",
             "limit_usd": self._limit(balance.amount, self._limit_usd(balance)),
             "limit_credits": self._limit(balance.amount, credits_number(balance.amount or 0)),
-            "extra_usd": self._usd(balance.extra),
+            "extra_usd": json_number(self._unrounded_usd(balance.extra, balance.extra_usd)),
             "extra_until": time_text(balance.extra_until) if balance.extra else None,
             "spent_usd": self._usd(balance.spent),
             "spent_credits": credits_number(balance.spent),
             "reserved_usd": self._usd(balance.reserved),
             "reserved_credits": credits_number(balance.reserved),
-            "free_usd": None if balance.remaining is None else self._usd(balance.remaining),
+            "free_usd": self._free_usd(balance),
             "free_credits": None if balance.remaining is None else credits_number(balance.remaining),
             "window": self.window(balance.window),
             "note": self._note(balance),
@@ -275,6 +275,20 @@ class _BudgetSerializer:
 
     def _limit_usd(self, balance: Balance) -> float:
         return self._usd(balance.amount or 0) if balance.usd is None else json_number(balance.usd)
+
+    def _free_usd(self, balance: Balance) -> float | None:
+        if balance.amount is None:
+            return None
+        if not balance.remaining:
+            return 0
+        limit = self._unrounded_usd(balance.amount, balance.usd) + self._unrounded_usd(balance.extra, balance.extra_usd)
+        return json_number(limit - to_usd(balance.spent + balance.reserved, self.usd_per_credit))
+
+    def _unrounded_usd(self, amount: int, entered: Decimal | None) -> Decimal:
+        """Convert a limit back to dollars, without the loss from rounding it down to millicredits."""
+        if entered is not None and from_usd(entered, self.usd_per_credit) == amount:
+            return entered
+        return to_usd(amount, self.usd_per_credit)
 
     def _limit(self, amount: int | None, shown: float) -> Literal["unlimited"] | float:
         return "unlimited" if amount is None else shown

@@ -235,16 +235,14 @@ def _print_redo(response: Mapping[str, Any]) -> None:
     )
     more = " More results remain: run the command again afterwards." if response["more"] else ""
     bound = "at most" if response["is_upper_bound"] else "about"
+    caveat = "" if response["is_upper_bound"] else "It can cost more, as when a document is longer than estimated. "
     pages_bound = f"{bound} " if response["pages_guessed"] else ""
     click.echo(
         f"{pluralize(response['documents'], 'document')}, {pages_bound}"
         f"{pluralize(response['pages'], 'page')}: {bound} "
         f"{pluralize(response['credits'], 'credit')} "
-        f"({format_dollars(response['usd'])}). {fits}{more}"
+        f"({format_dollars(response['usd'])}). {caveat}{fits}{more} {rate_note(response)}"
     )
-    if not response["is_upper_bound"]:
-        click.echo("It can cost more, for example if a document is longer than estimated.", err=True)
-    click.echo(rate_note(response), err=True)
 
 
 def _print_job(job: Mapping[str, Any]) -> None:

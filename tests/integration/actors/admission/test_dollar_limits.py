@@ -74,3 +74,11 @@ def test_a_price_cut_applies_to_the_dollars_that_are_left(simulator, tmp_path):
         assert world.run_until(waiting).state == JobState.COMPLETED
         reprice_budgets(world.services)
         assert get_balance(MONTH, world.now(), ZONE).remaining == 0
+
+
+def test_dollars_that_buy_no_whole_number_of_millicredits_are_shown_as_given(tmp_path):
+    settings = settings_of(**DEFAULT_PLAN)
+    configure_budget(settings, NOON)
+    with running_gateway(tmp_path / "store", settings=settings, clock=lambda: NOON) as gateway:
+        [daily] = gateway.client(Scope.ADMIN).put("/v1/budget", json={"extra_usd": 5, "until": "2h"}).json()["budgets"]
+    assert (daily["limit_usd"], daily["extra_usd"], daily["free_usd"]) == (10, 5, 15)
