@@ -10,6 +10,7 @@ from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.page_ranges import parse_target_pages
 from llamaparse.local.file_kind import FileKind, file_kind
 from llamaparse.local.mail import read_mail
+from llamaparse.local.office.old_word import old_word_warnings
 from llamaparse.local.office.reader import PageSelector, read_office
 from llamaparse.local.office.xml_workbook import read_xml_workbook
 from llamaparse.local.pdf.images import read_image
@@ -62,7 +63,8 @@ def parse_locally(
     if kind in {"pdf", "image", "tiff"}:
         parsed = (read_pdf if kind == "pdf" else read_image)(content, select_pages, languages, steps or Steps())
     else:
-        parsed = ParsedDocument(tuple(_read(content, filename, kind, select_pages)))
+        pages = tuple(_read(content, filename, kind, select_pages))
+        parsed = ParsedDocument(pages, warnings=old_word_warnings(content) if kind == "old_office" else ())
     pages = parsed.pages
     if not pages:
         raise DocumentRefused(

@@ -10,6 +10,9 @@ from typing import Final, NamedTuple
 from bs4.element import Tag
 from soupsieve import SelectorSyntaxError
 
+MAX_MATCHES: Final = 300_000
+"""A few seconds of testing selectors. After that, only rules for a single tag name, class or id apply."""
+
 _PROPERTIES: Final = {
     **{name: name for name in ("display", "visibility", "opacity", "color", "position", "vertical-align")},
     **{name: name for name in ("font-size", "overflow", "height", "max-height", "left", "top", "text-indent")},
@@ -23,6 +26,7 @@ _COMMENT: Final = re.compile(r"/\*.*?(?:\*/|\Z)|<!--|-->", re.S)
 _BLOCK_EDGE: Final = re.compile(r"([^{}]*+)([{}]|\Z)")
 _WIDE_SCREEN: Final = re.compile(r"@(?:layer|supports)\b|@media(?!.*(?:print|max-|prefers-|not\b|speech))", re.I | re.S)
 _SIMPLE_SELECTOR: Final = re.compile(r"[#.]?[\w-]+")
+_CLASS_OR_ID: Final = re.compile(r"[#.][\w-]+")
 _ARGUMENTS: Final = re.compile(r"\[[^\[\]]*\]|\([^()]*\)")
 _COMBINATOR: Final = re.compile(r"[\s>+~]+")
 _IMPORTANT: Final = re.compile(r"\s*!\s*important$")
@@ -38,20 +42,24 @@ class _Rule(NamedTuple):
 class Stylesheet:
     """The rules of a page that apply on a wide screen."""
 
-    def __init__(self, sheets: Iterable[str]) -> None:
+    def __init__(self, sheets: Iterable[str], page: Tag) -> None:
+        self._matches_left = MAX_MATCHES
+        used = {key for tag in page.find_all(True) for key in _keys(tag)}
         self._rules: defaultdict[str, list[_Rule]] = defaultdict(list)
         blocks = (block for sheet in sheets for block in _blocks(sheet))
         for order, (selectors, body) in enumerate(blocks):
             declarations = _declarations(body)
             for selector in map(str.strip, selectors.split(",") if declarations else ()):
-                self._rules[_index_key(selector)].append(_Rule(_specificity(selector), order, selector, declarations))
+                if used.issuperset(_CLASS_OR_ID.findall(_ARGUMENTS.sub("", selector))):
+                    rule = _Rule(_specificity(selector), order, selector, declarations)
+                    self._rules[_index_key(selector)].append(rule)
 
     def properties(self, tag: Tag) -> dict[str, str]:
         """Return an element's own values, in lower case, after the cascade."""
         if not self._rules and "style" not in tag.attrs:
             return {}
-        keys = ["", tag.name, f"#{tag.get('id')}", *(f".{name}" for name in tag.get_attribute_list("class"))]
-        rules = sorted(rule for key in keys for rule in self._rules.get(key, ()) if _matches(rule.selector, key, tag))
+        candidates = ((key, rule) for key in _keys(tag) for rule in self._rules.get(key, ()))
+        rules = sorted(rule for key, rule in candidates if rule.selector == key != "" or self._matches(rule, tag))
         normal: dict[str, str] = {}
         important: dict[str, str] = {}
         for declarations in (*(rule.declarations for rule in rules), _declarations(str(tag.get("style", "")))):
@@ -59,6 +67,17 @@ class Stylesheet:
                 plain, is_important = _IMPORTANT.subn("", value)
                 (important if is_important else normal)[name] = plain
         return normal | important
+
+    def _matches(self, rule: _Rule, tag: Tag) -> bool:
+        self._matches_left -= 1
+        try:
+            return self._matches_left >= 0 and bool(tag.css.match(rule.selector))
+        except (SelectorSyntaxError, NotImplementedError, ValueError):  # browsers skip such a rule too
+            return False
+
+
+def _keys(tag: Tag) -> list[str]:
+    return ["", tag.name, f"#{tag.get('id')}", *(f".{name}" for name in tag.get_attribute_list("class"))]
 
 
 def _blocks(sheet: str) -> Iterator[tuple[str, str]]:
@@ -92,12 +111,3 @@ def _index_key(selector: str) -> str:
 def _specificity(selector: str) -> tuple[int, int, int]:
     tags = sum(part[:1].isalpha() for part in _COMBINATOR.split(selector))
     return selector.count("#"), sum(map(selector.count, ".[:")), tags
-
-
-def _matches(selector: str, key: str, tag: Tag) -> bool:
-    if key and selector == key:
-        return True
-    try:
-        return bool(tag.css.match(selector))
-    except (SelectorSyntaxError, NotImplementedError, ValueError):  # browsers skip such a rule too
-        return False

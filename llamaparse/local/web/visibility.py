@@ -49,7 +49,7 @@ def apply_styles(soup: BeautifulSoup, stylesheets: Sequence[str] = ()) -> bool:
         stylesheets: the CSS of the files that the page links to.
     """
     own = [tag.get_text() for tag in soup.find_all("style") if "print" not in str(tag.get("media", ""))]
-    stylesheet = Stylesheet([*stylesheets, *own])
+    stylesheet = Stylesheet([*stylesheets, *own], soup)
     # A missing style sheet may give any element another colour.
     lacks_styles = soup.find("link", rel="stylesheet") is not None or any("@import" in sheet for sheet in own)
     is_changed = False

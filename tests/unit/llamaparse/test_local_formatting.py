@@ -1,5 +1,7 @@
 """The local parser marks raised, lowered and struck-out text, omits hidden text, and keeps cells in their columns."""
 
+import struct
+
 import docx
 import openpyxl
 import pptx
@@ -13,7 +15,7 @@ from domain.result.rebuilt_parts import PART_BUILDERS
 from domain.result.stored import page_fields
 from tests.support.samples.bombs import part_of, with_parts
 from tests.support.samples.local_parsing import one_page, parse, saved
-from tests.support.samples.office import archive
+from tests.support.samples.office import archive, ole
 from tests.unit.llamaparse.test_local_content import SHEET, opendocument, run, word
 
 MARKDOWN = "2<sup>8</sup> H<sub>2</sub>O ~~45~~39"
@@ -170,6 +172,20 @@ def test_word_formatting_comes_from_styles_too():
 )
 def test_word_text_is_hidden_by_its_colour_and_raised_by_its_position(properties, text):
     assert one_page(word(f"<w:p>{run('a')}{styled('2', properties)}</w:p>"), "a.docx").text == text
+
+
+@pytest.mark.parametrize(("formatting", "warnings"), [(b"\x48\x2a\x01", 1), (b"\x3c\x08\x81", 1), (b"\x35\x08\x01", 0)])
+def test_an_old_word_file_warns_of_formatting_that_is_lost(formatting, warnings):
+    stream = bytearray(1024) + "28\r".encode("utf-16-le")
+    struct.pack_into("<HH", stream, 0, 0xA5EC, 0xC1)
+    struct.pack_into("<I", stream, 0x4C, 3)  # the length of the text
+    struct.pack_into("<II", stream, 0xFA, 21, 12)  # the list of format pages
+    struct.pack_into("<II", stream, 0x1A2, 0, 21)  # the piece table
+    struct.pack_into("<IIB", stream, 512, 1026, 1028, 250)
+    stream[1012:1016], stream[1023] = b"\x03" + formatting, 1
+    table = struct.pack("<BI2IHIH3I", 2, 16, 0, 3, 0, 1024, 0, 1026, 1028, 1)
+    parsed = parse(ole({"0Table": table, "WordDocument": bytes(stream)}), "a.doc")
+    assert (parsed.text, len(parsed.warnings)) == ("28", warnings)
 
 
 def test_excel_strikes_out_whole_cells_and_hides_what_a_merged_cell_covers():
