@@ -12,11 +12,12 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from domain.job.states import JobState
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.formatting import sentence
+from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.jobs import Job, Jobs
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import Writer
@@ -55,10 +56,10 @@ def parse_sample(
     by_task = {}
     for page in sample:
         page_fields = {**fields, "options": {"page_ranges": {"target_pages": str(page.number)}}}
-        by_task[_task(page, fields)] = Jobs(server, manifest, writer, page_fields, retry_all=False)
+        by_task[_task(page, page_fields)] = Jobs(server, manifest, writer, page_fields, retry_all=False)
     jobs, outcomes = _PageJobs(by_task), _Outcomes(manifest)
     with outcomes.progress("Parsing", len(sample)):
-        Runner(server.client, cast(Jobs, jobs), outcomes).run(deque(by_task))
+        Runner(server.client, jobs, outcomes).run(deque(by_task))
     for task in by_task:
         if task.entry.state == JobState.DEFERRED and task.entry.job_id is not None:
             # It would be paid for when there is budget, with no report to show it.
@@ -72,7 +73,8 @@ def _task(page: SampledPage, fields: Mapping[str, Any]) -> Task:
     item = replace(page.file.input, shown=page.name)
     if not item.label.lower().endswith(".pdf"):  # the provider goes by the name
         item = replace(item, label=f"{item.label}.pdf")
-    return Task(item, Entry(name, name, name, fingerprint=fields["tier"]), page.file.signature)
+    fingerprints = Fingerprints(page.file.digest, item.filename, fields, same_routings=())
+    return Task(item, Entry(name, name, name, fingerprints.request), page.file.signature, fingerprints)
 
 
 class _PageJobs:
@@ -121,6 +123,9 @@ class _Outcomes(Report):
     def failed(self, name: str, message: str) -> None:
         self.pages[name] = ProviderPage(problem=message)
         super().failed(name, message)
+
+    def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
+        self.failed(name, f"The provider's result is incomplete. {why}".rstrip())
 
     def deferred(self, name: str, starts_at: str | None, message: str | None, usd: float) -> None:
         self.failed(name, NO_BUDGET)

@@ -9,14 +9,14 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Protocol
 
 from domain.errors import ProviderUnavailable
 from domain.job.states import FINAL, JobState
 from domain.settings import Mode
 from parsegate.cli.connection import describe_error
 from parsegate.cli.formatting import sentence
-from parsegate.cli.parse.jobs import Job, Jobs, Unchanged
+from parsegate.cli.parse.jobs import Job, Unchanged
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.report import Report, describe_wait
@@ -38,6 +38,14 @@ _RUNNING: Final = ",".join(state for state in JobState if state not in FINAL and
 Step = Callable[[Task], Job]
 
 
+class Steps(Protocol):
+    """What the runner needs of `Jobs`."""
+
+    def start(self, task: Task) -> Job: ...
+
+    def check(self, task: Task) -> Job: ...
+
+
 @dataclass(slots=True)
 class _Backoff:
     """Spaces out the requests for a running job that a busy server's list leaves out."""
@@ -49,7 +57,7 @@ class _Backoff:
 class Runner:
     """Takes each task to its result, its failure, or a wait for budget."""
 
-    def __init__(self, client: Client, jobs: Jobs, report: Report) -> None:
+    def __init__(self, client: Client, jobs: Steps, report: Report) -> None:
         self._client, self._jobs, self._report = client, jobs, report
         self._steps: queue.SimpleQueue[tuple[Step, Task] | None] = queue.SimpleQueue()
         self._outcomes: queue.SimpleQueue[tuple[Task, Job | Exception]] = queue.SimpleQueue()
