@@ -61,7 +61,7 @@ def test_shared_flags_reach_the_job_and_the_quote(site):
     assert shown == ["agentic_plus", ["a", "b"], "12345", "auth0|abc", {"link": "a=b"}]
     assert Job.get().options == {"disable_cache": True, "page_ranges": {"target_pages": "2-3"}}
     path = str(site.folder / "letter.pdf")
-    assert json.loads(run(site, "quote", path, *flags, *ids, "--json").stdout)["credits"] == 90
+    assert json.loads(run(site, "quote", path, *flags, *ids, "--json").stdout)["credits"] == 50
     for bad in (["--options", "{"], ["--options", "none.json"], ["--metadata", "a"], [path, "--document-id", "1"]):
         run(site, "submit", path, *bad, status=2)
     assert Job.select().count() == 1

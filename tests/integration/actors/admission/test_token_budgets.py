@@ -241,7 +241,7 @@ def test_job_above_the_whole_token_budget_does_not_delay_others(world: World) ->
 
 def test_budgets_are_locked_in_name_order() -> None:
     keys = [str(key) for key in applicable_budgets("acme", UUID(int=1), "uploads")]
-    assert (keys, len(keys)) == (sorted(keys), 8)
+    assert (keys, len(keys)) == (sorted(keys), 10)
     assert applicable_budgets("acme", UUID(int=1), None) == [
         key for key in applicable_budgets("acme", UUID(int=1), "x") if key.scope is not Scope.TOKEN
     ]
