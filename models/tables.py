@@ -121,7 +121,7 @@ class Job(Base):
 
     With `routing` set to `auto`, `local_pages` counts the pages that were kept local, and `routing_saved` is their
     price in millicredits. `unrouted_reason` is an `Unrouted` if the document was not divided, and `routing_note`
-    says the same in words.
+    says the same in words. `local_version` is the version of the local parser that made the local and fallback pages.
 
     `replaced_by` is the job of the corrected submission that replaced this job's.
 
@@ -187,6 +187,7 @@ class Job(Base):
     unrouted_reason = TextField(null=True)
     routing_note = TextField(null=True)
     local_pages = IntegerField(default=0)
+    local_version = IntegerField(default=1)
     routing_saved = BigIntegerField(default=0)
     simulated = BooleanField(default=False)
     replaced_by = UUIDField(null=True)

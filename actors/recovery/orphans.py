@@ -20,6 +20,7 @@ from actors.transitions import apply
 from domain.job import events
 from domain.job.coverage import awaits_routing, is_spreadsheet, runs_in_ranges
 from domain.job.duplicates import keyed_options, submission_tag
+from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, AttemptState
 from domain.money.amounts import ZERO
 from domain.settings import Routing
@@ -160,7 +161,8 @@ def job_fingerprint(job: Job) -> str | None:
     document = job.document
     if document.raw_sha256 is None:
         return None
-    options = keyed_options(job.options, is_routed=job.routing == Routing.AUTO)
+    # It identifies the submission, which no upgrade changes.
+    options = keyed_options(job.options, is_routed=job.routing == Routing.AUTO, local_version=FIRST_LOCAL_VERSION)
     return submission_tag(document.raw_sha256, document.filename, job.tier, options, job.tenant)
 
 

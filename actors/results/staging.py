@@ -10,6 +10,7 @@ from typing import Any
 from actors.results.merging import with_provenance
 from domain.job.coverage import pages_from, provenance_of
 from domain.job.documents import ParsedDocument
+from domain.job.local_version import LOCAL_VERSION, local_version_of
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
 from domain.result.stored import page_chunks
@@ -32,6 +33,7 @@ class StagedResult:
     pages: StoredFile
     markdown_staged: str
     pages_staged: str
+    local_version: int
     in_place: bool = False
 
     @property
@@ -51,6 +53,7 @@ class StagedResult:
             "parsed_pages": len(pages) if self.is_paged else None,
             "paid_pages": len(pages_from(pages, self.provenance, Provenance.REAL, Provenance.CACHED)),
             "local_pages": len(pages_from(pages, self.provenance, Provenance.LOCAL)),
+            "local_version": self.local_version,
             "fallback_pages": str(pages_from(pages, self.provenance, Provenance.MOCK)) or None,
             "archive_bytes": None if parsed.archive is None else parsed.archive.size,
             "warnings": list(parsed.warnings),
@@ -106,8 +109,10 @@ def stage_result(
     try:
         pages = _write(store, pages_staged, page_chunks(parsed, overall, truncated, reasons))
         markdown = _write(store, markdown_staged, markdown_chunks(parsed, is_paged=is_paged))
+        # A job that got local pages before an upgrade still has them.
+        version = local_version_of(job) or LOCAL_VERSION
         staged = StagedResult(
-            store, parsed, overall, truncated, is_paged, markdown, pages, markdown_staged, pages_staged
+            store, parsed, overall, truncated, is_paged, markdown, pages, markdown_staged, pages_staged, version
         )
         yield staged
     finally:

@@ -9,7 +9,7 @@ from actors.admission.admit import admit_waiting
 from actors.admission.waiting import admit_priced, review
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
-from actors.results.parts import carry_over
+from actors.steps.carry_over import carry_over
 from actors.steps.reuse import work_key_of
 from actors.steps.route_pages import route_pages
 from actors.transitions import apply

@@ -71,12 +71,17 @@ def with_items(context: Context, job: Job, parsed: ParsedDocument) -> AbstractCo
 def _parse(context: Context, job: Job) -> ParsedDocument:
     ranges: dict[str, Any] = job.options.get("page_ranges") or {}
     target = ranges.get("target_pages")
-    ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
     if job.remaining_pages is not None:
         # Only a counted document has the same page numbers here as at the provider.
         if job.pages_guessed or not job.remaining_pages:
             return NO_PAGES
         target = job.remaining_pages
+    return parse_pages(context, job, target, PARSE_LEASE_S)
+
+
+def parse_pages(context: Context, job: Job, target: str | None, lease_s: float) -> ParsedDocument:
+    """Parse the `target` pages of a job's document, or else as many as the job was priced for."""
+    ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
     with context.parser_bulkhead.permit(job.tenant), context.store.open(job.document.raw_path) as content:
         return context.parsers.parse(
             content,
@@ -84,7 +89,7 @@ def _parse(context: Context, job: Job) -> ParsedDocument:
             max_pages=job.pages if target is None else None,
             target_pages=target,
             languages=ocr.get("languages") or (),
-            on_wait=lease_renewer(context, job, PARSE_LEASE_S),
+            on_wait=lease_renewer(context, job, lease_s),
         )
 
 

@@ -17,6 +17,7 @@ from domain.errors import NotFound
 from domain.job import events
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.duplicates import keyed_options, work_key_for
+from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.states import JobState, Provenance
 from domain.job.submission import archive_path
 from domain.money.amounts import ZERO
@@ -38,10 +39,29 @@ PAGES_ONLY_WARNING: Final = (
 
 def work_key_of(context: Context, job: Job) -> str | None:
     """The job's deduplication key; None if reuse is off or the document is not fetched yet."""
+    return _work_key(context, job, is_routed=job.local_pages > 0, local_version=job.local_version)
+
+
+def outdated_duplicate(context: Context, job: Job) -> Job | None:
+    """A routed job whose result `job` could copy, if an earlier local parser had not made some of its pages.
+
+    None if there is a current duplicate too, whose result is then copied as usual.
+    """
+    for version in range(LOCAL_VERSION, FIRST_LOCAL_VERSION - 1, -1):
+        key = _work_key(context, job, is_routed=True, local_version=version)
+        found = duplicates.find_duplicates(key, context.settings, context.clock(), job=job)
+        if version == LOCAL_VERSION and found.job_id is not None:
+            return None
+        if found.result_id is not None:
+            return records.find_job(found.result_id)
+    return None
+
+
+def _work_key(context: Context, job: Job, *, is_routed: bool, local_version: int) -> str | None:
     document = job.document
     if document.raw_sha256 is None:
         return None
-    options = keyed_options(job.options, is_routed=job.local_pages > 0)
+    options = keyed_options(job.options, is_routed=is_routed, local_version=local_version)
     return work_key_for(context.settings, document.raw_sha256, document.filename, job.tier, options, job.tenant)
 
 

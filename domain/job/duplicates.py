@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any, Final
 
+from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.submission import extension
 from domain.settings import Settings
 
@@ -19,9 +20,17 @@ def effective_options(options: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in options.items() if (name, value) not in _DEFAULT_OPTIONS}
 
 
-def keyed_options(options: Mapping[str, Any], *, is_routed: bool) -> Mapping[str, Any]:
-    """The options to build a key from. Routed work gets other keys, so that no unrouted job ever takes its result."""
-    return {**options, "routing": "auto"} if is_routed else options
+def keyed_options(
+    options: Mapping[str, Any], *, is_routed: bool, local_version: int = LOCAL_VERSION
+) -> Mapping[str, Any]:
+    """The options to build a key from.
+
+    Routed work gets other keys, so that no unrouted job ever takes its result, and so does each version of the local
+    parser.
+    """
+    if not is_routed:
+        return options
+    return {**options, "routing": "auto" if local_version == FIRST_LOCAL_VERSION else f"auto-{local_version}"}
 
 
 def work_key(

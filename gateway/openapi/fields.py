@@ -23,6 +23,7 @@ _JOB: Final = {
     "provenance": "The result's source: the provider (`real`), `cached`, fallback (`mock`), `local` or `mixed`.",
     "routing": "`auto` if the job may parse easy pages locally.",
     "local_pages": "The number of pages that `routing=auto` parsed locally.",
+    "local_version": "The version of the local parser, if it made any of the result's pages.",
     "saved_credits": "What the local pages would have cost, in credits.",
     "routing_note": "Why routing was off for the document.",
     "reason": "A stable code that says why the job ended without a result.",

@@ -11,6 +11,7 @@ from peewee import fn
 
 from domain.errors import FAILURES_BEFORE_PARSING, OrderConflict
 from domain.job.coverage import retryable_pages
+from domain.job.local_version import has_outdated_pages
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
@@ -149,7 +150,8 @@ def check_retryable(job: Job) -> None:
         raise OrderConflict(
             f"A corrected submission replaced this job. Use its job, {job.replaced_by}.", reason="nothing_to_retry"
         )
-    if job.state not in WITHOUT_RESULT and not (job.state == JobState.COMPLETED and retryable_pages(job)):
+    can_improve = job.state == JobState.COMPLETED and (retryable_pages(job) or has_outdated_pages(job))
+    if job.state not in WITHOUT_RESULT and not can_improve:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
         raise OrderConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
     if job.reason == MALFORMED_SUBMISSION:
@@ -172,6 +174,10 @@ def _has_kept_pages(job: Job) -> bool:
     """Whether a job's submission has a result, or pages that were paid for."""
     has_pages = (Job.paid_pages > 0) | (Job.state == JobState.COMPLETED)
     return bool(Job.select().where(of_same_submission(job), has_pages).exists())
+
+
+def _has_paid_pages(job: Job) -> bool:
+    return bool(Job.select().where(of_same_submission(job), Job.paid_pages > 0).exists())
 
 
 def mixes_tiers(job: Job) -> bool:
@@ -207,8 +213,9 @@ def _resubmit(
     """Create the job. With `pages`, it parses only those, and takes the others over from `last_job_with_pages`."""
     columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
     columns["tier"] = tier or job.tier
-    columns["remaining_pages"] = str(pages) or None
-    if pages:
+    # A job that lacks no page is retried for its outdated local ones, and keeps those that were paid for.
+    if pages or (job.remaining_pages == "" and _has_paid_pages(job)):
+        columns["remaining_pages"] = str(pages)
         columns |= {"unrouted_reason": job.unrouted_reason, "routing_note": job.routing_note}
         # Usage counts a saving when its job completes.
         columns["routing_saved"] = 0 if job.state == JobState.COMPLETED else job.routing_saved
@@ -219,7 +226,8 @@ def _resubmit(
 def job_with_result(job: Job) -> Job:
     """The job whose result is stored for this document: `job`, or the later job that replaced it."""
     has_gaps = job.provenance == Provenance.MOCK or job.fallback_pages or job.failed_pages or job.remaining_pages
-    return (find_replacement(job) or job) if has_gaps or job.state in WITHOUT_RESULT else job
+    may_be_replaced = has_gaps or has_outdated_pages(job) or job.state in WITHOUT_RESULT
+    return (find_replacement(job) or job) if may_be_replaced else job
 
 
 def last_job_with_pages(job: Job) -> Job | None:

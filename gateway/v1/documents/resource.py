@@ -14,6 +14,7 @@ from typing_extensions import TypedDict
 
 from domain.config.storage_quotas import StorageQuotas
 from domain.job.coverage import shows_result
+from domain.job.local_version import local_version_of
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
@@ -83,6 +84,7 @@ class JobResponse(TypedDict):
     `remaining_pages` names the pages that a job which runs in ranges has not parsed yet, such as `21-50`, and
     `fallback_pages` those that the local parser stood in for. `local_pages` counts the pages that `routing=auto`
     parsed locally, and `saved_credits` is their price. `routing_note` says why routing was off for the document.
+    `local_version` is the version of the local parser, if it made any of the result's pages.
     """
 
     job_id: Id
@@ -102,6 +104,7 @@ class JobResponse(TypedDict):
     routing: Routing
     routing_note: str | None
     local_pages: int
+    local_version: int | None
     saved_credits: float
     estimate_credits: float | None
     credits: float
@@ -378,6 +381,7 @@ def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobRes
         "routing": Routing(job.routing),
         "routing_note": job.routing_note,
         "local_pages": job.local_pages,
+        "local_version": local_version_of(job),
         "saved_credits": credits_number(job.routing_saved),
         "estimate_credits": None if job.estimate is None else credits_number(job.estimate),
         "credits": credits_number(job.cost),

@@ -13,9 +13,11 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from domain.job.local_version import LOCAL_VERSION
 from domain.job.states import FINAL, WAITING, JobState, Provenance
 from domain.settings import Mode
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
+from parsegate.cli.parse.outdated import OUTDATED_WARNING, is_all_local, is_outdated, stays_local
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.plan import Task, file_signature, is_retryable, needs_better_parser
 from parsegate.cli.parse.server import Server, trial_name
@@ -42,7 +44,8 @@ class Jobs:
     def is_lost(self, task: Task) -> bool:
         """Whether the server no longer has the task's job, so that `start` would submit the input again."""
         entry = task.entry
-        if entry.has_gaps and self._writer.is_complete(entry):
+        is_checked = entry.has_gaps or (entry.may_be_outdated and not needs_better_parser(entry, self._server.origin))
+        if is_checked and self._writer.is_complete(entry):
             return False
         return entry.job_id is not None and not self._is_elsewhere(entry) and self._find(entry.job_id) is None
 
@@ -57,23 +60,32 @@ class Jobs:
     def start(self, task: Task) -> Job:
         """Find or create the task's job. A job that failed in an earlier run is retried if that may help."""
         entry = task.entry
-        if entry.has_gaps and not needs_better_parser(entry, self._server.origin):
+        is_kept = not needs_better_parser(entry, self._server.origin)
+        if is_kept and entry.may_be_outdated and (renewal := self._renew(task)) is not None:
+            return renewal
+        if is_kept and entry.has_gaps:
             jobs = self._jobs_of(entry.document_id)
             if any(job["job_id"] == entry.job_id for job in jobs):
                 return self._fill_gaps(task, jobs)
             if self._writer.is_complete(entry):
                 raise Unchanged  # A new job would pay for every page again.
+        return self._find_or_submit(task)
+
+    def _find_or_submit(self, task: Task) -> Job:
+        entry = task.entry
         job = self._recorded_job(task)
         if job is not None and self._needs_split(job):
             task.replaces, job = job["job_id"], None
             entry.forget_job()
         was_unfinished = job is not None and task.entry.state not in FINAL
+        is_submitted = job is None
         if job is None:
             self._writer.check(task.entry)
             self._cancel_replaced(task)
             job = self._submit(task)
         is_earlier = job["correlation_id"] != task.correlation_id
-        if is_earlier and is_retryable(job["state"], job["reason"], retry_all=self._retry_all):
+        has_failed = is_retryable(job["state"], job["reason"], retry_all=self._retry_all)
+        if is_earlier and (has_failed or (is_submitted and is_outdated(job))):
             is_earlier = False
             self._writer.check(task.entry)
             job = self._retry(job)
@@ -85,6 +97,36 @@ class Jobs:
     def check(self, task: Task) -> Job:
         """Fetch the task's job, and write its result if it has completed."""
         return self._advance(task, self._get(task.job_id))
+
+    def _renew(self, task: Task) -> Job | None:
+        """Parse a result's outdated local pages again, if that is free. Return None to go on as with any other entry.
+
+        Raises:
+            Unchanged: the written result stays.
+        """
+        entry = task.entry
+        jobs = self._jobs_of(entry.document_id)
+        completed = _newest_completed(jobs)
+        is_free = self._server.origin == entry.origin == Origin.LOCAL_PARSER
+        if is_free and (completed is None or (is_outdated(completed) and is_all_local(completed))):
+            entry.generation += 1
+            entry.forget_job()
+            return None
+        if completed is not None and completed["job_id"] != entry.job_id:
+            return self._fill_gaps(task, jobs)  # A retry has renewed it already.
+        if completed is not None and not is_outdated(completed):
+            entry.local_version = LOCAL_VERSION
+            self._manifest.save(entry)
+        elif completed is not None and not self._wants_rest(completed):
+            is_running = jobs[0]["state"] not in FINAL
+            if is_running or self._retry_all or stays_local(self._client, completed, task.input):
+                return self._follow_retry(task, jobs[0])
+            if self._writer.is_complete(entry):
+                entry.warnings.append(OUTDATED_WARNING)
+                raise Unchanged
+        if self._writer.is_complete(entry) and not entry.has_gaps:
+            raise Unchanged
+        return None
 
     def _needs_split(self, job: Job) -> bool:
         """Whether this run asks for `split`, and the budget has kept an earlier job without it from starting."""
@@ -98,11 +140,16 @@ class Jobs:
         was_written = completed["job_id"] == entry.job_id and self._writer.is_complete(entry)
         task.is_new = completed["job_id"] == entry.rest_job_id
         self._advance(task, completed)
+        if latest["state"] in FINAL and not self._wants_rest(completed):
+            if was_written:
+                raise Unchanged
+            return completed
+        return self._follow_retry(task, latest)
+
+    def _follow_retry(self, task: Task, latest: Job) -> Job:
+        """Wait for a document's latest job, or retry it if it has ended. The entry keeps its result meanwhile."""
+        entry = task.entry
         if latest["state"] in FINAL:
-            if not self._wants_rest(completed):
-                if was_written:
-                    raise Unchanged
-                return completed
             self._writer.check(entry)
             try:
                 latest = self._retry(latest)
@@ -137,6 +184,7 @@ class Jobs:
         if job["state"] == JobState.COMPLETED:
             entry.warnings = list(job["warnings"])
             entry.remaining_pages = job["remaining_pages"] if job["truncated"] else None
+            entry.local_version = job.get("local_version") or LOCAL_VERSION
             entry.parsed_pages = job["parsed_pages"] or 0
             if entry.fingerprint in task.fingerprints.equivalents():
                 entry.result_fingerprint = task.fingerprints.of_result(job)
@@ -213,12 +261,17 @@ class Jobs:
         entry.fingerprint = task.fingerprints.request
         for _ in range(MAX_USED_KEYS):
             try:
-                return self._send(task)
+                job = self._send(task)
             except APIError as error:
                 # The key's document was deleted, or was submitted with other tags.
                 if error.code != "idempotency_key_reused" or "document_id" in self._fields:
                     raise
-                entry.generation += 1
+            else:
+                # A retry would keep the earlier job's mode, which need not be the free one of this run.
+                is_free = self._server.origin == Origin.LOCAL_PARSER and "document_id" not in self._fields
+                if not (is_free and is_outdated(job)):
+                    return job
+            entry.generation += 1
         self._manifest.save(entry)
         raise FileFailed("Its earlier jobs were deleted. Run the command again to create a new one.")
 

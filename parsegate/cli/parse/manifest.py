@@ -16,6 +16,7 @@ from typing import Any, Final
 from uuid import uuid4
 
 from domain.errors import StoreUnavailable
+from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.states import JobState
 from parsegate.runtime.data_folder import wait_for_lock
 
@@ -61,6 +62,7 @@ class Entry:
         result_fingerprint: like `fingerprint`, but without the options that had no effect on the completed job.
         remaining_pages: the pages that a truncated result lacks.
         rest_job_id: a retry for the pages that the result lacks. It replaces `job_id` once it completes.
+        local_version: the result has no page from an earlier local parser than this. Earlier releases did not say.
     """
 
     name: str
@@ -80,11 +82,17 @@ class Entry:
     parsed_pages: int = 0
     remaining_pages: str | None = None
     rest_job_id: str | None = None
+    local_version: int = FIRST_LOCAL_VERSION
 
     @property
     def has_gaps(self) -> bool:
         """Whether there is a result that lacks something, which the server may have or get by now."""
         return self.state == JobState.COMPLETED and bool(self.warnings)
+
+    @property
+    def may_be_outdated(self) -> bool:
+        """Whether there is a result that may have pages from an earlier local parser."""
+        return self.state == JobState.COMPLETED and self.local_version < LOCAL_VERSION
 
     def forget_job(self) -> None:
         self.document_id = self.job_id = self.state = self.reason = None

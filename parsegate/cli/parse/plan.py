@@ -99,7 +99,7 @@ class Planner:
                 self._report.failed(item.shown, str(error))
                 continue
             is_final = not task.entry.has_gaps and not needs_better_parser(task.entry, self._origin)
-            if is_final and self._writer.is_complete(task.entry):
+            if is_final and not task.entry.may_be_outdated and self._writer.is_complete(task.entry):
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task

@@ -1,0 +1,100 @@
+"""Gives a retry or redo the pages that its document already has. Outdated local pages are parsed again."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from actors.context import LEASE, Context, log
+from actors.results.merging import NO_PAGES, merged, read_stored
+from actors.results.parts import keep_pages
+from actors.steps.parse_locally import parse_pages, with_items
+from actors.steps.route_pages import classify_pages
+from actors.transitions import apply
+from domain.errors import DocumentRefused, FileArchived, ResultLost
+from domain.job import events
+from domain.job.coverage import pages_from
+from domain.job.documents import ParsedDocument
+from domain.job.local_version import has_outdated_pages
+from domain.job.page_sets import PageSet
+from domain.job.states import Provenance
+from domain.money.amounts import Millicredits
+from models.jobs.redo import last_job_with_pages
+from models.jobs.snapshot import Snapshot
+from models.storage.results import read_reasons
+from models.tables import Job
+
+_TIER_REASON: Final = "parsed_on_"
+
+
+def carry_over(context: Context, snapshot: Snapshot) -> Snapshot:
+    """Give a retry or redo its own copy of the pages that the document already has. Other jobs are left alone.
+
+    Raises:
+        ResultLost: the pages are archived. They can be restored, so they must not be paid for again.
+        Waiting: every parser is busy, or the job has moved on.
+    """
+    job = snapshot.job
+    if job.remaining_pages is None or job.parsed_path is not None:
+        return snapshot
+    if (source := last_job_with_pages(job)) is not None:
+        try:
+            return _take_over(context, snapshot, source)
+        except ResultLost as error:
+            if error.reason == FileArchived.reason:
+                raise
+            log.error("earlier pages are lost", job_id=str(job.job_id), source_job_id=str(source.job_id))
+    # Before anything is paid, the job still looks for the earlier results at the provider.
+    return apply(context, snapshot, events.PagesLost()).snapshot
+
+
+def _take_over(context: Context, snapshot: Snapshot, source: Job) -> Snapshot:
+    job = snapshot.job
+    stored, reasons = read_stored(context.store, source), read_reasons(context.store, source)
+    remaining = PageSet.parse(job.remaining_pages)
+    renewed, saved = NO_PAGES, None
+    if has_outdated_pages(source):
+        outdated = pages_from(stored.pages, Provenance.REAL, Provenance.LOCAL, Provenance.MOCK)
+        renewed, new_reasons = _parse_again(context, job, stored, remaining)
+        stored = replace(stored, pages=tuple(page for page in stored.pages if page.page_number not in outdated))
+        remaining |= outdated - PageSet.of(page.page_number for page in renewed.pages)
+        reasons |= new_reasons
+        still_local = pages_from(renewed.pages, Provenance.MOCK, Provenance.LOCAL)
+        saved = Millicredits(job.routing_saved * len(still_local) // max(1, source.local_pages))
+    why = f"{len(stored.pages):,} pages taken over from job {source.job_id}"
+    with (
+        with_items(context, job, renewed) as local,
+        merged(context.store, job.job_id, stored, local, PageSet()) as parsed,
+    ):
+        kept = parsed if source.tier == job.tier else _with_tier(parsed, source.tier)
+        return keep_pages(context, snapshot, kept, remaining, why=why, reasons=reasons, saved=saved)
+
+
+def _parse_again(
+    context: Context, job: Job, stored: ParsedDocument, remaining: PageSet
+) -> tuple[ParsedDocument, dict[int, str]]:
+    """Return the stored local pages as today's parser reads them, and the reasons of those that the job must pay for.
+
+    A page that routing kept may now be hard. A fallback page that the job is to replace anyway is not parsed.
+    """
+    routed = pages_from(stored.pages, Provenance.REAL, Provenance.LOCAL)
+    easy, reasons = classify_pages(context, job, routed) if routed else ((), {})
+    pages = list(easy)
+    fallbacks = pages_from(stored.pages, Provenance.REAL, Provenance.MOCK)
+    reasons |= {page.page_number: page.reason for page in stored.pages if page.page_number in fallbacks and page.reason}
+    if to_parse := fallbacks - remaining:
+        with suppress(DocumentRefused):
+            parsed = parse_pages(context, job, str(to_parse), LEASE.total_seconds())
+            pages += (replace(page, provenance=Provenance.MOCK) for page in parsed.pages)
+    return ParsedDocument(tuple(sorted(pages, key=lambda page: page.page_number))), reasons
+
+
+def _with_tier(parsed: ParsedDocument, tier: str) -> ParsedDocument:
+    """Name the tier in the reason of each paid page, since it is not the tier of the job that takes the page over."""
+    pages = []
+    for page in parsed.pages:
+        is_paid = page.success and page.provenance not in {Provenance.LOCAL, Provenance.MOCK}
+        is_named = (page.reason or "").startswith(_TIER_REASON)
+        pages.append(replace(page, reason=_TIER_REASON + tier) if is_paid and not is_named else page)
+    return replace(parsed, pages=tuple(pages))
