@@ -74,16 +74,18 @@ def main(arguments: Sequence[str]) -> int:
         "names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight, folder, quality"
     )
     parser.add_argument("--data", type=given_path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
-    parser.add_argument("--paper", type=given_path, metavar="FILE", help=f"for quality: {quality.PAPER_NAME}")
+    parser.add_argument("--recorded", type=given_path, metavar="DIR", help="for quality: the provider's NAME.md")
+    parser.add_argument("--filings", type=given_path, metavar="DIR", help="for quality: PDFs of company filings")
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
     args = parser.parse_args(arguments)
-    comparisons: Mapping[str, Comparison] = {**COMPARISONS, "quality": partial(quality.run, args.data, args.paper)}
+    inputs = quality.Inputs(args.data, args.recorded, args.filings)
+    comparisons: Mapping[str, Comparison] = {**COMPARISONS, "quality": partial(quality.run, inputs)}
     if "quality" in args.names and not (args.data and quality.find_sources(args.data)):
         parser.error("quality needs --data DIR, a folder with pairs of NAME.pdf and NAME.md")
-    if args.paper and not args.paper.is_file():
-        parser.error(f"--paper {args.paper} is not a file")
+    if args.filings and not any(args.filings.glob("*.pdf")):
+        parser.error(f"--filings {args.filings} has no PDFs")
     if unknown := set(args.names) - set(comparisons):
         parser.error(f"there is no {', '.join(sorted(unknown))}: --list names them")
     if args.list:

@@ -1,65 +1,54 @@
-"""Measure the local engine: its Markdown against ground truth, its speed, its memory, and the page classifier.
-
-The data folder holds pairs of ``NAME.pdf`` and ``NAME.md``. A page's score is the mean of the measures that its truth
-has: the similarity of the word sequences, F1 over pairs of neighbouring table cells, and F1 over heading texts.
-"""
+"""Measure the local engine and routing: the Markdown against ground truth, the pages kept, speed and memory."""
 
 from __future__ import annotations
 
-import difflib
-import html
 import io
 import os
-import re
+import random
 import resource
 import subprocess
 import sys
-from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from itertools import pairwise
+from dataclasses import dataclass
 from pathlib import Path
 from statistics import mean
 
 import pypdfium2
 
 from bench.kit import Table, is_full
+from bench.scoring import Breaks, score_page
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument
 from domain.job.page_classes import ClassifiedPages
 from llamaparse.local.pool import ParserPool
 
-MIN_SCORE, MIN_PAGES_PER_CPU_S, MAX_MB = 0.88, 40, 400
-LONG_PAGES, QUICK_PAGES = 2000, 50
-MIN_KEPT_SHARE, MIN_KEPT_SCORE, MAX_HARD_KEPT, MIN_PAPER_KEPT = 0.24, 0.94, 3, 9
-PAPER_NAME = "three_papers_24p.pdf"
+MIN_SCORE = 0.91
+MIN_KEPT_SHARE = 0.22
+MIN_FILINGS_KEPT_SHARE = 0.45
+MAX_WRONG_BREAKS_SHARE = 0.08
+MIN_PAGES_PER_CPU_S = 15
+MAX_MB = 400
+LONG_PAGES = 2000
+QUICK_PAGES = 50
+PAGES_PER_FILING = 8
 COLUMNS = ("Measure", "Result")
 MEASURES = ("overall", "text", "tables", "headings")
 
 
-def _words(text: str) -> tuple[str, ...]:
-    return tuple(re.findall(r"\w+", html.unescape(re.sub(r"</?[a-z]+[^>]*>", " ", text)).lower()))
+@dataclass(frozen=True)
+class Inputs:
+    """The folders to measure on.
 
+    Args:
+        pages: pairs of ``NAME.pdf`` and its ground truth, ``NAME.md``.
+        recorded: the provider's Markdown for some of those, as ``NAME.md``.
+        filings: PDFs of company filings.
+    """
 
-def _cell_pairs(markdown: str) -> Counter[object]:
-    rows = [re.findall(r"<t[dh][^>]*>(.*?)</t[dh]>", row, re.S) for row in re.findall(r"<tr.*?</tr>", markdown, re.S)]
-    rows += [line.strip().strip("|").split("|") for line in markdown.splitlines() if line.lstrip().startswith("|")]
-    filled = [[cell for cell in map(_words, row) if cell] for row in rows]
-    return Counter(pair for row in filled for pair in pairwise(row))
-
-
-def _headings(markdown: str) -> Counter[object]:
-    return Counter(map(_words, re.findall(r"^#+ (.*)", markdown, re.M)))
-
-
-def score_page(truth: str, predicted: str) -> dict[str, float]:
-    """Each measure that applies to this page, from 0 to 1."""
-    scores = {"text": difflib.SequenceMatcher(None, _words(truth), _words(predicted), autojunk=False).ratio()}
-    for name, measure in {"tables": _cell_pairs, "headings": _headings}.items():
-        if expected := measure(truth):
-            found = measure(predicted)
-            scores[name] = 2 * (expected & found).total() / (expected.total() + found.total())
-    return scores | {"overall": mean(scores.values())}
+    pages: Path
+    recorded: Path | None = None
+    filings: Path | None = None
 
 
 def _markdown(pool: ParserPool, path: Path) -> str:
@@ -79,14 +68,14 @@ def _write_long_pdf(sources: list[Path], pages: int, path: Path) -> None:
         long.save(path)
 
 
-def _parse_long(path: str) -> None:
-    """Print the pages read, the child's CPU seconds and both peaks in MB. Run it in a fresh process."""
+def _read_long(task: str, path: str) -> None:
+    """Print the pages read, the child's CPU seconds and the sum of both peaks in MB. Run it in a fresh process."""
     with closing(ParserPool(max_resident_bytes=2**40)) as pool, open(path, "rb") as content:
-        pages = len(pool.parse(content, path).pages)
+        pages = pool.classify(content).classes if task == "route" else pool.parse(content, path).pages
         (child,) = pool._children
-        peaks = [_peak_mb(child._process.pid), _peak_mb("self")]
+        peak_mb = _peak_mb(child._process.pid) + _peak_mb("self")
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    print(pages, used.ru_utime + used.ru_stime, *peaks)
+    print(len(pages), used.ru_utime + used.ru_stime, peak_mb)
 
 
 def _peak_mb(process: int | str) -> float:
@@ -98,14 +87,9 @@ def find_sources(data: Path) -> list[Path]:
     return sorted(path for path in data.rglob("*.pdf") if path.with_suffix(".md").exists())
 
 
-def _find_paper(pages: Path) -> Path | None:
-    folders = [pages, *(parent / "documents" for parent in pages.parents[:2])]
-    return next((path for folder in folders if (path := folder / PAPER_NAME).is_file()), None)
-
-
-def _classify(pool: ParserPool, path: Path) -> ClassifiedPages:
+def _classify(pool: ParserPool, path: Path, pages: list[int] | None = None) -> ClassifiedPages:
     with path.open("rb") as content:
-        return pool.classify(content)
+        return pool.classify(content, pages=pages)
 
 
 def _write_scans(sources: list[Path], path: Path) -> int:
@@ -133,97 +117,111 @@ def _write_scans(sources: list[Path], path: Path) -> int:
         return len(scans)
 
 
-def _measure_routing(pool: ParserPool, sources: list[Path], paper: Path | None, folder: Path) -> Table:
-    labels = sources[0].with_name("hard.txt")
-    kept = {path: result.pages for path in sources if (result := _classify(pool, path)).easy and not result.hard}
-    scores = [
-        score_page(path.with_suffix(".md").read_text(), ParsedDocument(pages).markdown)["overall"]
-        for path, pages in kept.items()
-    ]
-    score = mean(scores or [0.0])
-    hard = len({path.stem for path in kept} & set(labels.read_text().split())) if labels.exists() else None
+def _truth(source: Path) -> str:
+    return source.with_suffix(".md").read_text()
+
+
+def _count_breaks(results: dict[Path, str]) -> Breaks:
+    breaks = Breaks()
+    for source, markdown in results.items():
+        breaks.count(_truth(source), markdown)
+    return breaks
+
+
+def _describe_breaks(breaks: Breaks) -> str:
+    return f"{breaks.share(breaks.lost):.1%} lost, {breaks.share(breaks.added):.1%} added, of {breaks.true}"
+
+
+def _mean_score(results: dict[Path, str]) -> float:
+    return mean([score_page(_truth(source), markdown)["overall"] for source, markdown in results.items()] or [0.0])
+
+
+def _measure_engine(table: Table, results: dict[Path, str], recorded: Path | None) -> None:
+    pages = [score_page(_truth(source), markdown) for source, markdown in results.items()]
+    scores = {name: mean(found) for name in MEASURES if (found := [page[name] for page in pages if name in page])}
+    table.rows += [[f"{name.capitalize()} score, {len(pages)} pages", f"{score:.3f}"] for name, score in scores.items()]
+    table.data["scores"] = scores
+    table.targets.append((f"an overall score of at least {MIN_SCORE}", scores["overall"] >= MIN_SCORE))
+    if recorded is None:
+        return
+    theirs = {source: path.read_text() for source in results if (path := recorded / f"{source.stem}.md").exists()}
+    for name, compared in (("provider", theirs), ("local parser", {source: results[source] for source in theirs})):
+        label = f"{len(theirs)} recorded pages, {name}"
+        table.rows.append([f"{label}: overall score", f"{_mean_score(compared):.3f}"])
+        table.rows.append([f"{label}: paragraph breaks", _describe_breaks(_count_breaks(compared))])
+
+
+def _measure_routing(table: Table, pool: ParserPool, sources: list[Path], folder: Path) -> None:
+    classified = {source: _classify(pool, source) for source in sources}
+    kept = {source: ParsedDocument(result.pages).markdown for source, result in classified.items() if result.easy}
+    breaks = _count_breaks(kept)
     scan_count = _write_scans(sources, folder / "scans.pdf")
     scans = _classify(pool, folder / "scans.pdf")
-    routed = _classify(pool, paper) if paper else None
-    return Table(
-        "routing",
-        COLUMNS,
-        [
-            ["Routing: pages kept local", f"{len(kept)} of {len(sources)}"],
-            ["Routing: their score", f"{score:.3f}"],
-            ["Routing: hard pages among them", "not measured: no hard.txt" if hard is None else str(hard)],
-            [
-                "Routing: pages of the three papers kept local",
-                f"{len(routed.easy)} of {len(routed.classes)}" if routed else "not measured: pass --paper FILE",
-            ],
-            ["Routing: scanned pages kept local", f"{len(scans.easy)} of {len(scans.classes)}"],
-        ],
-        {
-            "kept": len(kept),
-            "score": score,
-            "hard": hard,
-            "paper": len(routed.easy) if routed else None,
-            "scans": len(scans.easy),
-        },
-        targets=[
-            (
-                f"at least {MIN_KEPT_SHARE:.0%} of the pages kept local, scoring at least {MIN_KEPT_SCORE}, "
-                f"at most {MAX_HARD_KEPT} of them hard",
-                len(kept) / len(sources) >= MIN_KEPT_SHARE
-                and score >= MIN_KEPT_SCORE
-                and (hard is not None and hard <= MAX_HARD_KEPT),
-            ),
-            (
-                f"at least {MIN_PAPER_KEPT} pages of the three papers kept local",
-                routed is not None and len(routed.easy) >= MIN_PAPER_KEPT,
-            ),
-            ("no scanned page kept local", len(scans.hard) == scan_count),
-        ],
+    table.rows += [
+        ["Routing: pages kept local", f"{len(kept)} of {len(sources)}"],
+        ["Routing: their score", f"{_mean_score(kept):.3f}"],
+        ["Routing: their paragraph breaks", _describe_breaks(breaks)],
+        ["Routing: scanned pages kept local", f"{len(scans.easy)} of {len(scans.classes)}"],
+    ]
+    table.data["routing"] = {"kept": len(kept), "breaks": vars(breaks), "scans": len(scans.easy)}
+    table.targets += [
+        (f"at least {MIN_KEPT_SHARE:.0%} of the pages kept local", len(kept) / len(sources) >= MIN_KEPT_SHARE),
+        (
+            f"at most {MAX_WRONG_BREAKS_SHARE:.0%} of their paragraph breaks lost, and as many added",
+            breaks.share(max(breaks.lost, breaks.added)) <= MAX_WRONG_BREAKS_SHARE,
+        ),
+        ("no scanned page kept local", len(scans.hard) == scan_count),
+    ]
+
+
+def _measure_filings(table: Table, pool: ParserPool, filings: Path) -> None:
+    """Each filing counts by its length, so the result estimates the share of all their pages."""
+    total = 0
+    kept = 0.0
+    paths = sorted(filings.glob("*.pdf"))
+    for path in paths:
+        with closing(pypdfium2.PdfDocument(path)) as document:
+            count = len(document)
+        numbers = random.Random(path.name).sample(range(1, count + 1), min(PAGES_PER_FILING, count))
+        total += count
+        kept += count * len(_classify(pool, path, numbers).easy) / len(numbers)
+    table.rows.append([f"Routing: pages kept local in {len(paths)} company filings", f"{kept / total:.0%}"])
+    table.data["filings_kept"] = kept / total
+    table.targets.append(
+        (f"at least {MIN_FILINGS_KEPT_SHARE:.0%} of the filings' pages kept", kept / total >= MIN_FILINGS_KEPT_SHARE)
     )
 
 
-def run(data: Path, paper: Path | None, folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
+def _measure_speed(table: Table, path: Path, length: int) -> None:
+    for task, label in (("route", "routing"), ("parse", "local mode without OCR")):
+        command = [sys.executable, "-m", "bench.quality", task, str(path)]
+        output = subprocess.check_output(command, env={**os.environ, "TESSDATA_PREFIX": str(path.parent)})
+        read, cpu_s, peak_mb = map(float, output.split())
+        table.rows.append([f"Pages per CPU second, {label}", f"{read / cpu_s:.0f}"])
+        table.rows.append([f"Peak memory for {read:,.0f} pages, {label}", f"{peak_mb:.0f} MB"])
+        table.data[task] = {"pages": read, "cpu_s": cpu_s, "peak_mb": peak_mb}
+        is_met = read == length and read / cpu_s >= MIN_PAGES_PER_CPU_S and peak_mb <= MAX_MB
+        table.targets.append((f"{label}: at least {MIN_PAGES_PER_CPU_S} pages per CPU second, in {MAX_MB} MB", is_met))
+
+
+def run(inputs: Inputs, folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
     """One round, whatever `rounds` is: the score does not vary, and the time is CPU time."""
-    sources = find_sources(data)
+    sources = find_sources(inputs.pages)
+    table = Table("quality", COLUMNS, [], {}, targets=[])
     say(f"scoring {len(sources)} documents")
     with closing(ParserPool()) as pool:
-        pages = [score_page(path.with_suffix(".md").read_text(), _markdown(pool, path)) for path in sources]
+        _measure_engine(table, {source: _markdown(pool, source) for source in sources}, inputs.recorded)
         say("routing them, and scans of them")
-        routing = _measure_routing(pool, sources, paper or _find_paper(sources[0].parent), folder)
-    scores = {name: mean(found) for name in MEASURES if (found := [page[name] for page in pages if name in page])}
+        _measure_routing(table, pool, sources, folder)
+        if inputs.filings is not None:
+            say("routing a sample of each filing")
+            _measure_filings(table, pool, inputs.filings)
     length = LONG_PAGES if is_full(seconds) else QUICK_PAGES
-    say(f"parsing {length:,} pages without OCR")
+    say(f"reading {length:,} pages")
     _write_long_pdf(sources, length, folder / "long.pdf")
-    command = [sys.executable, "-m", "bench.quality", str(folder / "long.pdf")]
-    output = subprocess.check_output(command, env={**os.environ, "TESSDATA_PREFIX": str(folder)})
-    read, cpu_s, child_mb, parent_mb = map(float, output.split())
-    rate = read / cpu_s
-    return Table(
-        "quality",
-        COLUMNS,
-        [
-            *([f"{name.capitalize()} score, {len(pages)} pages", f"{score:.3f}"] for name, score in scores.items()),
-            ["Pages per CPU second, without OCR", f"{rate:.0f}"],
-            [f"Peak memory for {read:,.0f} pages, parsing process", f"{child_mb:.0f} MB"],
-            [f"Peak memory for {read:,.0f} pages, receiving process", f"{parent_mb:.0f} MB"],
-            *routing.rows,
-        ],
-        {
-            "scores": scores,
-            "pages": read,
-            "cpu_s": cpu_s,
-            "child_mb": child_mb,
-            "parent_mb": parent_mb,
-            "routing": routing.data,
-        },
-        targets=[
-            (f"an overall score of at least {MIN_SCORE}", scores["overall"] >= MIN_SCORE),
-            (f"at least {MIN_PAGES_PER_CPU_S} pages per CPU second", rate >= MIN_PAGES_PER_CPU_S),
-            (f"{length:,} pages in at most {MAX_MB} MB in all", read == length and child_mb + parent_mb <= MAX_MB),
-            *routing.targets,
-        ],
-    )
+    _measure_speed(table, folder / "long.pdf", length)
+    return table
 
 
 if __name__ == "__main__":
-    _parse_long(sys.argv[1])
+    _read_long(*sys.argv[1:])

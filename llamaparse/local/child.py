@@ -8,6 +8,7 @@
 from __future__ import annotations
 
 import base64
+import gc
 import io
 import json
 import os
@@ -31,6 +32,8 @@ from llamaparse.local.steps import Steps
 
 NICENESS: Final = 10
 """Lower the child's priority, so that a document that takes minutes does not delay HTTP requests on the same cores."""
+ALLOCATIONS_PER_COLLECTION: Final = 50_000
+"""A page has an object for each glyph. At the default of 700, looking for cycles takes a fifth of the time."""
 
 
 def main(arguments: list[str]) -> None:
@@ -42,6 +45,7 @@ def main(arguments: list[str]) -> None:
         signal.signal(ignored, signal.SIG_IGN)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     os.nice(NICENESS)
+    gc.set_threshold(ALLOCATIONS_PER_COLLECTION)
     threading.Thread(target=_exit_on_disconnect, args=(parent,), daemon=True).start()
     with suppress(ValueError, OSError):  # not supported on every system
         resource.setrlimit(resource.RLIMIT_AS, (memory_bytes, memory_bytes))

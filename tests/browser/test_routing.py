@@ -43,12 +43,12 @@ def test_the_dashboard_shows_routed_pages_progress_and_savings(site, visit, requ
     page.goto(dashboard)  # The job's page would reload itself.
     run(site, address.rpartition("/")[2])
     page.goto(address)
-    expect(page.locator(".origin")).to_have_text(["local", "local", "provider", "provider", "local", "local"])
-    expect(page.locator("#page-3 .reason")).to_have_text("table")
-    expect(page.locator("#saved")).to_contain_text("12 credits")
+    expect(page.locator(".origin")).to_have_text(["local", "local", "local", "provider", "local", "local"])
+    expect(page.locator("#page-4 .reason")).to_have_text("picture")
+    expect(page.locator("#saved")).to_contain_text("15 credits")
     screenshot("job")
     page.goto(f"{dashboard}/overview")
-    expect(page.locator("#saved")).to_contain_text("12 credits by routing")
+    expect(page.locator("#saved")).to_contain_text("15 credits by routing")
     screenshot("overview")
 
     daily_budget(site, 2)

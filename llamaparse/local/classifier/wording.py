@@ -5,14 +5,17 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections import Counter
+from collections.abc import Sequence
 from typing import Final
 
-from llamaparse.local.pdf.engine import Layout
-from llamaparse.local.pdf.rows import Row
+from llamaparse.local.pdf.layout.blocks import Block, Kind, Table
 
 _UNDECODED: Final = re.compile(r"[\x00-\x08\x0e-\x1f\x80-\x9f\ue000-\uf8ff\ufffd\U000f0000-\U0010ffff]")
+_MIXED_SCRIPTS: Final = re.compile(
+    r"[a-z][\u0400-\u0dff\u0f00-\u1cff]|[\u0400-\u0dff\u0f00-\u1cff][a-z]|[\u0900-\u109f]"
+)
+"""A foreign letter inside a Latin word, or a script whose letters are not drawn in the order in which they are read."""
 _BULLET: Final = re.compile(r"^ *\S(?=\s)", re.M)
-"""Bullets come from symbol fonts, which have no Unicode values."""
 _MIN_LETTERS_TO_JUDGE: Final = 100
 _VOWEL_SHARES: Final = (0.27, 0.65)
 """Languages in Latin script lie between about 0.35 and 0.55."""
@@ -36,9 +39,9 @@ _BLANK: Final = re.compile(r"_{4,}|(?<=:) ?[.…]{6,}")
 _CHECKBOX: Final = re.compile(r"[☐☑☒□❏❑]|\[[ xX]\]")
 
 
-def is_garbled(layout: Layout, text_layer: str, text: str) -> bool:
-    """Whether a font has no Unicode values for some characters, or wrong ones."""
-    if layout.complexity is None or layout.complexity.is_garbled or _UNDECODED.search(_BULLET.sub("", text_layer)):
+def is_garbled(text: str) -> bool:
+    """Whether characters have no Unicode values, or do not add up to a language."""
+    if not text.strip() or _UNDECODED.search(text) or _MIXED_SCRIPTS.search(text):
         return True
     counts = Counter(unicodedata.normalize("NFD", text.lower()))
     letters = sum(count for character, count in counts.items() if character.isalpha())
@@ -54,14 +57,17 @@ def is_garbled(layout: Layout, text_layer: str, text: str) -> bool:
     return symbols >= max(_MAX_SYMBOLS_PER_LETTER * letters, _MIN_LETTERS_TO_JUDGE / 10)
 
 
-def has_formula(layout: Layout, rows: list[Row], text: str) -> bool:
+def has_formula(parts: Sequence[Block | Table]) -> bool:
     """Whether an equation stands on its own line, or the prose has more than a few mathematical symbols."""
-    if any(_LARGE_SYMBOL_FONT.search(item.font_name or "") for item in layout.text_items):
+    prose = [part for part in parts if not (isinstance(part, Block) and part.kind is Kind.CODE)]
+    lines = [cell for part in prose for line in part.lines for cell in line.parts or [line]]
+    fonts = {word.style.font.name for line in lines for word in line.words}
+    if any(map(_LARGE_SYMBOL_FONT.search, fonts)):
         return True
-    lines = (_URL.sub("", cell.text) for row in rows for cell in row)
-    if any(_is_equation(line) for line in lines):
+    texts = [_URL.sub("", line.text) if "=" in line.text else line.text for line in lines]
+    if any(map(_is_equation, texts)):
         return True
-    text = _URL.sub("", _BULLET.sub("", text))
+    text = _BULLET.sub("", "\n".join(texts))
     greek = [len(word) == 1 for word in _GREEK_WORD.findall(text)]
     variables = sum(greek) if 2 * sum(greek) > len(greek) else 0  # otherwise they are words of Greek
     return len(_OPERATOR.findall(text)) + len(_MATH_LETTER.findall(text)) + variables > _MAX_MATH_SYMBOLS

@@ -13,6 +13,9 @@ import pypdfium2.raw as pdfium_c
 from domain.errors import DocumentRefused
 from llamaparse.local.pdfium import PDFIUM_LOCK
 
+MAX_PAGES: Final = 20_000
+PAGE_ERRORS: Final = (pdfium.PdfiumError, ValueError, ArithmeticError)
+"""What a damaged page raises, or one with impossible geometry."""
 MAX_DECORATIVE_PATHS: Final = 50
 """On a page without text, more drawn paths than this are assumed to be letters drawn as outlines."""
 _INSPECTION_PX: Final = 1000
@@ -58,16 +61,14 @@ def has_form(document: pdfium.PdfDocument) -> bool:
         return bool(document.get_formtype() != pdfium_c.FORMTYPE_NONE)
 
 
-def text_layer(document: pdfium.PdfDocument, number: int) -> str:
-    """Return a page's text in drawing order. U+FFFE stands for a hyphen and the line break after it."""
-    with PDFIUM_LOCK, closing(document[number - 1]) as page, closing(page.get_textpage()) as text:
-        return str(text.get_text_range())
-
-
-def text_within_edges(document: pdfium.PdfDocument, number: int) -> str:
-    """Return a page's text without any that is cropped away, such as a printer's marks."""
-    with PDFIUM_LOCK, closing(document[number - 1]) as page, closing(page.get_textpage()) as text:
-        return str(text.get_text_bounded())
+def check_page_count(count: int) -> int:
+    """Return `count`, or raise `DocumentRefused` if it is over the limit."""
+    if count > MAX_PAGES:
+        raise DocumentRefused(
+            f"The document exceeds the limit of {MAX_PAGES:,} pages. Split it into smaller files.",
+            reason="TOO_MANY_PAGES",
+        )
+    return count
 
 
 def ink_share(document: pdfium.PdfDocument, number: int) -> float:

@@ -1,4 +1,4 @@
-"""The only caller of liteparse, which finds a page's layout and runs OCR.
+"""The only caller of liteparse, which runs OCR and finds tables that have no rules.
 
 liteparse has two behaviours that must never be triggered. It downloads language data that is missing, even when it
 was given a folder, so OCR runs only with files that were just seen. And it starts LibreOffice or another converter
@@ -34,12 +34,9 @@ class Engine:
     def __init__(self, path: Path, *, has_form: bool) -> None:
         self._path, self._has_form = path, has_form
 
-    def analyze(self, numbers: Sequence[int]) -> dict[int, Layout]:
-        """Return each page's blocks and `complexity` signals, without OCR. Damaged pages are left out."""
-        layouts = self._parse(numbers, ocr_enabled=False, include_complexity=True)
-        if not layouts and len(numbers) > 1:
-            return {number: layout for alone in numbers for number, layout in self.analyze([alone]).items()}
-        return layouts
+    def analyze(self, number: int) -> Layout | None:
+        """Return a page's blocks and `complexity` signals, without OCR. None if it is damaged."""
+        return self._parse([number], ocr_enabled=False, include_complexity=True).get(number)
 
     def recognize(self, number: int, languages: OcrLanguages) -> Layout | None:
         """Read a page with OCR, turning it if it was scanned sideways or upside down. None if OCR failed."""

@@ -11,8 +11,9 @@ from PIL import Image
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
 from llamaparse.local.page_image import IMAGE_ERRORS, IMAGE_FORMATS, image_frame, on_white
+from llamaparse.local.pdf.document import check_page_count
 from llamaparse.local.pdf.engine import OCR_DPI
-from llamaparse.local.pdf.reader import PageReader, check_page_count, damaged_page
+from llamaparse.local.pdf.reader import PageReader, damaged_page
 from llamaparse.local.steps import Steps
 
 _MAX_EDGE_PX: Final = 4096

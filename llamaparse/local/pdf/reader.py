@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -9,15 +10,22 @@ from typing import BinaryIO, Final
 
 import pypdfium2 as pdfium
 
-from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
-from llamaparse.local.pdf.document import count_pdf_pages, has_form, ink_share, open_pdf, text_layer
+from llamaparse.local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, has_form, ink_share, open_pdf
+from llamaparse.local.pdf.doubts import Doubt
+from llamaparse.local.pdf.draft import Draft, draft_page
 from llamaparse.local.pdf.engine import Engine, Layout, is_legible, open_engine
-from llamaparse.local.pdf.page import build_page
+from llamaparse.local.pdf.geometry import Box
+from llamaparse.local.pdf.ink.examine import Evidence, examine_page
+from llamaparse.local.pdf.ink.mapping import FontChecker
+from llamaparse.local.pdf.ink.marks import image_share
+from llamaparse.local.pdf.output.hyphens import Vocabulary
+from llamaparse.local.pdf.second_opinion import found_tables, found_words, undrawn_field_values
 from llamaparse.local.pdf.tessdata import choose_languages
 from llamaparse.local.steps import Steps
 
-MAX_PAGES: Final = 20_000
+_MAX_WRONG_SHARE: Final = 0.3
+"""With more wrong characters, a page's text layer is of no use."""
 _MAX_BLANK_INK: Final = 0.00005
 """Less than one short word."""
 _MAX_DUST_INK: Final = 0.001
@@ -42,23 +50,13 @@ def read_pdf(
         DocumentRefused: PDF_IS_BROKEN, PDF_IS_PROTECTED or TOO_MANY_PAGES.
     """
     numbers = select_pages(check_page_count(count_pdf_pages(content)))
-    reader, pages = PageReader(languages, steps), {page.page_number: page for page in steps.skipped_pages()}
+    reader = PageReader(languages, steps)
+    pages = {page.page_number: page for page in steps.skipped_pages()}
     for batch in steps.batches(numbers):
         # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
         with open_source(content) as source:
-            layouts = source.engine.analyze(batch)
-            pages |= {number: reader.read(source, number, layouts.get(number)) for number in batch}
+            pages |= reader.read(source, batch)
     return ParsedDocument(tuple(pages[number] for number in numbers), warnings=reader.warnings())
-
-
-def check_page_count(count: int) -> int:
-    """Return `count`, or raise `DocumentRefused` if it is over the limit."""
-    if count > MAX_PAGES:
-        raise DocumentRefused(
-            f"The document exceeds the limit of {MAX_PAGES:,} pages. Split it into smaller files.",
-            reason="TOO_MANY_PAGES",
-        )
-    return count
 
 
 def damaged_page(number: int) -> ParsedPage:
@@ -72,13 +70,20 @@ class Source:
 
     document: pdfium.PdfDocument
     engine: Engine
+    has_form: bool
 
 
 @contextmanager
 def open_source(content: BinaryIO) -> Iterator[Source]:
     """Open a PDF for one batch of pages."""
-    with open_pdf(content) as document, open_engine(content, has_form=has_form(document)) as engine:
-        yield Source(document, engine)
+    with open_pdf(content) as document:
+        is_form = has_form(document)
+        with open_engine(content, has_form=is_form) as engine:
+            yield Source(document, engine, is_form)
+
+
+class _Unreadable(Exception):
+    """A page has no result. The message completes "Page 3 ..."."""
 
 
 @dataclass
@@ -87,74 +92,142 @@ class PageReader:
 
     language_codes: Sequence[str]
     steps: Steps
+    _fonts: FontChecker = field(default_factory=FontChecker)
+    _vocabulary: Vocabulary = field(default_factory=Vocabulary)
+    _doubted: defaultdict[Doubt, list[int]] = field(default_factory=lambda: defaultdict(list))
     _incomplete: list[int] = field(default_factory=list)
     """Pages that needed a language that is not installed."""
 
-    def read(self, source: Source, number: int, layout: Layout | None) -> ParsedPage:
-        """Read a page from its text layer, or with OCR if that is missing or unusable."""
-        if layout is None:
-            return damaged_page(number)
-        self.steps.begin([number])
-        try:
-            page = build_page(number, layout, text_layer(source.document, number))
-            if layout.complexity is not None and layout.complexity.is_garbled:
-                return self._recognize(source, number, number, "has text in a font that cannot be decoded")
-            if not page.text:
-                scanned = self._read_scan(source, number, number)
-                return scanned if scanned.text or scanned.error else page
-            return self._read_stamped_scan(source, page) if _is_stamped_scan(layout) else page
-        except (pdfium.PdfiumError, ValueError):  # the latter for a page too thin to draw
-            return damaged_page(number)
+    def read(self, source: Source, numbers: Sequence[int]) -> dict[int, ParsedPage]:
+        """Read each page from its text layer, or with OCR if that is missing or unusable."""
+        pages: dict[int, ParsedPage] = {}
+        drafts: dict[int, Draft] = {}
+        for number in numbers:
+            self.steps.begin([number])
+            try:
+                drafts[number] = self._draft(source, number)
+                self._vocabulary.learn(drafts[number].lines)
+            except _Unreadable as error:
+                pages[number] = _failed(number, str(error))
+            except PAGE_ERRORS:
+                pages[number] = damaged_page(number)
+        for number, draft in drafts.items():
+            self.steps.begin([number])
+            pages[number] = draft.write(number, self._vocabulary)
+            for doubt in draft.doubts:
+                self._doubted[doubt].append(number)
+        return pages
 
     def read_picture(self, content: BinaryIO, number: int) -> ParsedPage:
         """Read a PDF of one scanned page, and give it `number`."""
         with open_source(content) as source:
-            return self._read_scan(source, 1, number)
+            try:
+                draft = self._read_scan(source, 1, number)
+            except _Unreadable as error:
+                return _failed(number, str(error))
+        if draft is None:
+            return ParsedPage(number)
+        self._vocabulary.learn(draft.lines)
+        return draft.write(number, self._vocabulary)
 
     def warnings(self) -> tuple[str, ...]:
-        """Name the pages that may lack text, and say what to install."""
-        if not self._incomplete:
-            return ()
-        listed = ", ".join(map(str, self._incomplete[:_MAX_LISTED_PAGES]))
-        more = " and others" if len(self._incomplete) > _MAX_LISTED_PAGES else ""
-        advice = choose_languages(self.language_codes).advice
-        return (f"Scanned text may be missing on page {listed}{more}, because an OCR language is missing. {advice}",)
+        """Name the pages that may lack text, with what to install, and those that failed verification."""
+        warnings = []
+        if self._incomplete:
+            advice = choose_languages(self.language_codes).advice
+            pages = _listed(self._incomplete)
+            warnings.append(
+                f"Scanned text may be missing on page {pages}, because an OCR language is missing. {advice}"
+            )
+        for doubt in Doubt:
+            if doubt in self._doubted:
+                warnings.append(f"Page {_listed(self._doubted[doubt])} may be wrong: {doubt.value}.")
+        return tuple(warnings)
 
-    def _read_scan(self, source: Source, position: int, number: int) -> ParsedPage:
+    def _draft(self, source: Source, number: int) -> Draft:
+        evidence = examine_page(source.document, number, self._fonts)
+        if evidence.wrong_share > _MAX_WRONG_SHARE:
+            return self._read_garbled(source, number)
+        if _is_stamped_scan(evidence) and (scanned := self._read_stamped_scan(source, number)):
+            return scanned
+        draft = draft_page(evidence)
+        is_form = evidence.has_annotations and source.has_form
+        if (is_form or draft.may_have_unruled_table) and (layout := source.engine.analyze(number)):
+            _consult(layout, draft)
+        if draft.parts or draft.notes:
+            return draft
+        return self._read_scan(source, number, number) or draft
+
+    def _read_garbled(self, source: Source, number: int) -> Draft:
+        """liteparse can recover the letters of some fonts that have no mapping."""
+        layout = source.engine.analyze(number)
+        can_recognize = bool(choose_languages(self.language_codes).available)
+        if can_recognize or layout is None or layout.complexity is None or layout.complexity.is_garbled:
+            draft = self._recognize(source, number, number, "has text in a font that cannot be decoded")
+        else:
+            draft = _draft_of(layout)
+        draft.doubts.add(Doubt.WRONG_CHARACTERS)
+        return draft
+
+    def _read_scan(self, source: Source, position: int, number: int) -> Draft | None:
+        """None if the page is empty."""
         ink = ink_share(source.document, position)
         if ink <= _MAX_BLANK_INK:
-            return ParsedPage(number)
-        page = self._recognize(source, position, number, "has no text layer")
-        if page.success and not page.text and ink > _MAX_DUST_INK:
-            return _failed(number, "has no text layer, and OCR found no text on it.")
-        return page
+            return None
+        draft = self._recognize(source, position, number, "has no text layer")
+        if not draft.parts and ink > _MAX_DUST_INK:
+            raise _Unreadable("has no text layer, and OCR found no text on it.")
+        return draft
 
-    def _read_stamped_scan(self, source: Source, page: ParsedPage) -> ParsedPage:
-        """The picture may also be a mere background, so the page is kept as it is unless OCR finds real words."""
+    def _read_stamped_scan(self, source: Source, number: int) -> Draft | None:
+        """The picture may also be a mere background, so this is None unless OCR finds real words."""
         languages = choose_languages(self.language_codes)
         if languages.missing:
-            self._incomplete.append(page.page_number)
-        layout = source.engine.recognize(page.page_number, languages)
-        return build_page(page.page_number, layout) if layout is not None and is_legible(layout) else page
+            self._incomplete.append(number)
+        layout = source.engine.recognize(number, languages)
+        return _draft_of(layout) if layout is not None and is_legible(layout) else None
 
-    def _recognize(self, source: Source, position: int, number: int, problem: str) -> ParsedPage:
+    def _recognize(self, source: Source, position: int, number: int, problem: str) -> Draft:
         languages = choose_languages(self.language_codes)
         if languages.missing:
             self._incomplete.append(number)
         if not languages.available:
-            return _failed(number, f"{problem}, and OCR is not available. {languages.advice}")
+            raise _Unreadable(f"{problem}, and OCR is not available. {languages.advice}")
         layout = source.engine.recognize(position, languages)
         if layout is None:
-            return _failed(number, f"{problem}, and OCR failed. Check the language data in {languages.folder}.")
-        return build_page(number, layout)
+            raise _Unreadable(f"{problem}, and OCR failed. Check the language data in {languages.folder}.")
+        return _draft_of(layout)
 
 
-def _is_stamped_scan(layout: Layout) -> bool:
-    """Whether a page is mostly picture and has little text, which did not come from an earlier OCR."""
-    signals = layout.complexity
-    if signals is None or signals.text_length > _MAX_STAMP_CHARACTERS or "invisible-text-layer" in signals.reasons:
+def _consult(layout: Layout, draft: Draft) -> None:
+    """Add liteparse's tables and field values. It does not turn a page, so its boxes may not apply."""
+    is_same_frame = abs(layout.width - draft.page.width) < 1
+    if is_same_frame and (tables := found_tables(layout, draft.words)):
+        draft.arrange(tables)
+    text = "\n".join(line.text for line in draft.lines)
+    draft.notes += undrawn_field_values(layout, text)
+
+
+def _draft_of(layout: Layout) -> Draft:
+    """Arrange the words that liteparse read. Nothing verifies them, so the doubts about their order say little."""
+    draft = Draft(Box(0, 0, layout.width, layout.height), found_words(layout))
+    draft.arrange()
+    if draft.may_have_unruled_table:
+        _consult(layout, draft)
+    draft.doubts.clear()
+    return draft
+
+
+def _is_stamped_scan(evidence: Evidence) -> bool:
+    """Whether a page is mostly picture and has a little text, which did not come from an earlier OCR."""
+    if evidence.is_ocr_layer or not 0 < len(evidence.glyphs) <= _MAX_STAMP_CHARACTERS:
         return False
-    return bool(signals.full_page_image or signals.image_coverage >= _MIN_SCAN_COVERAGE)
+    return image_share(evidence.page, evidence.marks) >= _MIN_SCAN_COVERAGE
+
+
+def _listed(numbers: list[int]) -> str:
+    listed = ", ".join(map(str, sorted(numbers)[:_MAX_LISTED_PAGES]))
+    return f"{listed} and others" if len(numbers) > _MAX_LISTED_PAGES else listed
 
 
 def _failed(number: int, problem: str) -> ParsedPage:

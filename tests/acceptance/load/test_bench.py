@@ -58,18 +58,17 @@ def test_a_comparison_runs(name: str) -> None:
 
 
 def test_quality_measures_every_target_from_a_relative_folder(tmp_path) -> None:
-    for folder in ("pages", "documents"):
+    for folder in ("pages", "filings"):
         (tmp_path / folder).mkdir()
     (tmp_path / "pages/a.pdf").write_bytes(pdf_of(("The rent is due on Friday.",)))
     (tmp_path / "pages/a.md").write_text("The rent is due on Friday.")
-    (tmp_path / "pages/hard.txt").write_text("a")
-    (tmp_path / "documents/three_papers_24p.pdf").write_bytes(pdf_of(("Prose",), ("y = 2 x",)))
+    (tmp_path / "filings/report.pdf").write_bytes(pdf_of(("Prose",), ("y = 2 x",)))
     output = subprocess.check_output(
-        [sys.executable, "-m", "bench", "--quick", "quality", "--data", "pages"],
+        [sys.executable, "-m", "bench", "--quick", "quality", "--data", "pages", "--filings", "filings"],
         cwd=ROOT,
         env={**os.environ, "BENCH_CALLER_FOLDER": str(tmp_path)},
         text=True,
         timeout=LIMIT_S,
     )
     results = [line.split(" | ")[1].removesuffix(" |") for line in output.splitlines() if line.startswith("| Routing")]
-    assert results == ["1 of 1", "1.000", "1", "1 of 2", "0 of 3"]
+    assert results == ["1 of 1", "1.000", "0.0% lost, 0.0% added, of 0", "0 of 3", "50%"]

@@ -18,7 +18,7 @@ def marker(number, name="report"):
 
 
 def mixed_pdf(layout, name="report"):
-    """A page for each letter of `layout`: ``p`` is prose, ``T`` has a table, and ``S`` is a picture without text."""
+    """A page for each letter of `layout`: ``p`` is prose, ``T`` has an open table, and ``S`` is a bare picture."""
     pdf = new_pdf()
     pdf.set_font("Helvetica", size=11)
     for number, kind in enumerate(layout, start=1):
@@ -29,6 +29,6 @@ def mixed_pdf(layout, name="report"):
         pdf.multi_cell(0, 6, f"{marker(number, name)} {PROSE}\n\n{PROSE}", align="L", new_x="LMARGIN", new_y="NEXT")
         if kind == "T":
             pdf.ln(6)
-            with pdf.table(ROWS):
+            with pdf.table(ROWS, borders_layout="HORIZONTAL_LINES"):
                 pass
     return bytes(pdf.output())

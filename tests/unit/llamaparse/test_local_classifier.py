@@ -12,7 +12,6 @@ from PIL import Image
 
 from domain.job.page_classes import ClassifiedPages
 from llamaparse.local.classifier import pages as classifier
-from llamaparse.local.pdf.engine import Engine
 from llamaparse.local.pool import ParserPool
 from tests.support.samples import expensive_pdfs
 from tests.support.samples.documents import new_pdf
@@ -143,13 +142,13 @@ EASY = {
     "drawn bullets": drawn_bullets,
     "shaded note": shaded_note,
     "letterhead": letterhead,
+    "ruled table": ruled_table,
     "link": lambda pdf: pdf.cell(text="https://example.org/?a=1&b=2", link="https://example.org/"),
     "equals sign in a sentence": lambda pdf: pdf.cell(text="Most of the tenants (n = 40) answered the survey."),
 }
 HARD = {
     "background scan": ("scan", lambda pdf: pdf.image(GREY, x=0, y=0, w=210, h=297)),
     "OCR layer": ("scan", ocr_layer),
-    "ruled table": ("table", ruled_table),
     "labels and amounts": ("table", lambda pdf: grid(pdf, COSTS, lefts=(25, 170))),
     "ascending amounts": ("table", lambda pdf: grid(pdf, sorted(COSTS, key=lambda row: int(row[1])))),
     "two amounts": ("table", lambda pdf: grid(pdf, [("Net", "100.00"), ("Total", "119.00")])),
@@ -246,19 +245,6 @@ def test_a_table_of_contents_is_easy_and_keeps_each_number_beside_its_title():
 def test_a_lone_number_at_the_foot_of_a_page_is_kept():
     (page,) = classify(page_with(lambda pdf: (pdf.text(25, 110, "Pay 120 now."), pdf.text(104, 288, "12")))).pages
     assert page.markdown.endswith("\n\n12")
-
-
-def test_a_page_is_not_kept_if_the_layout_engine_loses_text(monkeypatch):
-    analyze = Engine.analyze
-
-    def lossy(self, numbers):
-        layouts = analyze(self, numbers)
-        layouts[1].blocks.pop()
-        layouts[1].text_items.clear()
-        return layouts
-
-    monkeypatch.setattr(Engine, "analyze", lossy)
-    assert reasons(page_with(EASY["prose"])) == ["layout"]
 
 
 def test_the_pool_classifies_selected_pages_and_leaves_other_files_to_the_provider():

@@ -183,13 +183,14 @@ def test_pdf_with_non_finite_glyph_positions_is_read() -> None:
     large, small = b"3" + b"0" * 38, b"0." + b"0" * 31 + b"1"
     nowhere = b"BT /F1 12 Tf %b Tc 1 100 2%b %b 1000000 700 Tm (some words) Tj ET" % (large, b"0" * 19, small)
     assert one_page(bare_pdf(b"BT /F1 12 Tf 50 700 Td (some words) Tj ET"), "a.pdf").text == "some words"
-    assert one_page(bare_pdf(nowhere), "a.pdf").text.replace(" ", "") == "somewords"
+    assert one_page(bare_pdf(b"BT /F1 12 Tf 50 700 Td (on the page) Tj ET " + nowhere), "a.pdf").text == "on the page"
 
 
 def test_pdf_line_parsing_is_not_quadratic() -> None:
     before = time.process_time()
-    page = one_page(bare_pdf(b"BT /F1 1 Tf 5 700 Td " + (b"(" + b"a" * 30_000 + b") Tj ") * 4 + b"ET"), "a.pdf")
-    assert len(page.text) >= 120_000
+    drawing = b"BT /F1 4 Tf 5 790 Td " + (b"(" + b"an " * 100 + b") Tj 0 -4 Td ") * 190 + b"ET"
+    page = one_page(bare_pdf(drawing), "a.pdf")
+    assert page.text.count("an") == 19_000
     assert time.process_time() - before < 12.0
 
 

@@ -1,0 +1,16 @@
+"""The ways in which a page's result can fail verification."""
+
+from __future__ import annotations
+
+from enum import Enum
+
+
+class Doubt(Enum):
+    """Why a result may differ from what a reader sees. Each value completes "Page 3 may be wrong: ..."."""
+
+    OCR_LAYER = "its text comes from an earlier OCR, and was not compared with the picture"
+    WRONG_CHARACTERS = "some characters do not match their printed shapes"
+    UNCLEAR_TEXT = "some text is faint, cut off, crossed or printed over other text"
+    TURNED_TEXT = "it has sideways or right-to-left text"
+    READING_ORDER = "it has text side by side, in an uncertain order"
+    TABLE = "it has a table whose cells could not be verified"

@@ -1,0 +1,62 @@
+"""Rectangles on a page."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+
+@dataclass(slots=True, eq=False)
+class Box:
+    """A rectangle in points, from the top left corner of the page."""
+
+    left: float
+    top: float
+    right: float
+    bottom: float
+
+    @property
+    def width(self) -> float:
+        return self.right - self.left
+
+    @property
+    def height(self) -> float:
+        return self.bottom - self.top
+
+    @property
+    def middle(self) -> float:
+        """Halfway between top and bottom."""
+        return (self.top + self.bottom) / 2
+
+    @property
+    def centre(self) -> float:
+        """Halfway between left and right."""
+        return (self.left + self.right) / 2
+
+    def shares_column(self, other: Box) -> bool:
+        """Whether some part of one is above or below the other."""
+        return self.left < other.right and other.left < self.right
+
+    def shares_row(self, other: Box) -> bool:
+        """Whether some part of one is beside the other."""
+        return self.top < other.bottom and other.top < self.bottom
+
+    def contains(self, other: Box) -> bool:
+        """Whether all of `other` is inside."""
+        is_within_sides = self.left <= other.left and other.right <= self.right
+        return is_within_sides and self.top <= other.top and other.bottom <= self.bottom
+
+    def holds(self, other: Box) -> bool:
+        """Whether the midpoint of `other` is inside."""
+        return self.top <= other.middle <= self.bottom and self.left <= other.centre <= self.right
+
+
+def around(boxes: Iterable[Box]) -> Box:
+    """Return the smallest box that contains one or more boxes."""
+    listed = list(boxes)
+    return Box(
+        min([box.left for box in listed]),
+        min([box.top for box in listed]),
+        max([box.right for box in listed]),
+        max([box.bottom for box in listed]),
+    )

@@ -1,0 +1,1 @@
+"""Arrange words into lines, columns, tables and paragraphs, by their places alone."""

@@ -1,0 +1,1 @@
+"""Write a page's blocks as Markdown, plain text and items."""

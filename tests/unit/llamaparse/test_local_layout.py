@@ -1,0 +1,158 @@
+"""Text is read in the order, and in the blocks, in which a reader finds it."""
+
+from __future__ import annotations
+
+import textwrap
+
+import pytest
+
+from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, line, lines, paragraph, pdf, reasons, shown, text
+from tests.support.samples.local_parsing import parse
+
+SENDER = ["Northlight Mutual", "4 Mill Lane", "Leeds"]
+RECEIVER = ["Harbour Stores", "12 Quay Street", "Hull"]
+
+
+def blocks(drawing):
+    return kept(pdf(drawing)).markdown.split("\n\n")
+
+
+def across(left, right):
+    """Two texts side by side, drawn row by row."""
+    rows = [text(60, 200 + 14 * index, words) for index, words in enumerate(left)]
+    for index, words in enumerate(right):
+        rows[index] += text(320, 200 + 14 * index, words)
+    return b"".join(rows)
+
+
+def grid(rows, *, lefts=(60, 220, 380), without=()):
+    """A ruled table. `without` names the upright rules to leave out, as (row, column)."""
+    drawing = b"".join(box(lefts[0], 300 + 20 * index, lefts[-1] - lefts[0], 0.5) for index in range(len(rows) + 1))
+    for y, row in enumerate(rows):
+        drawing += b"".join(box(left, 300 + 20 * y, 0.5, 20) for x, left in enumerate(lefts) if (y, x) not in without)
+        drawing += b"".join(text(left + 4, 314 + 20 * y, cell) for left, cell in zip(lefts, row, strict=False))
+    return drawing
+
+
+def test_uneven_columns_are_read_one_after_the_other():
+    drawing = paragraph(60, 200, f"{LEASE} {LEASE}", width=42) + paragraph(320, 200, RENT, width=42)
+    assert " ".join(blocks(drawing)) == f"{LEASE} {LEASE} {RENT}"
+
+
+def test_columns_that_are_drawn_across_are_paid_for_and_still_read_in_turn_locally():
+    content = pdf(across(textwrap.wrap(f"{LEASE} {LEASE}", 42), textwrap.wrap(RENT, 42)))
+    assert reasons(content) == ["layout"]
+    parsed = parse(content, "a.pdf")
+    assert (parsed.text.split(), len(parsed.warnings)) == (f"{LEASE} {LEASE} {RENT}".split(), 1)
+
+
+@pytest.mark.parametrize(
+    "drawing",
+    [
+        across(SENDER, RECEIVER),
+        lines(60, 200, SENDER) + lines(320, 200, RECEIVER),
+        text(60, 200, "Fire") + text(220, 200, "250 a year") + text(400, 200, "No excess"),
+        lines(60, 200, ["Head of the department for", "claims and repairs"]) + text(450, 200, "2019"),
+        lines(60, 200, ["Regulatory", "burden"], size=30, pitch=34) + paragraph(240, 185, LEASE, width=45),
+    ],
+    ids=["addresses across", "addresses in turn", "one row", "wrapped cell", "title beside text"],
+)
+def test_short_texts_side_by_side_are_paid_for(drawing):
+    assert reasons(pdf(drawing + paragraph(60, 400, LEASE))) in (["layout"], ["table"])
+
+
+def test_two_addresses_are_not_shuffled_in_local_mode():
+    content = pdf(across(SENDER, RECEIVER) + paragraph(60, 400, LEASE))
+    assert parse(content, "a.pdf").text.split("\n")[:6] == SENDER + RECEIVER
+
+
+@pytest.mark.parametrize("step", [1, 5])
+def test_line_numbers_are_left_out(step):
+    wrapped = textwrap.wrap(" ".join([LEASE, RENT] * 3), 70)
+    numbers = b"".join(text(30, 186 + 14 * number, str(number)) for number in range(step, len(wrapped) + 1, step))
+    assert " ".join(blocks(numbers + lines(80, 200, wrapped))) == " ".join(wrapped)
+
+
+def test_the_numbers_of_a_list_are_not_taken_for_line_numbers():
+    items = ["Check the roof", "Clean the gutter", "Paint the door", "Test the alarm"]
+    markdown = kept(pdf(lines(60, 200, "1234") + lines(90, 200, items))).markdown
+    assert markdown.split("\n\n") == [f"{number} {item}" for number, item in enumerate(items, 1)]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        ("a long-term plan and another long-", "term promise", "another long-term promise"),
+        ("kept for the use of any third-", "party agent", "third-party agent"),
+        ("the yearly inspec-", "tion of the rooms", "inspection of"),
+        ("the tenant has an in-", "come of his own", "an income of"),
+        ("one flower, the crocus—", "and little else", "crocus—and"),
+        ("from the years 1990–", "1995 onwards", "1990–1995"),
+        ("is written in the anti-", "Jacobin style", "anti-Jacobin"),
+        ("both the pre-", "and the post-war rules", "pre- and the"),
+        ("see https://example.org/annual-", "report for more", "example.org/annual-report for"),
+    ],
+)
+def test_a_hyphen_or_dash_at_the_end_of_a_line(first, second, expected):
+    page = kept(pdf(lines(60, 200, [first, second])))
+    assert expected in page.markdown
+    assert expected in page.text.replace("\n", " ")
+
+
+@pytest.mark.parametrize("pitch", [13, 26], ids=["single", "double"])
+def test_paragraphs_are_divided_by_space(pitch):
+    drawing = paragraph(60, 200, LEASE, pitch=pitch) + paragraph(60, 208 + 3 * pitch, RENT, pitch=pitch)
+    assert blocks(drawing) == [LEASE, RENT]
+
+
+def test_paragraphs_are_divided_by_their_indents():
+    first, *others = textwrap.wrap(RENT, 80)
+    assert blocks(paragraph(60, 200, LEASE) + text(78, 242, first) + lines(60, 256, others)) == [LEASE, RENT]
+
+
+def test_a_list_ends_before_the_next_paragraph():
+    items = lines(75, 200, ["• the keys", "• the meter readings"])
+    assert blocks(items + paragraph(60, 228, RENT)) == ["- the keys\n- the meter readings", RENT]
+
+
+def test_bold_words_do_not_split_their_sentence():
+    drawing = (
+        text(60, 200, "The tenant shall keep the rooms in good order and shall report")
+        + text(60, 214, "Any Damage To The Roof Or To The Windows Of The Rooms", font="B")
+        + line(60, 228, shown("at once", font="B"), shown(" to the owner."))
+    )
+    (block,) = blocks(drawing)
+    assert block.endswith("report **Any Damage To The Roof Or To The Windows Of The Rooms at once** to the owner.")
+
+
+def test_a_drop_cap_begins_its_word():
+    wrapped = textwrap.wrap(LEASE[1:], 50)
+    drawing = text(60, 160, "The lease", size=20) + text(60, 214, "T", size=34)
+    assert blocks(drawing + lines(84, 200, wrapped[:2]) + lines(60, 228, wrapped[2:])) == ["# The lease", LEASE]
+
+
+def test_code_keeps_its_indentation():
+    code = ["def rent(rooms):", "    if rooms:", "        return 950 * rooms", "    return 0"]
+    drawing = paragraph(60, 200, LEASE) + lines(60, 260, code, font="M") + paragraph(60, 340, RENT)
+    assert blocks(drawing) == [LEASE, "\n".join(["```", *code, "```"]), RENT]
+
+
+def test_signs_that_markdown_would_hide_are_escaped():
+    assert blocks(text(60, 200, "Use <name> or *all* in file_name")) == [r"Use \<name> or \*all\* in file_name"]
+
+
+def test_a_fully_ruled_table_is_kept():
+    drawing = paragraph(60, 200, LEASE) + grid([("Cover", "Limit"), ("Fire", "250"), ("Theft", "")])
+    assert blocks(drawing) == [LEASE, "| Cover | Limit |\n| --- | --- |\n| Fire | 250 |\n| Theft |  |"]
+
+
+@pytest.mark.parametrize(
+    "table",
+    [
+        grid([("Both kinds",), ("Fire", "250"), ("Theft", "40")], without={(0, 1)}),
+        grid([("Cover", "Limit"), ("Fire", "250                 300"), ("Theft", "40")]),
+    ],
+    ids=["merged cell", "two values in a cell"],
+)
+def test_a_ruled_table_with_an_unverified_cell_is_paid_for(table):
+    assert reasons(pdf(paragraph(60, 200, LEASE) + table)) == ["table"]

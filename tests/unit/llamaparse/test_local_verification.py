@@ -1,0 +1,142 @@
+"""A result has what a reader sees on the page: no hidden text, no wrong letters, and every mark that changes a word."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.samples import expensive_pdfs
+from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, line, paragraph, pdf, reasons, shown, text
+from tests.support.samples.local_parsing import parse
+
+BODY = paragraph(60, 200, LEASE)
+SECRET = text(60, 300, "Offer 4100")
+LAYERS = {
+    "catalog": b"/OCProperties<</OCGs[3 0 R]/D<</OFF[3 0 R]>>>>",
+    "resources": b"/Properties<</L 3 0 R>>",
+    "objects": [b"<</Type/OCG/Name(Draft)>>"],
+}
+HIDDEN = {
+    "white on white": b"q 1 g %b Q" % SECRET,
+    "invisible": b"q 3 Tr %b Q" % SECRET,
+    "under a white box": SECRET + box(55, 288, 90, 16, grey=1),
+    "clipped away": b"q 0 0 10 10 re W n %b Q" % SECRET,
+    "in a hidden layer": b"/OC /L BDC %b EMC" % SECRET,
+    "beyond the edge": text(700, 300, "Offer 4100"),
+    "in a hidden layer under other text": b"/OC /L BDC %b EMC" % text(60, 200, "Offer 4100"),
+}
+
+
+def remapped(glyph, claimed, *, base=b"Helvetica"):
+    """A font that prints `glyph` for code 162, and claims that it is another character."""
+    mapping = b"begincmap 1 beginbfchar <A2> <%04x> endbfchar endcmap" % ord(claimed)
+    return {
+        "font": b"/Subtype/Type1/BaseFont/%b/Encoding<</Differences[162/%b]>>/ToUnicode 3 0 R" % (base, glyph),
+        "objects": [expensive_pdfs.stream(b"", mapping)],
+    }
+
+
+@pytest.mark.parametrize("how", HIDDEN)
+def test_hidden_text_is_left_out(how):
+    content = pdf(BODY + HIDDEN[how], **LAYERS)
+    assert kept(content).markdown == LEASE
+    (page,) = parse(content, "a.pdf").pages
+    assert "4100" not in page.markdown + page.text + page.items_json
+
+
+@pytest.mark.parametrize("is_box_on_top", [True, False])
+def test_a_blacked_out_number_leaves_a_mark_of_fixed_length(is_box_on_top):
+    sentence = text(60, 300, "The code is 73150 for now.", font="M", size=10)
+    cover = box(131, 290, 32, 13)
+    page = kept(pdf(BODY + (sentence + cover if is_box_on_top else cover + sentence)))
+    assert page.markdown.endswith("The code is ███ for now.")
+
+
+def test_a_value_that_was_painted_over_and_replaced_is_left_out():
+    corrected = text(60, 300, "Pay 4100 today") + box(55, 288, 200, 16, grey=1) + text(60, 300, "Pay 2750 today")
+    assert kept(pdf(BODY + corrected)).markdown.endswith("\n\nPay 2750 today")
+
+
+def test_text_that_differs_from_its_background_only_in_hue_is_read():
+    panel = b"q 0 0.51 0 rg 55 480 300 40 re f Q q 1 0 0 rg %b Q" % text(60, 300, "Red words on a green panel")
+    assert kept(pdf(BODY + panel)).markdown.endswith("Red words on a green panel")
+
+
+@pytest.mark.parametrize(
+    "drawing",
+    [
+        b"q 0.93 g %b Q" % SECRET,
+        SECRET + text(62, 301, "Other words here"),
+        text(520, 300, "This line runs off the edge of the page"),
+    ],
+    ids=["faint", "overprinted", "cut off"],
+)
+def test_unclear_text_is_paid_for_and_warned_about(drawing):
+    content = pdf(BODY + drawing)
+    assert reasons(content) == ["layout"]
+    assert len(parse(content, "a.pdf").warnings) >= 1
+
+
+def test_struck_out_words_are_marked_and_underlined_ones_are_not():
+    sentence = text(60, 300, "Pets are not allowed here", font="M", size=10)
+    page = kept(pdf(BODY + sentence + box(114, 296.7, 18, 0.6) + box(138, 301.2, 42, 0.6)))
+    assert page.markdown.endswith("Pets are ~~not~~ allowed here")
+    assert page.text.endswith("Pets are ~~not~~ allowed here")
+
+
+def test_raised_and_lowered_digits_stay_apart_from_their_numbers():
+    pieces = [shown("Built in 1900"), shown("23", size=7, rise=4), shown(" for CO"), shown("2", size=7, rise=-2)]
+    page = kept(pdf(BODY + line(60, 300, *pieces)))
+    assert page.markdown.endswith("Built in 1900<sup>23</sup> for CO<sub>2</sub>")
+    assert page.text.endswith("Built in 1900²³ for CO₂")
+
+
+@pytest.mark.parametrize(
+    ("glyph", "claimed", "base", "words"),
+    [
+        (b"fi", "W", b"Times-Roman", b"This is the speci\xa2c rule for all of the rooms"),
+        (b"Euro", "e", b"Helvetica", b"The monthly rent for all rooms is \xa2950"),
+        (b"degree", "8", b"Times-Roman", b"The water must always be kept at 60\xa2 or more"),
+        (b"a20", "4", b"ZapfDingbats", b"\xa2"),
+    ],
+    ids=["ligature", "euro", "degree", "tick"],
+)
+def test_a_glyph_that_claims_to_be_another_character_is_garbled(glyph, claimed, base, words):
+    content = pdf(BODY + text(60, 300, words, font="X"), **remapped(glyph, claimed, base=base))
+    assert reasons(content) == ["garbled"]
+    assert len(parse(content, "a.pdf").warnings) == 1
+
+
+def test_local_mode_reads_a_wrongly_mapped_ligature_as_it_is_printed():
+    words = b"The \xa2oor of the \xa2at must be kept dry by the tenant"
+    content = pdf(BODY + text(60, 300, words, font="X"), **remapped(b"fl", "&"))
+    assert parse(content, "a.pdf").markdown.endswith("The floor of the flat must be kept dry by the tenant")
+
+
+def test_a_loose_accent_joins_its_letter():
+    drawing = b"BT /T 12 Tf 60 500 Td [(The caf) -55 <B4> 388 (e is closed)] TJ ET"
+    assert kept(pdf(BODY + drawing)).markdown.endswith("The café is closed")
+
+
+def test_the_second_of_two_overlapping_letters_is_not_lost():
+    italic = b"/Subtype/Type1/BaseFont/Times-BoldItalic"
+    letters = zip("Offer", (60, 68.7, 72.2, 76.2, 81.5), strict=True)
+    drawing = b"".join(text(left, 300, letter, font="X", size=12) for letter, left in letters)
+    assert kept(pdf(BODY + drawing, font=italic)).text.endswith("Offer")
+
+
+def test_a_rule_with_slanted_ends_and_invisible_spaces_are_no_reason_to_pay():
+    rule = b"60 400 m 540 400 l 539 399 l 61 399 l f "
+    spaces = b"q 3 Tr %b Q" % b"".join(text(500, 200 + 14 * index, " ") for index in range(4))
+    assert kept(pdf(BODY + rule + spaces)).markdown == LEASE
+
+
+def test_a_logo_with_words_is_paid_for_unless_it_runs_through_the_document():
+    logo = b"".join(b"%d 770 m %d 782 l %d 770 l f " % (left, left + 4, left + 8) for left in range(480, 540, 10))
+    assert reasons(pdf(BODY + logo, paragraph(60, 200, RENT))) == ["picture", "plain_text"]
+    assert reasons(pdf(BODY + logo, paragraph(60, 200, RENT) + logo)) == ["plain_text", "plain_text"]
+
+
+def test_a_warning_names_the_pages_that_failed_verification():
+    faint = BODY + b"q 0.93 g %b Q" % SECRET
+    (warning,) = parse(pdf(BODY, faint, BODY, faint), "a.pdf").warnings
+    assert "2, 4" in warning
