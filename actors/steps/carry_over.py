@@ -38,7 +38,9 @@ def carry_over(context: Context, snapshot: Snapshot) -> Snapshot:
     job = snapshot.job
     if job.remaining_pages is None or job.parsed_path is not None:
         return snapshot
-    if (source := last_job_with_pages(job)) is not None:
+    source = last_job_with_pages(job)
+    # An earlier release may have left the simulator's pages in live data.
+    if source is not None and not source.simulated:
         try:
             return _take_over(context, snapshot, source)
         except ResultLost as error:

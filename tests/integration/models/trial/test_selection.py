@@ -13,6 +13,7 @@ from models.admin.tokens import Scope, create_token, find_bearer
 from models.db.database import close_connection, open_database
 from models.db.startup import database_url, store_url
 from models.jobs.records import get_job
+from models.jobs.redo import create_retry
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.storage.store import Store
 from models.tables import Attempt, Job
@@ -20,9 +21,11 @@ from models.trial.marker import DataSet
 from models.trial.open_data import is_simulated, is_trial
 from models.trial.selection import Provider, open_data_for, open_data_to_read
 from tests.support.database import state_of
+from tests.support.provider.simulator_control import make_pdf
 from tests.support.world import world_of
 
 LIVE, TRIAL = Provider(DataSet.LIVE, "https://provider.test"), Provider(DataSet.TRIAL)
+SIMULATOR_KEY_ID = sha256(SIMULATOR_KEY.encode()).hexdigest()[:12]
 
 
 class Installation:
@@ -47,8 +50,7 @@ class Installation:
     def parse(self, *, simulated=False):
         job = self.world.run_until(self.world.submit_sample(options={"disable_cache": True}))
         if simulated:
-            key_id = sha256(SIMULATOR_KEY.encode()).hexdigest()[:12]
-            Attempt.update(key_id=key_id).where(Attempt.job == job.job_id).execute()
+            Attempt.update(key_id=SIMULATOR_KEY_ID).where(Attempt.job == job.job_id).execute()
         return job
 
     def write_simulated_since(self):
@@ -148,3 +150,18 @@ def test_asking_for_a_trial_that_does_not_exist_is_an_error(site):
     site.start(LIVE)
     with pytest.raises(BadSetting):
         site.read(DataSet.TRIAL)
+
+
+def test_a_live_retry_takes_no_pages_from_a_released_trial_job(site):
+    site.parse()
+    site.write_simulated_since()
+    path = site.world.folder / "three.pdf"
+    make_pdf(path, ["one", "two", "three"])
+    job = site.world.run_until(site.world.submit_file(path))
+    Attempt.update(key_id=SIMULATOR_KEY_ID).where(Attempt.job == job.job_id).execute()
+    Job.update(failed_pages=[2]).where(Job.job_id == job.job_id).execute()
+    site.start(LIVE)
+    now = site.world.now()
+    retry = site.world.run_until(create_retry(get_job(job.job_id), who="test", token=None, now=now, due_at=now))
+    assert (retry.state, is_simulated(retry)) == (JobState.COMPLETED, False)
+    assert [attempt.target_pages for attempt in Attempt.select().where(Attempt.job == retry.job_id)] == [None]
