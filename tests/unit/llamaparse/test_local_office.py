@@ -381,6 +381,7 @@ def test_a_document_cut_anywhere(number: int, data: st.DataObject, suffix: str) 
     is_text_or_refused(content[: data.draw(st.integers(0, len(content)))], name + suffix)
 
 
+@pytest.mark.filterwarnings("ignore::UserWarning:PIL")  # Pillow warns of a damaged TIFF before it rejects it
 @given(number=st.integers(0, 13), data=st.data(), junk=st.binary(min_size=1, max_size=12))
 @settings(max_examples=250, deadline=None)
 def test_a_document_overwritten_anywhere(number: int, data: st.DataObject, junk: bytes) -> None:

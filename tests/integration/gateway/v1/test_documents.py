@@ -546,6 +546,8 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "routing": "provider",
         "routing_note": None,
         "local_pages": 0,
+        "local_version": None,
+        "simulated": False,
         "saved_credits": 0,
         "estimate_credits": None,
         "credits": 0,
