@@ -10,7 +10,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import mean
 
@@ -49,6 +49,15 @@ class Inputs:
     pages: Path
     recorded: Path | None = None
     filings: Path | None = None
+
+
+@dataclass
+class Findings:
+    """The parts of the result, as the measurements add them."""
+
+    rows: list[list[str]] = field(default_factory=list)
+    data: dict[str, object] = field(default_factory=dict)
+    targets: list[tuple[str, bool]] = field(default_factory=list)
 
 
 def _markdown(pool: ParserPool, path: Path) -> str:
@@ -136,35 +145,35 @@ def _mean_score(results: dict[Path, str]) -> float:
     return mean([score_page(_truth(source), markdown)["overall"] for source, markdown in results.items()] or [0.0])
 
 
-def _measure_engine(table: Table, results: dict[Path, str], recorded: Path | None) -> None:
+def _measure_engine(found: Findings, results: dict[Path, str], recorded: Path | None) -> None:
     pages = [score_page(_truth(source), markdown) for source, markdown in results.items()]
-    scores = {name: mean(found) for name in MEASURES if (found := [page[name] for page in pages if name in page])}
-    table.rows += [[f"{name.capitalize()} score, {len(pages)} pages", f"{score:.3f}"] for name, score in scores.items()]
-    table.data["scores"] = scores
-    table.targets.append((f"an overall score of at least {MIN_SCORE}", scores["overall"] >= MIN_SCORE))
+    scores = {name: mean(known) for name in MEASURES if (known := [page[name] for page in pages if name in page])}
+    found.rows += [[f"{name.capitalize()} score, {len(pages)} pages", f"{score:.3f}"] for name, score in scores.items()]
+    found.data["scores"] = scores
+    found.targets.append((f"an overall score of at least {MIN_SCORE}", scores["overall"] >= MIN_SCORE))
     if recorded is None:
         return
     theirs = {source: path.read_text() for source in results if (path := recorded / f"{source.stem}.md").exists()}
     for name, compared in (("provider", theirs), ("local parser", {source: results[source] for source in theirs})):
         label = f"{len(theirs)} recorded pages, {name}"
-        table.rows.append([f"{label}: overall score", f"{_mean_score(compared):.3f}"])
-        table.rows.append([f"{label}: paragraph breaks", _describe_breaks(_count_breaks(compared))])
+        found.rows.append([f"{label}: overall score", f"{_mean_score(compared):.3f}"])
+        found.rows.append([f"{label}: paragraph breaks", _describe_breaks(_count_breaks(compared))])
 
 
-def _measure_routing(table: Table, pool: ParserPool, sources: list[Path], folder: Path) -> None:
+def _measure_routing(found: Findings, pool: ParserPool, sources: list[Path], folder: Path) -> None:
     classified = {source: _classify(pool, source) for source in sources}
     kept = {source: ParsedDocument(result.pages).markdown for source, result in classified.items() if result.easy}
     breaks = _count_breaks(kept)
     scan_count = _write_scans(sources, folder / "scans.pdf")
     scans = _classify(pool, folder / "scans.pdf")
-    table.rows += [
+    found.rows += [
         ["Routing: pages kept local", f"{len(kept)} of {len(sources)}"],
         ["Routing: their score", f"{_mean_score(kept):.3f}"],
         ["Routing: their paragraph breaks", _describe_breaks(breaks)],
         ["Routing: scanned pages kept local", f"{len(scans.easy)} of {len(scans.classes)}"],
     ]
-    table.data["routing"] = {"kept": len(kept), "breaks": vars(breaks), "scans": len(scans.easy)}
-    table.targets += [
+    found.data["routing"] = {"kept": len(kept), "breaks": vars(breaks), "scans": len(scans.easy)}
+    found.targets += [
         (f"at least {MIN_KEPT_SHARE:.0%} of the pages kept local", len(kept) / len(sources) >= MIN_KEPT_SHARE),
         (
             f"at most {MAX_WRONG_BREAKS_SHARE:.0%} of their paragraph breaks lost, and as many added",
@@ -174,7 +183,7 @@ def _measure_routing(table: Table, pool: ParserPool, sources: list[Path], folder
     ]
 
 
-def _measure_filings(table: Table, pool: ParserPool, filings: Path) -> None:
+def _measure_filings(found: Findings, pool: ParserPool, filings: Path) -> None:
     """Each filing counts by its length, so the result estimates the share of all their pages."""
     total = 0
     kept = 0.0
@@ -185,42 +194,42 @@ def _measure_filings(table: Table, pool: ParserPool, filings: Path) -> None:
         numbers = random.Random(path.name).sample(range(1, count + 1), min(PAGES_PER_FILING, count))
         total += count
         kept += count * len(_classify(pool, path, numbers).easy) / len(numbers)
-    table.rows.append([f"Routing: pages kept local in {len(paths)} company filings", f"{kept / total:.0%}"])
-    table.data["filings_kept"] = kept / total
-    table.targets.append(
+    found.rows.append([f"Routing: pages kept local in {len(paths)} company filings", f"{kept / total:.0%}"])
+    found.data["filings_kept"] = kept / total
+    found.targets.append(
         (f"at least {MIN_FILINGS_KEPT_SHARE:.0%} of the filings' pages kept", kept / total >= MIN_FILINGS_KEPT_SHARE)
     )
 
 
-def _measure_speed(table: Table, path: Path, length: int) -> None:
+def _measure_speed(found: Findings, path: Path, length: int) -> None:
     for task, label in (("route", "routing"), ("parse", "local mode without OCR")):
         command = [sys.executable, "-m", "bench.quality", task, str(path)]
         output = subprocess.check_output(command, env={**os.environ, "TESSDATA_PREFIX": str(path.parent)})
         read, cpu_s, peak_mb = map(float, output.split())
-        table.rows.append([f"Pages per CPU second, {label}", f"{read / cpu_s:.0f}"])
-        table.rows.append([f"Peak memory for {read:,.0f} pages, {label}", f"{peak_mb:.0f} MB"])
-        table.data[task] = {"pages": read, "cpu_s": cpu_s, "peak_mb": peak_mb}
+        found.rows.append([f"Pages per CPU second, {label}", f"{read / cpu_s:.0f}"])
+        found.rows.append([f"Peak memory for {read:,.0f} pages, {label}", f"{peak_mb:.0f} MB"])
+        found.data[task] = {"pages": read, "cpu_s": cpu_s, "peak_mb": peak_mb}
         is_met = read == length and read / cpu_s >= MIN_PAGES_PER_CPU_S and peak_mb <= MAX_MB
-        table.targets.append((f"{label}: at least {MIN_PAGES_PER_CPU_S} pages per CPU second, in {MAX_MB} MB", is_met))
+        found.targets.append((f"{label}: at least {MIN_PAGES_PER_CPU_S} pages per CPU second, in {MAX_MB} MB", is_met))
 
 
 def run(inputs: Inputs, folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
     """One round, whatever `rounds` is: the score does not vary, and the time is CPU time."""
     sources = find_sources(inputs.pages)
-    table = Table("quality", COLUMNS, [], {}, targets=[])
+    found = Findings()
     say(f"scoring {len(sources)} documents")
     with closing(ParserPool()) as pool:
-        _measure_engine(table, {source: _markdown(pool, source) for source in sources}, inputs.recorded)
+        _measure_engine(found, {source: _markdown(pool, source) for source in sources}, inputs.recorded)
         say("routing them, and scans of them")
-        _measure_routing(table, pool, sources, folder)
+        _measure_routing(found, pool, sources, folder)
         if inputs.filings is not None:
             say("routing a sample of each filing")
-            _measure_filings(table, pool, inputs.filings)
+            _measure_filings(found, pool, inputs.filings)
     length = LONG_PAGES if is_full(seconds) else QUICK_PAGES
     say(f"reading {length:,} pages")
     _write_long_pdf(sources, length, folder / "long.pdf")
-    _measure_speed(table, folder / "long.pdf", length)
-    return table
+    _measure_speed(found, folder / "long.pdf", length)
+    return Table("quality", COLUMNS, found.rows, found.data, targets=found.targets)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from domain.errors import DocumentRefused
 from llamaparse.local.pdfium import PDFIUM_LOCK
 
 MAX_PAGES: Final = 20_000
-PAGE_ERRORS: Final = (pdfium.PdfiumError, ValueError, ArithmeticError)
+PAGE_ERRORS: Final = (pdfium.PdfiumError, ValueError, ArithmeticError, LookupError)
 """What a damaged page raises, or one with impossible geometry."""
 MAX_DECORATIVE_PATHS: Final = 50
 """On a page without text, more drawn paths than this are assumed to be letters drawn as outlines."""

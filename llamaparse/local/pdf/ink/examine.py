@@ -49,7 +49,7 @@ def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker) 
     """Examine a page, counted from 1. A page whose text is mostly sideways is turned first.
 
     Raises:
-        pdfium.PdfiumError, ValueError, ArithmeticError: the page is damaged, or its geometry is impossible.
+        PAGE_ERRORS: the page is damaged, or its geometry is impossible.
     """
     with PDFIUM_LOCK:
         with closing(document[number - 1]) as page:
