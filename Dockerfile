@@ -13,6 +13,7 @@ COPY pyproject.toml README.md LICENSE ./
 COPY domain domain
 COPY models models
 COPY llamaparse llamaparse
+COPY parsegate_local parsegate_local
 COPY actors actors
 COPY gateway gateway
 COPY parsegate_client parsegate_client

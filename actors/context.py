@@ -21,7 +21,6 @@ from domain.errors import StoreUnavailable
 from domain.ratelimit.policy import Route
 from domain.settings import Mode, Settings
 from domain.wire.messages import Message
-from llamaparse.local.pool import ParserPool
 from llamaparse.provider import Provider
 from llamaparse.router import Engine, choose_engine
 from models.admin.runtime_settings import Cached, Exhausted, Flags, read_flags
@@ -32,6 +31,7 @@ from models.ratelimit.breakers import EndpointStatus, list_breakers
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 from models.tables import Job
+from parsegate_local.pool import ParserPool
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 

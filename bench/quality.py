@@ -21,7 +21,7 @@ from bench.scoring import Breaks, score_page
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument
 from domain.job.page_classes import ClassifiedPages
-from llamaparse.local.pool import ParserPool
+from parsegate_local.pool import ParserPool
 
 MIN_SCORE = 0.91
 MIN_KEPT_SHARE = 0.22

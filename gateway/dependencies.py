@@ -22,10 +22,10 @@ from gateway.http.problems import Problem
 from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import run_in
 from gateway.publishing.publisher import Publisher
-from llamaparse.local.pool import MAX_CHILDREN, MAX_RENDERERS, ParserPool
 from models.jobs.correlation import labels_of, labels_of_job
 from models.storage.store import Store
 from models.tables import Job
+from parsegate_local.pool import MAX_CHILDREN, MAX_RENDERERS, ParserPool
 
 MAX_INLINE_BYTES: Final = 4 * 1024
 """Requests up to this size are cheap enough to parse on the event loop."""

@@ -1,3 +1,3 @@
-"""The LlamaParse client, the local parser and the simulator."""
+"""The LlamaParse client and the simulator."""
 
 __distribution__ = "parsegate"  # See parsegate/name_clashes.py.

@@ -73,9 +73,9 @@ BY_NAME = {
     "integration/models/test_query_plans.py::test_no_query_scans_a_growing_table": FULL,
     "simulation/test_simulation.py::test_replay_is_deterministic": FULL,
     # These take 10 seconds or more to reach a limit.
-    "unit/llamaparse/test_local_child.py::test_a_document_that_eats_memory_fails_alone": FULL,
-    "unit/llamaparse/test_local_child.py::test_the_time_limit_applies_to_each_step": FULL,
-    "unit/llamaparse/test_local_child.py::test_a_stuck_child_is_replaced": FULL,
+    "unit/parsegate_local/test_child.py::test_a_document_that_eats_memory_fails_alone": FULL,
+    "unit/parsegate_local/test_child.py::test_the_time_limit_applies_to_each_step": FULL,
+    "unit/parsegate_local/test_child.py::test_a_stuck_child_is_replaced": FULL,
 }
 
 # These download packages: see third_party.py and conda.py.

@@ -21,7 +21,6 @@ from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUn
 from domain.settings import Mode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from llamaparse.egress.transport import DeadlineTransport
-from llamaparse.local.pdf.tessdata import installed_languages
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
 from models.db.database import (
@@ -45,6 +44,7 @@ from parsegate.cli.connection import call, connect, describe_error
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.doctor.price_check import describe_rate
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
+from parsegate_local.pdf.tessdata import installed_languages
 
 TIMEOUT_S: Final = 5.0
 MAX_CLOCK_SKEW_S: Final = 5.0

@@ -17,7 +17,7 @@ import pika
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError
 
-from llamaparse.estimates.page_count import count_pages
+from parsegate_local.estimates.page_count import count_pages
 from tests.support.samples.documents import TestDocument, make_documents
 from tests.support.samples.fifty_documents import submit_message, tier_of
 

@@ -14,11 +14,11 @@ from peewee import OperationalError, SqliteDatabase
 from domain.errors import StoreUnavailable
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.wire.messages import Message
-from llamaparse.estimates.page_count import count_pages
-from llamaparse.local.parser import parse_locally
 from models.db.database import database
 from models.db.engines import COMPILED_STATEMENTS
 from models.storage.store import Store
+from parsegate_local.estimates.page_count import count_pages
+from parsegate_local.parser import parse_locally
 from tests.simulation.documents import is_counted, length_of, page_text, selected_pages
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
@@ -196,13 +196,13 @@ class Parsers:
     """Runs the local parser in process, without child processes."""
 
     def parse(self, content: BinaryIO, filename: str, *, on_wait: object, **kwargs: Any) -> ParsedDocument:
-        """See `llamaparse.local.pool.ParserPool.parse`."""
+        """See `parsegate_local.pool.ParserPool.parse`."""
         if length_of(text := _peek(content)) > 1:
             return ParsedDocument(tuple(ParsedPage(n, page_text(text, n)) for n in selected_pages(text, kwargs)))
         return parse_locally(content, filename, **kwargs)
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
-        """See `llamaparse.local.pool.ParserPool.count`."""
+        """See `parsegate_local.pool.ParserPool.count`."""
         text = _peek(content)
         return PageCount(length_of(text), False, "pdf") if is_counted(text) else count_pages(content, filename)
 

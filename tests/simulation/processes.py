@@ -33,13 +33,13 @@ from domain.settings import Settings
 from domain.wire.messages import Message, validate_message
 from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
-from llamaparse.local.pool import ParserPool
 from models.admin.runtime_settings import Cached, read_flags
 from models.db.database import database, reading
 from models.jobs.schedule import next_due, next_waiting_due
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.limiter import RateLimiter
+from parsegate_local.pool import ParserPool
 from tests.simulation.adapters import Faults, Network, Parsers, QueuedMessage, SimStore
 from tests.simulation.fibers import Fiber, Fibers, Process
 from tests.simulation.provider import BASE_URL, Provider

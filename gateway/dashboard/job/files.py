@@ -20,10 +20,10 @@ from gateway.http.threads import run_in
 from gateway.v1.results.artifact_stream import send_attachment
 from gateway.v1.results.artifacts import ArtifactContent
 from gateway.v1.results.resource import Result
-from llamaparse.local.file_kind import HEAD_BYTES, preview_kind
 from models.admin.tokens import Bearer
 from models.storage.store import CHUNK_BYTES
 from models.tables import Document
+from parsegate_local.file_kind import HEAD_BYTES, preview_kind
 
 
 class JobResult(Result):

@@ -9,7 +9,7 @@ from typing import Final, Literal, TypeVar
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
-from llamaparse.local.pool import MAX_RENDERERS
+from parsegate_local.pool import MAX_RENDERERS
 
 WAIT_S: Final = 30.0
 _BUSY: Final = Problem(503, "rendering_busy", "Other documents are being rendered. Try again shortly.")

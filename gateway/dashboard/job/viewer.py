@@ -17,9 +17,9 @@ from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
 from gateway.http.urls import url
 from gateway.v1.results.parts import ResultParts, is_missing_on_fast_tier, open_parts
-from llamaparse.local.file_kind import HEAD_BYTES, preview_kind
-from llamaparse.local.pool import ParserInternalError
 from models.tables import Job
+from parsegate_local.file_kind import HEAD_BYTES, preview_kind
+from parsegate_local.pool import ParserInternalError
 
 PAGES_PER_VIEW: Final = 10
 MAX_PLAIN_CHARACTERS: Final = 50_000

@@ -18,7 +18,7 @@ from gateway.http.bulkhead import Bulkhead
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.v1.money.page_counts import MAX_PAGES, Counted, Unpriced
-from llamaparse.local.pool import MAX_CHILDREN, ParserPool
+from parsegate_local.pool import MAX_CHILDREN, ParserPool
 
 TIME_LIMIT_S: Final = 20.0
 """For all documents of a request: enough for several hundred pages."""

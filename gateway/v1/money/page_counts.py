@@ -25,8 +25,8 @@ from gateway.http.problems import Problem
 from gateway.http.spool import Spool
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
-from llamaparse.local.pool import MAX_CHILDREN, ParserPool
 from models.storage.store import Store
+from parsegate_local.pool import MAX_CHILDREN, ParserPool
 
 MAX_FILES: Final = 100
 MAX_CONCURRENT: Final = 64

@@ -16,7 +16,6 @@ from typing import Any, Final
 import pypdfium2
 import pypdfium2.raw
 
-from llamaparse.local.pdfium import PDFIUM_LOCK
 from llamaparse.simulator.api.parse_request import PageSelection, ParseParams
 from llamaparse.simulator.formats.epub import read_epub
 from llamaparse.simulator.formats.markup import csv_pages, html_pages, rtf_pages, text_pages
@@ -31,6 +30,7 @@ from llamaparse.simulator.formats.pages import (
     Page,
     UnreadableDocument,
 )
+from parsegate_local.pdfium import PDFIUM_LOCK
 
 HEAD_BYTES: Final = 1024
 IMAGE_MAGIC: Final = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"GIF87a", b"GIF89a", b"II*\x00", b"MM\x00*", b"BM")

@@ -19,7 +19,6 @@ from domain.errors import BadSetting, OrderRefused
 from domain.money.amounts import format_usd
 from domain.money.pricing import DEFAULT_TIER, TIERS
 from domain.settings import read_settings
-from llamaparse.local.pool import ParserPool
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.compare.page import check_writable, compare_page, write_report
 from parsegate.cli.compare.provider import parse_sample
@@ -30,6 +29,7 @@ from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.quote import budget_lines, check_fields, price_counts
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import Server, open_server
+from parsegate_local.pool import ParserPool
 
 DEFAULT_SAMPLE: Final = 20
 MAX_SAMPLE: Final = 500

@@ -16,12 +16,12 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from domain.errors import DocumentRefused, StoreUnavailable
 from domain.money.amounts import format_usd
-from llamaparse.local.pool import ParserInternalError, ParserPool
 from parsegate.cli.compare.differences import Kind, Passage, align
 from parsegate.cli.compare.provider import ProviderPage
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.compare.words import Word, read_words
 from parsegate.cli.parse.report import count
+from parsegate_local.pool import ParserInternalError, ParserPool
 
 CONTEXT_WORDS: Final = 5
 TOO_LARGE: Final = "The results are too large to compare. Their Markdown is below."

@@ -11,9 +11,9 @@ from typing import BinaryIO
 from domain.errors import OrderRefused
 from domain.job.documents import PageCount, ParsedPage
 from domain.job.page_classes import PageReason
-from llamaparse.local.pool import ParserInternalError, ParserPool
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import file_signature
+from parsegate_local.pool import ParserInternalError, ParserPool
 
 
 @dataclass(frozen=True)

@@ -18,9 +18,9 @@ from typing import Final
 from urllib.parse import unquote, urlsplit
 
 from domain.config.sources import redact_url
-from llamaparse.local.file_kind import file_kind
 from parsegate.cli.parse.manifest import STATE_FOLDER, Manifest
 from parsegate.runtime.data_folder import is_internal
+from parsegate_local.file_kind import file_kind
 
 STDIN: Final = "-"
 _URL: Final = re.compile(r"(https?|s3)://", re.IGNORECASE)

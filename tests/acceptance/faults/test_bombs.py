@@ -11,7 +11,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from llamaparse.local.pool import COUNT_TIMEOUT_S, MAX_TRIES, MEMORY_BYTES
+from parsegate_local.pool import COUNT_TIMEOUT_S, MAX_TRIES, MEMORY_BYTES
 from tests.support.hostile.target import Target, check_afterwards, check_log, normal_request, running_target
 from tests.support.load import MB, p99_ms, process_tree
 from tests.support.samples.bombs import bombs
@@ -30,7 +30,7 @@ LOOK_S = 0.05
 
 @pytest.fixture(scope="module")
 def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Target]:
-    sooner = f"from llamaparse.local import pool as p; p.ParserPool.__init__.__kwdefaults__['parse_s'] = {PARSE_S}"
+    sooner = f"from parsegate_local import pool as p; p.ParserPool.__init__.__kwdefaults__['parse_s'] = {PARSE_S}"
     with running_target(tmp_path_factory.mktemp("bombs"), first=sooner) as running:
         with running.http() as http:
             for number in range(20):

@@ -3,7 +3,7 @@
 import pytest
 
 from domain.job.documents import PageCount
-from llamaparse.local.pool import ParserPool
+from parsegate_local.pool import ParserPool
 from tests.support.page_ranges import daily_budget, page_numbers, retry, run, submit
 from tests.support.provider.proxy import FILES
 

@@ -1,7 +1,7 @@
 """What the provider's documentation leaves open about page ranges never costs a page or a second payment."""
 
 from domain.job.documents import PageCount
-from llamaparse.local.pool import ParserPool
+from parsegate_local.pool import ParserPool
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, result, run, submit
 from tests.support.provider.proxy import PARSE
 from tests.support.serving_site import changing_results

@@ -9,10 +9,10 @@ from actors.steps.reuse import work_key_of
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.settings import Mode
-from llamaparse.local.pool import ParserPool
 from models.admin.tokens import Scope
 from models.jobs.records import get_job
 from models.tables import Job
+from parsegate_local.pool import ParserPool
 from tests.integration.routing.test_routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
 

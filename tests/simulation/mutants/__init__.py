@@ -21,7 +21,7 @@ from typing import Final
 
 HERE: Final = Path(__file__).parent
 ROOT: Final = HERE.parents[2]
-PACKAGES: Final = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate", "tests")
+PACKAGES: Final = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate", "parsegate_local", "tests")
 MOST_SEEDS: Final = 1000
 """As many as `scripts/simulate` runs by itself."""
 STALE: Final = re.compile(r"^(NameError|ImportError|AttributeError|TypeError): .*", re.MULTILINE)

@@ -13,7 +13,7 @@ import docx
 import openpyxl
 import pptx
 
-from llamaparse.local.text import MAX_TEXT_BYTES
+from parsegate_local.text import MAX_TEXT_BYTES
 from tests.support.samples.expensive_pdfs import MEGABYTE, nested_forms, packed, packed_catalog, pdf_of, stream
 
 MAIN_PARTS: Final = {

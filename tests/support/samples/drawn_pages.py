@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import textwrap
 
-from llamaparse.local.classifier.pages import classify_pdf
+from parsegate_local.classifier.pages import classify_pdf
 from tests.support.samples import expensive_pdfs
 
 LEASE = (

@@ -11,7 +11,7 @@ from PIL import Image, ImageDraw, ImageFont
 
 from domain.errors import PERMANENT_FAILURES, DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
-from llamaparse.local.parser import parse_locally
+from parsegate_local.parser import parse_locally
 from tests.support.samples import expensive_pdfs
 from tests.support.samples.documents import new_pdf
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 
-from llamaparse.local.pool import ParserPool
+from parsegate_local.pool import ParserPool
 
 
 class SharedParsers(ParserPool):

@@ -25,9 +25,9 @@ from gateway.v1.money.page_counts import (
     PageCounter,
     declared_counts,
 )
-from llamaparse.local.pool import ParserPool
 from models.admin.tokens import Bearer, Scope
 from models.storage.store import Store
+from parsegate_local.pool import ParserPool
 from tests.support.hostile.forms import END, file_part
 
 THREADS = MAX_COUNTS_PER_TENANT + 1

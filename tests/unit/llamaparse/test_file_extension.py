@@ -5,10 +5,10 @@ from io import BytesIO
 import pytest
 
 from llamaparse.file_names import has_document_extension, with_extension
-from llamaparse.local.file_extension import detect_extension
 from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.formats.documents import DocumentReader
 from llamaparse.simulator.formats.pages import UnreadableDocument
+from parsegate_local.file_extension import detect_extension
 from tests.support.samples import office
 
 OPENDOCUMENT = "application/vnd.oasis.opendocument"

@@ -4,11 +4,11 @@ from collections import Counter
 
 import pytest
 
-from llamaparse.local.safe_html import render_markdown
 from parsegate.cli.compare.differences import align
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.compare.words import read_words
 from parsegate.cli.parse.inputs import Input
+from parsegate_local.safe_html import render_markdown
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.parsers import shared_parsers
 

@@ -15,11 +15,11 @@ import pytest
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument
-from llamaparse.estimates.page_count import count_pages
-from llamaparse.local.file_kind import file_kind
-from llamaparse.local.parser import parse_locally
-from llamaparse.local.pdfium import PDFIUM_LOCK
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
+from parsegate_local.estimates.page_count import count_pages
+from parsegate_local.file_kind import file_kind
+from parsegate_local.parser import parse_locally
+from parsegate_local.pdfium import PDFIUM_LOCK
 
 ROOT: Final = Path(__file__).resolve().parents[3]
 COMPLETED: Final = [sample for sample in SAMPLES if sample.expected_state == "completed"]

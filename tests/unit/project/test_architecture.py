@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[3]
-PACKAGES = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate")
+PACKAGES = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate", "parsegate_local")
 SOURCES = sorted(path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
 LATE = {
-    ("llamaparse/local/child.py", "_run_task"),
+    ("parsegate_local/child.py", "_run_task"),
     ("actors/middleware/metrics.py", "exporters"),
     ("domain/telemetry/traces.py", "configure_traces"),
     ("models/storage/remote/urls.py", "resolve"),

@@ -32,7 +32,7 @@ COMPOSE = (ROOT / "docker-compose.yml").read_text()
 EXAMPLE = (ROOT / ".env.example").read_text()
 DOCKERFILE = (ROOT / "Dockerfile").read_text()
 DOCUMENTS = "".join(path.read_text() for path in [*(ROOT / "docs").glob("*.md"), ROOT / "README.md"]) + COMPOSE
-PACKAGES = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate")
+PACKAGES = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate", "parsegate_local")
 
 
 def _commands(text: str, keyword: str) -> list[list[str]]:

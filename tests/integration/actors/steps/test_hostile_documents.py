@@ -21,11 +21,11 @@ from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.settings import Mode
 from llamaparse.egress.transport import guarded_client
-from llamaparse.local.pool import ParserPool
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection
 from models.jobs import records
 from models.tables import Delivery
+from parsegate_local.pool import ParserPool
 from tests.support.database import state_of
 from tests.support.samples.expensive_pdfs import nested_forms
 from tests.support.system.raw_server import Conversation, RawServer, answering, reply

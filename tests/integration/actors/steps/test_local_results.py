@@ -18,10 +18,10 @@ from domain.job.documents import ParsedDocument
 from domain.job.states import JobState
 from domain.settings import Mode
 from gateway.v1.results.parts import open_parts
-from llamaparse.local.pool import ParserPool
 from llamaparse.simulator import SimulatorSettings, serve
 from models.jobs import records
 from parsegate.demo.documents import SAMPLES, sample_path
+from parsegate_local.pool import ParserPool
 from tests.support.database import state_of
 from tests.support.world import World, world_of
 

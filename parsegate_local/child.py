@@ -1,0 +1,172 @@
+"""The sandboxed child process that parses, counts and renders documents.
+
+``python -m parsegate_local.child DESCRIPTOR MEMORY_BYTES MAX_RESIDENT_BYTES``
+
+`parsegate_local.pool` starts it and describes the protocol.
+"""
+
+from __future__ import annotations
+
+import base64
+import gc
+import io
+import json
+import os
+import resource
+import select
+import signal
+import socket
+import sys
+import threading
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import astuple
+from typing import Any, BinaryIO, Final
+
+from domain.errors import DocumentRefused, OrderRefused
+from domain.job.documents import ParsedPage
+from parsegate_local.estimates.page_count import count_pages
+from parsegate_local.file_extension import detect_extension
+from parsegate_local.pool import LENGTH_PREFIX, resource_limit_error
+from parsegate_local.steps import Steps
+
+NICENESS: Final = 10
+"""Lower the child's priority, so that a document that takes minutes does not delay HTTP requests on the same cores."""
+ALLOCATIONS_PER_COLLECTION: Final = 50_000
+"""A page has an object for each glyph. At the default of 700, looking for cycles takes a fifth of the time."""
+
+
+def main(arguments: list[str]) -> None:
+    """Serve tasks until the parent closes the socket."""
+    descriptor, memory_bytes, max_resident_bytes = map(int, arguments)
+    parent = socket.socket(fileno=descriptor)
+    # The parent handles signals sent to the process group, such as Ctrl-C. This process exits when the parent does.
+    for ignored in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(ignored, signal.SIG_IGN)
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    os.nice(NICENESS)
+    gc.set_threshold(ALLOCATIONS_PER_COLLECTION)
+    threading.Thread(target=_exit_on_disconnect, args=(parent,), daemon=True).start()
+    with suppress(ValueError, OSError):  # not supported on every system
+        resource.setrlimit(resource.RLIMIT_AS, (memory_bytes, memory_bytes))
+    # From here on, errors travel over the socket. Tesseract's remarks would only corrupt the parent's log.
+    with open(os.devnull, "wb") as nowhere:
+        os.dup2(nowhere.fileno(), sys.stderr.fileno())
+    _send(parent, {"ready": True})
+    while True:
+        header, descriptors, *_ = socket.recv_fds(parent, LENGTH_PREFIX.size, 1)
+        if len(header) < LENGTH_PREFIX.size:
+            return
+        with io.BufferedReader(_DescriptorReader(descriptors[0])) as content:
+            body = parent.recv(LENGTH_PREFIX.unpack(header)[0], socket.MSG_WAITALL)
+            response = _handle_task(parent, json.loads(body), content)
+        _send(parent, {**response, "retires": _resident_bytes() > max_resident_bytes})
+
+
+def _resident_bytes() -> int:
+    """Return the current resident memory. ``ru_maxrss`` would not do, because it is inherited across fork and exec."""
+    with open("/proc/self/statm", encoding="ascii") as status:
+        return int(status.read().split()[1]) * resource.getpagesize()
+
+
+def _exit_on_disconnect(parent: socket.socket) -> None:
+    """Exit as soon as the parent's socket closes. This works during a parse, because the readers release the GIL."""
+    poller = select.poll()
+    poller.register(parent, 0)
+    poller.poll()
+    os._exit(0)
+
+
+def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
+    def begin(numbers: Sequence[int]) -> None:
+        signal.setitimer(signal.ITIMER_PROF, task["limit_s"])
+        _send(parent, {"step": list(numbers)})
+
+    # This timer counts the CPU time of all threads. Its signal, SIGPROF, ends the process.
+    signal.setitimer(signal.ITIMER_PROF, task["limit_s"])
+    try:
+        return _run_task(parent, task, content, Steps(begin, task.get("suspects", ()), task.get("skipped", ())))
+    except MemoryError:
+        error = resource_limit_error()
+        return {"refused": [type(error).__name__, str(error), error.reason]}
+    except (DocumentRefused, OrderRefused) as error:
+        return {"refused": [type(error).__name__, str(error), error.reason]}
+    except Exception as error:  # noqa: BLE001 - the parent raises it
+        return {"mistake": f"{type(error).__name__}: {error}"}
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)
+
+
+def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, steps: Steps) -> dict[str, Any]:
+    if task["do"] == "count":
+        return {"count": astuple(count_pages(content, task["filename"]))}
+    if task["do"] == "detect":
+        return {"extension": detect_extension(content)}
+    # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
+    # everything else.
+    if task["do"] == "draw":
+        from parsegate_local.page_image import draw_page  # noqa: PLC0415
+
+        return {"jpeg": base64.b64encode(draw_page(content, task["page"])).decode()}
+    if task["do"] == "render":
+        from parsegate_local.safe_html import render_markdown  # noqa: PLC0415
+
+        pages, images = json.load(content)
+        return {"pages": [render_markdown(markdown, images) for markdown in pages]}
+    if task["do"] == "classify":
+        from parsegate_local.classifier.pages import classify_pdf  # noqa: PLC0415
+
+        classified = classify_pdf(content, steps=steps, **task["options"])
+        _send_pages(parent, classified.pages)
+        return {"classes": [astuple(page) for page in classified.classes]}
+    from parsegate_local.parser import parse_locally  # noqa: PLC0415
+
+    parsed = parse_locally(content, task["filename"], steps=steps, **task["options"])
+    _send_pages(parent, parsed.pages)
+    return {"warnings": parsed.warnings}
+
+
+def _send_pages(parent: socket.socket, pages: Sequence[ParsedPage]) -> None:
+    for page in pages:  # one message for all would take several times their size in both processes
+        _send(parent, {"page": astuple(page)})
+
+
+def _send(parent: socket.socket, response: dict[str, Any]) -> None:
+    body = json.dumps(response, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass")
+    parent.sendall(LENGTH_PREFIX.pack(len(body)))
+    parent.sendall(body)
+
+
+class _DescriptorReader(io.RawIOBase):
+    """Read a descriptor without moving its file position, which the parent shares."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor, self._position = descriptor, 0
+
+    def fileno(self) -> int:
+        return self._descriptor
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET, /) -> int:
+        start = {os.SEEK_SET: 0, os.SEEK_CUR: self._position, os.SEEK_END: os.fstat(self._descriptor).st_size}[whence]
+        self._position = start + offset
+        return self._position
+
+    def readinto(self, buffer: Any, /) -> int:
+        size = os.preadv(self._descriptor, [buffer], self._position)
+        self._position += size
+        return size
+
+    def close(self) -> None:
+        if not self.closed:
+            os.close(self._descriptor)
+        super().close()
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

@@ -1,0 +1,118 @@
+"""Classify the pages of a PDF, and parse the easy ones. OCR is never used.
+
+A page is easy only if its result passed verification, and it has nothing else that the provider reads better.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import BinaryIO, Final
+
+from domain.job.documents import ParsedPage
+from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
+from parsegate_local.classifier.graphics import Graphics, LogoCounter, judge_graphics
+from parsegate_local.classifier.wording import has_blanks, has_formula, is_garbled
+from parsegate_local.file_kind import file_kind
+from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, open_pdf
+from parsegate_local.pdf.doubts import Doubt
+from parsegate_local.pdf.draft import Draft, draft_page
+from parsegate_local.pdf.ink.examine import Evidence, examine_page
+from parsegate_local.pdf.ink.mapping import FontChecker
+from parsegate_local.pdf.output.hyphens import Vocabulary
+from parsegate_local.steps import Steps
+
+_REASONS: Final = {
+    Doubt.OCR_LAYER: PageReason.SCAN,
+    Doubt.TABLE: PageReason.TABLE,
+    Doubt.WRONG_CHARACTERS: PageReason.GARBLED,
+    Doubt.UNCLEAR_TEXT: PageReason.LAYOUT,
+    Doubt.TURNED_TEXT: PageReason.LAYOUT,
+    Doubt.READING_ORDER: PageReason.LAYOUT,
+}
+_MOST_TELLING_FIRST: Final = (
+    PageReason.SCAN,
+    PageReason.TABLE,
+    PageReason.FORM,
+    PageReason.PICTURE,
+    PageReason.FORMULA,
+    PageReason.GARBLED,
+    PageReason.LAYOUT,
+)
+
+
+def classify_pdf(
+    content: BinaryIO, pages: Sequence[int] | None = None, *, with_text: bool = True, steps: Steps | None = None
+) -> ClassifiedPages:
+    """Classify those of `pages` that exist, or all pages. Any other type of file has no classes.
+
+    Raises:
+        DocumentRefused: PDF_IS_BROKEN, PDF_IS_PROTECTED or TOO_MANY_PAGES.
+    """
+    if file_kind(content, "") != "pdf":
+        return ClassifiedPages()
+    existing = range(1, check_page_count(count_pdf_pages(content)) + 1)
+    numbers = existing if pages is None else sorted({number for number in pages if number in existing})
+    classifier = _Classifier(steps or Steps(), with_text=with_text)
+    for batch in classifier.steps.batches(numbers):
+        classifier.classify(content, batch)
+    reasons = classifier.reasons
+    if sum(reason is PageReason.BLANK for reason in reasons.values()) == len(existing):
+        # Nobody submits an empty document on purpose, so its content is more likely beyond this reader.
+        return ClassifiedPages(tuple(PageClass(number, PageReason.UNREADABLE) for number in numbers))
+    classes = tuple(PageClass(number, reasons.get(number, PageReason.UNREADABLE)) for number in numbers)
+    return ClassifiedPages(classes, tuple(page for _, page in sorted(classifier.parsed.items())))
+
+
+class _Classifier:
+    """Collects the verdicts on one document, and what its pages have in common."""
+
+    def __init__(self, steps: Steps, *, with_text: bool) -> None:
+        self.steps = steps
+        self.reasons: dict[int, PageReason] = {}
+        self.parsed: dict[int, ParsedPage] = {}
+        self._with_text = with_text
+        self._fonts = FontChecker()
+        self._vocabulary = Vocabulary()
+        self._logos = LogoCounter()
+
+    def classify(self, content: BinaryIO, batch: list[int]) -> None:
+        """Add the verdicts on a batch of pages. A damaged page gets none."""
+        candidates: dict[int, tuple[Draft, Graphics]] = {}
+        # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
+        with open_pdf(content) as document:
+            for number in batch:
+                self.steps.begin([number])
+                try:
+                    evidence = examine_page(document, number, self._fonts)
+                    draft = draft_page(evidence)
+                    graphics = judge_graphics(evidence, draft)
+                except PAGE_ERRORS:
+                    continue
+                self._vocabulary.learn(draft.lines)
+                self._logos.add(graphics.logos)
+                self.reasons[number] = _reason(evidence, draft, graphics)
+                if PageClass(number, self.reasons[number]).is_easy:
+                    candidates[number] = draft, graphics
+        for number, (draft, graphics) in candidates.items():
+            if not self._logos.are_running(graphics.logos):
+                self.reasons[number] = PageReason.PICTURE
+            elif self._with_text:
+                self.steps.begin([number])
+                self.parsed[number] = draft.write(number, self._vocabulary)
+
+
+def _reason(evidence: Evidence, draft: Draft, graphics: Graphics) -> PageReason:
+    if evidence.has_annotations and graphics.reason is not PageReason.SCAN:
+        return PageReason.FORM
+    if not evidence.glyphs:
+        return PageReason.BLANK if evidence.is_blank and not evidence.doubts else PageReason.SCAN
+    lines = draft.lines
+    text = "\n".join([*(line.text for line in lines), *draft.notes])
+    found = {graphics.reason, *(_REASONS[doubt] for doubt in draft.doubts)}
+    if has_blanks(text):
+        found.add(PageReason.FORM)
+    if has_formula(draft.parts):
+        found.add(PageReason.FORMULA)
+    if is_garbled(text):
+        found.add(PageReason.GARBLED)
+    return next((reason for reason in _MOST_TELLING_FIRST if reason in found), PageReason.PLAIN_TEXT)

@@ -1,0 +1,90 @@
+"""Signs in a page's characters that it is not plain prose."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+
+_UNDECODED: Final = re.compile(r"[\x00-\x08\x0e-\x1f\x80-\x9f\ue000-\uf8ff\ufffd\U000f0000-\U0010ffff]")
+_MIXED_SCRIPTS: Final = re.compile(
+    r"[a-z][\u0400-\u0dff\u0f00-\u1cff]|[\u0400-\u0dff\u0f00-\u1cff][a-z]|[\u0900-\u109f]"
+)
+"""A foreign letter inside a Latin word, or a script whose letters are not drawn in the order in which they are read."""
+_BULLET: Final = re.compile(r"^ *\S(?=\s)", re.M)
+_MIN_LETTERS_TO_JUDGE: Final = 100
+_VOWEL_SHARES: Final = (0.27, 0.65)
+"""Languages in Latin script lie between about 0.35 and 0.55."""
+_LOWER_CASE_WORD: Final = re.compile(r"(?<!\S)[a-z]{4,}(?!\S)")
+_MAX_VOWELLESS_SHARE: Final = 0.1
+_MAX_VOWELLESS_WORDS: Final = 2
+_MAX_SYMBOLS_PER_LETTER: Final = 0.5
+
+_URL: Final = re.compile(r"(?<!\S)\S*[/?&]\w+=\S*")
+_OPERATOR: Final = re.compile(r"[=±\u2200-\u22ff\u27c0-\u27ef\u2980-\u2aff]")
+_RELATION: Final = re.compile(r"[→⇌]|" + _OPERATOR.pattern)
+_MATH_LETTER: Final = re.compile(r"[\U0001d400-\U0001d7ff]")
+_GREEK_WORD: Final = re.compile(r"[\u0370-\u03ff]+")
+_LARGE_SYMBOL_FONT: Final = re.compile(r"CMEX|MathExtension|MTEX|MT-?Extra|txex", re.I)
+_WORD: Final = re.compile(r"[^\W\d_]{4,}")
+_MAX_MATH_SYMBOLS: Final = 4
+_MAX_EQUATION_WORDS: Final = 1
+_MAX_WORDED_EQUATION_TERMS: Final = 9
+
+_BLANK: Final = re.compile(r"_{4,}|(?<=:) ?[.…]{6,}")
+_CHECKBOX: Final = re.compile(r"[☐☑☒□❏❑]|\[[ xX]\]")
+
+
+def is_garbled(text: str) -> bool:
+    """Whether characters have no Unicode values, or do not add up to a language."""
+    if not text.strip() or _UNDECODED.search(text) or _MIXED_SCRIPTS.search(text):
+        return True
+    counts = Counter(unicodedata.normalize("NFD", text.lower()))
+    letters = sum(count for character, count in counts.items() if character.isalpha())
+    latin = sum(count for character, count in counts.items() if "a" <= character <= "z")
+    if latin >= max(_MIN_LETTERS_TO_JUDGE, letters / 2):
+        low, high = _VOWEL_SHARES
+        if not low < sum(counts[vowel] for vowel in "aeiouy") / latin < high:
+            return True
+        words = set(_LOWER_CASE_WORD.findall(text))
+        if sum(map(set("aeiouy").isdisjoint, words)) > max(_MAX_VOWELLESS_SHARE * len(words), _MAX_VOWELLESS_WORDS):
+            return True
+    symbols = sum(count for character, count in counts.items() if _is_symbol(character))
+    return symbols >= max(_MAX_SYMBOLS_PER_LETTER * letters, _MIN_LETTERS_TO_JUDGE / 10)
+
+
+def has_formula(parts: Sequence[Block | Table]) -> bool:
+    """Whether an equation stands on its own line, or the prose has more than a few mathematical symbols."""
+    prose = [part for part in parts if not (isinstance(part, Block) and part.kind is Kind.CODE)]
+    lines = [cell for part in prose for line in part.lines for cell in line.parts or [line]]
+    fonts = {word.style.font.name for line in lines for word in line.words}
+    if any(map(_LARGE_SYMBOL_FONT.search, fonts)):
+        return True
+    texts = [_URL.sub("", line.text) if "=" in line.text else line.text for line in lines]
+    if any(map(_is_equation, texts)):
+        return True
+    text = _BULLET.sub("", "\n".join(texts))
+    greek = [len(word) == 1 for word in _GREEK_WORD.findall(text)]
+    variables = sum(greek) if 2 * sum(greek) > len(greek) else 0  # otherwise they are words of Greek
+    return len(_OPERATOR.findall(text)) + len(_MATH_LETTER.findall(text)) + variables > _MAX_MATH_SYMBOLS
+
+
+def has_blanks(text: str) -> bool:
+    """Whether the page is a printed form, with several lines to write on or boxes to tick."""
+    return len(_BLANK.findall(text)) + len(_CHECKBOX.findall(text)) > 1
+
+
+def _is_symbol(character: str) -> bool:
+    """Anything but letters, digits, spaces, accents, and the punctuation that forms lines."""
+    return unicodedata.category(character)[0] in "SP" and character not in ".,·…-_"
+
+
+def _is_equation(line: str) -> bool:
+    """An operator at the very start is a bullet or a footnote's mark."""
+    if " = " in line and len(line.split()) <= _MAX_WORDED_EQUATION_TERMS and not line.endswith("."):
+        return True
+    return _RELATION.search(line, 1) is not None and len(_WORD.findall(line)) <= _MAX_EQUATION_WORDS

@@ -1,0 +1,133 @@
+"""Page estimates for Word, Excel and PowerPoint up to 2003 (OLE compound files).
+
+The layouts follow Microsoft's [MS-DOC] and [MS-PPT].
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import struct
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import BinaryIO, Final
+
+import olefile
+import xlrd
+
+from domain.job.documents import PageCount
+from parsegate_local.estimates.layout import Layout, slide_count
+from parsegate_local.estimates.upper_bounds import spreadsheet_count
+
+_PAGE_COUNT_PROPERTY: Final = 14
+_SLIDE_RECORD: Final = 1006
+_WORD_97: Final = 0xC0
+_ENCRYPTED: Final = 0x0100
+_SECOND_TABLE: Final = 0x0200
+_ONE_BYTE_TEXT: Final = 0x4000_0000
+_PAGE_BREAK_BEFORE: Final = b"\x07\x24\x01"
+_FORMAT_PAGE_BYTES: Final = 512
+_FIELD_CODE: Final = re.compile("\x13[^\x13-\x15]*")
+_CONTROL: Final = re.compile("(\x07\x07|[\x01\x07\x08\x0b\x0c\r])")
+
+
+def estimate_old_office(content: BinaryIO) -> PageCount | None:
+    """Return the estimate, or None if the file is encrypted or comes from another program."""
+    content.seek(0)
+    with olefile.OleFileIO(content) as ole:
+        if ole.exists("WordDocument"):
+            return _estimate_word(ole)
+        if ole.exists("PowerPoint Document"):
+            slides = _count_slides(ole.openstream("PowerPoint Document").read())
+            return slide_count(slides) if slides else None
+        for name in ("Workbook", "Book"):
+            if ole.exists(name):
+                return _estimate_excel(ole.openstream(name).read())
+    return None
+
+
+def _estimate_excel(stream: bytes) -> PageCount | None:
+    cells = []
+    try:
+        with xlrd.open_workbook(file_contents=stream, on_demand=True, ragged_rows=True, logfile=io.StringIO()) as book:
+            for index in range(book.nsheets):
+                sheet = book.sheet_by_index(index)
+                cells.append(sum(value != "" for row in range(sheet.nrows) for value in sheet.row_values(row)))
+                book.unload_sheet(index)
+    except (xlrd.XLRDError, xlrd.compdoc.CompDocError, xlrd.formula.FormulaError):
+        return None
+    return spreadsheet_count(cells, "office")
+
+
+def _count_slides(stream: bytes) -> int:
+    slides = offset = 0
+    while offset + 8 <= len(stream):
+        kind, length = struct.unpack_from("<HI", stream, offset + 2)
+        slides += kind == _SLIDE_RECORD
+        offset += 8 + length
+    return slides
+
+
+def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
+    stream = ole.openstream("WordDocument").read()
+    version, flags, text_start, text_end = struct.unpack_from("<2xH6xH12xII", stream)
+    if flags & _ENCRYPTED:
+        return None
+    layout = Layout(font=12.0)
+    if version < _WORD_97:
+        text = stream[text_start:text_end].decode("latin-1")
+    else:
+        table = ole.openstream("1Table" if flags & _SECOND_TABLE else "0Table").read()
+        text = "".join(_text_pieces(stream, table))
+        layout.declared_pages = _count_page_starts(stream, table)
+    for piece in _CONTROL.split(_FIELD_CODE.sub("", text)):
+        match piece:
+            case "\r" | "\x0b":
+                layout.end_paragraph()
+            case "\x07" | "\x07\x07":  # the end of a cell, and of a row's last cell
+                layout.end_paragraph()
+                layout.same_row = piece == "\x07"
+            case "\x0c":
+                layout.page_break()
+            case "\x01" | "\x08":
+                layout.unsized_pictures += 1
+            case _:
+                layout.text(piece)
+    if ole.exists("\x05SummaryInformation"):
+        declared = ole.getproperties("\x05SummaryInformation").get(_PAGE_COUNT_PROPERTY)
+        layout.declared_pages = max(layout.declared_pages, declared if isinstance(declared, int) else 0)
+    return layout.estimate("office")
+
+
+def _count_page_starts(stream: bytes, table: bytes) -> int:
+    """Count the paragraphs formatted to start a page, from the paragraph format pages (``PapxFkp``)."""
+    offset, size = struct.unpack_from("<II", stream, 0x0102)
+    count, starts = max(0, size - 4) // 8, 0
+    for number in set(struct.unpack_from(f"<{count}I", table, offset + 4 * (count + 1))):
+        start = (number & 0x3F_FFFF) * _FORMAT_PAGE_BYTES
+        page = stream[start : start + _FORMAT_PAGE_BYTES]
+        paragraphs = page[-1]
+        for index in range(paragraphs):
+            if position := 2 * page[4 * (paragraphs + 1) + 13 * index]:
+                end = position + 2 * page[position] if page[position] else position + 2 + 2 * page[position + 1]
+                starts += _PAGE_BREAK_BEFORE in page[position:end]
+    return starts
+
+
+def _text_pieces(stream: bytes, table: bytes) -> Iterator[str]:
+    """Yield the document's text from its piece table (``Clx``)."""
+    (offset,) = struct.unpack_from("<I", stream, 0x01A2)
+    while table[offset] == 1:  # formatting comes first
+        offset += 3 + struct.unpack_from("<H", table, offset + 1)[0]
+    count = (struct.unpack_from("<I", table, offset + 1)[0] - 4) // 12
+    positions = struct.unpack_from(f"<{count + 1}I", table, offset + 5)
+    descriptors = offset + 5 + 4 * (count + 1)
+    for index, (first, last) in enumerate(pairwise(positions)):
+        if last > len(stream) or last < first:
+            raise ValueError("the piece table describes more text than the file has")
+        (start,) = struct.unpack_from("<I", table, descriptors + 8 * index + 2)
+        if start & _ONE_BYTE_TEXT:
+            start = (start ^ _ONE_BYTE_TEXT) // 2
+            yield stream[start : start + last - first].decode("latin-1")
+        else:
+            yield stream[start : start + 2 * (last - first)].decode("utf-16-le", errors="replace")

@@ -1,0 +1,78 @@
+"""Page estimates for plain text, Markdown and delimited text."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+import math
+import re
+from dataclasses import replace
+from typing import Final
+
+from domain.job.documents import PageCount
+from parsegate_local.estimates.layout import EXTRA_HEADROOM, MAX_PAGE_CHARACTERS, Layout
+from parsegate_local.estimates.upper_bounds import spreadsheet_count
+from parsegate_local.file_kind import detect_bomless_utf16
+
+_BYTE_ORDER_MARKS: Final = (
+    (codecs.BOM_UTF8, "utf-8-sig"),
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+_INLINE_DATA: Final = re.compile(r"data:[\w/+.-]{0,100};base64,[A-Za-z0-9+/=%]*")
+_DECLARES_BASE64: Final = re.compile(r"content-transfer-encoding: *base64|<w:binData|<pkg:binaryData", re.IGNORECASE)
+_BASE64_LINES: Final = re.compile(r"[A-Za-z0-9+/]{60,}={0,2}\s*")
+_DELIMITERS: Final = ",;\t|"
+_SAMPLE_CHARACTERS: Final = 64 * 1024
+_QUOTED: Final = re.compile(r'"[^"]*"')
+
+
+def decode(raw: bytes) -> str:
+    """Decode to text of the right width, though not always the right characters.
+
+    Legacy code pages need no detection: they use one byte for a narrow character and two for a wide one.
+    """
+    encoding = next((name for mark, name in _BYTE_ORDER_MARKS if raw.startswith(mark)), None)
+    if encoding := encoding or detect_bomless_utf16(raw):
+        return raw.decode(encoding, errors="replace")
+    try:
+        return codecs.getincrementaldecoder("utf-8")().decode(raw)  # a sample may end within a character
+    except UnicodeDecodeError:
+        return raw.decode("cp1252", errors="replace")
+
+
+def strip_inline_data(text: str) -> str:
+    """Remove embedded images and fonts: ``data:`` URLs, MIME parts and Word's XML parts."""
+    text = _INLINE_DATA.sub("", text)
+    return _BASE64_LINES.sub("", text) if _DECLARES_BASE64.search(text) else text
+
+
+def estimate_text(raw: bytes, *, scale: float = 1.0) -> PageCount:
+    """Estimate plain text, in which a form feed ends a page."""
+    layout = Layout(font=10.0)
+    for page in strip_inline_data(decode(raw)).removesuffix("\f").split("\f"):
+        for line in page.splitlines():
+            layout.text(line)
+            layout.end_line()
+        layout.page_break()
+    return layout.estimate("text", scale=scale)
+
+
+def estimate_delimited(raw: bytes, *, scale: float = 1.0) -> PageCount:
+    """Estimate CSV and similar formats as one sheet."""
+    text = decode(raw).replace("\0", "")
+    sample = _QUOTED.sub("", text[:_SAMPLE_CHARACTERS])
+    # In "1,5;2,5" the comma is a decimal mark: another delimiter wins if it is at least half as frequent.
+    delimiter = max(_DELIMITERS, key=lambda candidate: sample.count(candidate) * (1 if candidate == "," else 2.01))
+    try:
+        rows = csv.reader(io.StringIO(text, newline=None), delimiter=delimiter)
+        cells = sum(1 for row in rows for cell in row if cell.strip())
+    except csv.Error:  # a field of more than 128 KB, or a quote that is never closed
+        cells = text.count(delimiter) + text.count("\n") + 1
+    count = spreadsheet_count([math.ceil(cells * scale)], "csv")
+    # The provider may return it as pages of text, which the page limit must not cut off.
+    as_text = math.ceil(1.25 * scale * len(text) / MAX_PAGE_CHARACTERS) + EXTRA_HEADROOM
+    return replace(count, headroom=max(count.headroom, as_text - count.pages))

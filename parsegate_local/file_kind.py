@@ -1,0 +1,184 @@
+"""Detect a file's type from its first bytes, falling back to its name."""
+
+from __future__ import annotations
+
+import codecs
+import os
+import re
+from pathlib import PurePosixPath
+from typing import BinaryIO, Final, Literal
+
+from domain.errors import DocumentRefused, OrderRefused
+from parsegate_local.archives import open_archive
+
+FileKind = Literal[
+    "empty", "pdf", "image", "tiff", "html", "markdown", "csv", "text", "docx", "xlsx", "pptx", "old_office", "unknown"
+]
+
+HEAD_BYTES: Final = 8192
+_PDF_MAGIC: Final = b"%PDF-"
+_PDF_SEARCH_BYTES: Final = 1024
+"""PDF readers accept this many bytes before the header."""
+
+_IMAGE_MAGIC: Final = (
+    b"\x89PNG\r\n\x1a\n",
+    b"\xff\xd8\xff",
+    b"GIF87a",
+    b"GIF89a",
+    b"\0\0\0\x0cJXL ",
+    b"\0\0\0\x0cjP  ",
+)
+_PREVIEWED_IMAGE: Final = re.compile(rb"\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF....WEBP", re.S)
+_TIFF_MAGIC: Final = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
+_BITMAP_HEADER_BYTES: Final = {b"\x0c\0\0\0", b"\x28\0\0\0", b"\x6c\0\0\0", b"\x7c\0\0\0"}
+_OLE_MAGIC: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
+_BYTE_ORDER_MARKS: Final = (b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff", b"\0\0\xfe\xff")
+_PROLOG: Final = rb"(?>\s*)(?><\?xml[^>]*>)?(?>(?>\s*<!--.*?-->)*)(?>\s*)"
+"""Matches the text before the first tag. Atomic groups keep nested comments from causing exponential backtracking."""
+_HTML: Final = re.compile(_PROLOG + rb"<(?:!doctype\s+html|html)\b", re.I | re.S)
+_SVG: Final = re.compile(_PROLOG + rb"(?:<!doctype\s+svg[^>]*>\s*)?<svg\b", re.I | re.S)
+_BINARY: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
+
+_OFFICE_PARTS: Final[tuple[tuple[re.Pattern[str], FileKind], ...]] = (
+    (re.compile(r"word[/\\]document\d*\.xml"), "docx"),
+    (re.compile(r"xl[/\\]workbook\d*\.xml"), "xlsx"),
+    (re.compile(r"ppt[/\\]presentation\d*\.xml"), "pptx"),
+)
+_OFFICE_SUFFIXES: Final[dict[str, FileKind]] = {".docx": "docx", ".xlsx": "xlsx", ".pptx": "pptx"}
+_TEXT_SUFFIXES: Final[dict[str, FileKind]] = {
+    ".htm": "html",
+    ".html": "html",
+    ".xhtml": "html",
+    ".md": "markdown",
+    ".markdown": "markdown",
+    ".csv": "csv",
+    ".tsv": "csv",
+    ".tab": "csv",
+}
+_MEDIA: Final = (
+    "3g2 3ga 3gp 3gpp aac ac3 adts aif aifc aiff alac amr ape asf au avi awb caf divx dss dts dv eac3 f4a f4v flac flv "
+    "gsm m1v m2a m2ts m2v m4a m4b m4p m4r m4v mid midi mka mkv mov mp1 mp2 mp3 mp4 mpa mpc mpe mpeg mpg mpga mts "
+    "mxf oga ogg ogm ogv opus pcm qt ra rm rmvb snd spx tta vob voc wav wave weba webm wma wmv wv"
+)
+_MEDIA_SUFFIXES: Final = frozenset(f".{name}" for name in _MEDIA.split())
+_MEDIA_MAGIC: Final = re.compile(
+    rb"ID3|fLaC|OggS|FLV\x01|#!AMR|\x1aE\xdf\xa3|RIFF....(?:WAVE|AVI )|FORM....AIF|....ftyp|G.{187}G.{187}G", re.S
+)
+
+
+def reject_media(content: BinaryIO, filename: str) -> None:
+    """Reject audio and video by name or content. They are billed by the minute, which no page limit caps.
+
+    Raises:
+        OrderRefused: with the reason ``not_priced``.
+    """
+    content.seek(0)
+    head, suffix = content.read(HEAD_BYTES), file_suffix(filename)
+    if suffix in _MEDIA_SUFFIXES or (_MEDIA_MAGIC.match(head) and _is_binary(head) and not _kind_by_magic(head)):
+        raise OrderRefused(
+            f"Audio and video files{f' ({suffix[:12]})' if suffix else ''} are billed by the minute and cannot be "
+            "priced in advance. Submit a transcript, or send the file to the provider directly.",
+            reason="not_priced",
+        )
+
+
+def file_kind(content: BinaryIO, filename: str) -> FileKind:
+    """Detect a document's type.
+
+    Args:
+        content: seekable. It is left at an arbitrary position.
+        filename: only its suffix matters.
+    """
+    content.seek(0)
+    head = content.read(HEAD_BYTES)
+    if not head:
+        return "empty"
+    kind = _kind_by_magic(head) or _kind_by_container(content, head, filename)
+    if kind is not None:
+        return kind
+    suffix = file_suffix(filename)
+    if suffix == ".pdf" or (_PDF_MAGIC in head[:_PDF_SEARCH_BYTES] and _is_binary(head)):
+        return "pdf"
+    # Exports and logs often contain a few control characters.
+    is_named_text = suffix in {".txt", *_TEXT_SUFFIXES} and 20 * len(_BINARY.findall(head)) <= len(head)
+    if _is_binary(head) and not is_named_text and not detect_bomless_utf16(head):
+        return "unknown"
+    return _TEXT_SUFFIXES.get(suffix, "text")
+
+
+def preview_kind(head: bytes) -> Literal["pdf", "image"] | None:
+    """Return how to preview a file that starts with `head`, or None if it has no preview. SVG has none."""
+    if _PREVIEWED_IMAGE.match(head) or head.startswith(_TIFF_MAGIC) or _is_bitmap(head):
+        return "image"
+    is_pdf = _kind_by_magic(head) == "pdf" or (_PDF_MAGIC in head[:_PDF_SEARCH_BYTES] and _is_binary(head))
+    return "pdf" if is_pdf else None
+
+
+def detect_bomless_utf16(raw: bytes) -> str | None:
+    """Return the encoding of UTF-16 text without a byte order mark, otherwise None.
+
+    Text in any script has spaces, digits or line ends, which are ASCII in only one byte order.
+    """
+    head = raw[:HEAD_BYTES]
+    # UTF-8 or single-byte text with a few stray null bytes decodes too, as Chinese.
+    is_utf8_like = head.decode(errors="replace").count("\ufffd") * 20 <= len(head)
+    is_8_bit = is_utf8_like and _BINARY.search(head.replace(b"\0", b"")) is None
+    best, best_count = None, 0
+    for encoding in ("utf-16-le", "utf-16-be") if b"\0" in head else ():
+        try:
+            text = codecs.getincrementaldecoder(encoding)().decode(head, final=len(head) < HEAD_BYTES)
+        except UnicodeDecodeError:
+            continue
+        ascii_part = text.encode("ascii", errors="ignore")
+        if len(ascii_part) > max(best_count, len(text) * (0.5 if is_8_bit else 0.01)) and not _is_binary(ascii_part):
+            best, best_count = encoding, len(ascii_part)
+    return best
+
+
+def file_suffix(filename: str) -> str:
+    """Return the lower-case suffix with its dot, or an empty string."""
+    return PurePosixPath(filename.replace("\\", "/")).suffix.lower()
+
+
+def file_size(content: BinaryIO) -> int:
+    """Return the size in bytes, leaving `content` positioned at its end."""
+    return content.seek(0, os.SEEK_END)
+
+
+def _kind_by_magic(head: bytes) -> FileKind | None:
+    if head.lstrip(b"\xef\xbb\xbf\0\t\n\f\r ").startswith(_PDF_MAGIC):
+        return "pdf"
+    if head.startswith(_TIFF_MAGIC):
+        return "tiff"
+    if head.startswith(_IMAGE_MAGIC) or _is_riff_or_heif(head) or _is_bitmap(head) or _SVG.match(head):
+        return "image"
+    if head.startswith(_OLE_MAGIC):
+        return "old_office"
+    if head.startswith(b"{\\rtf"):
+        return "unknown"
+    return "html" if _HTML.match(head.removeprefix(b"\xef\xbb\xbf")) else None
+
+
+def _kind_by_container(content: BinaryIO, head: bytes, filename: str) -> FileKind | None:
+    if not head.startswith((b"PK\x03\x04", b"PK\x05\x06")):
+        return None
+    try:
+        with open_archive(content) as archive:
+            names = set(archive.namelist())
+    except DocumentRefused:
+        return _OFFICE_SUFFIXES.get(file_suffix(filename), "unknown")
+    return next((office_kind for part, office_kind in _OFFICE_PARTS if any(map(part.fullmatch, names))), "unknown")
+
+
+def _is_riff_or_heif(head: bytes) -> bool:
+    heif = head[4:8] == b"ftyp" and head[8:12] in {b"heic", b"heix", b"mif1", b"msf1", b"avif"}
+    return heif or (head.startswith(b"RIFF") and head[8:12] == b"WEBP")
+
+
+def _is_bitmap(head: bytes) -> bool:
+    """Text can also start with "BM", so check the header's reserved bytes and size too."""
+    return head.startswith(b"BM") and head[6:10] == b"\0\0\0\0" and head[14:18] in _BITMAP_HEADER_BYTES
+
+
+def _is_binary(head: bytes) -> bool:
+    return not head.startswith(_BYTE_ORDER_MARKS) and _BINARY.search(head) is not None

@@ -1,0 +1,163 @@
+"""Reads an e-mail, a mailbox or a saved web page (MHTML) as one page. Attachments are named, but not read."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from email import message_from_bytes
+from email.errors import HeaderParseError
+from email.header import decode_header
+from email.message import Message
+from typing import BinaryIO, Final
+
+from domain.errors import DocumentRefused
+from domain.job.documents import ParsedPage
+from parsegate_local.clean_text import clean, text_page
+from parsegate_local.encoding import declared_encoding, decode_text
+from parsegate_local.text import MAX_HTML_BYTES, MAX_TEXT_BYTES, read_all
+from parsegate_local.web.reader import html_page
+
+MAX_MAIL_BYTES: Final = 64 * 1024 * 1024
+"""With attachments. The body has the limit of its own type."""
+
+_HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
+_ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
+_MAILBOX_SEPARATOR: Final = re.compile(rb"^From \S+ +\w{3} \w{3} .*\n", re.M)
+_BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
+"""With spaces, it would continue the last header instead of ending the headers."""
+_ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
+_MARKDOWN_SYNTAX: Final = re.compile(r"[\\*`\[]|<(?![^<>\s]+@[^<>\s]+>)")
+_STATEFUL_CHARSET: Final = re.compile(r"iso-?2022|utf-?(?:7|16|32)|hz", re.I)
+"""Their bytes can also be valid UTF-8, so they must not be detected."""
+_SUPERSETS: Final = {"iso-8859-1": "cp1252", "gb2312": "gb18030", "ks_c_5601-1987": "cp949", "shift_jis": "cp932"}
+"""Mail programs declare these, and then use the characters of the larger set."""
+
+
+def read_mail(content: BinaryIO) -> list[ParsedPage]:
+    """Return the headers, the body and the names of the attachments.
+
+    Raises:
+        DocumentRefused: UNSUPPORTED_FILE_TYPE (encrypted or damaged) or DOCUMENT_TOO_LARGE.
+    """
+    raw = read_all(content, MAX_MAIL_BYTES)
+    if b"\0" in raw[:4]:  # an editor saved it as UTF-16
+        raw = decode_text(raw).encode()
+    raw = _BLANK_LINE.sub(b"", raw.removeprefix(b"\xef\xbb\xbf").lstrip())
+    sources = _MAILBOX_SEPARATOR.split(raw)[1:] if _MAILBOX_SEPARATOR.match(raw) else [raw]
+    try:
+        sections = [section for source in sources for section in _message(message_from_bytes(source))]
+    except RecursionError:
+        raise DocumentRefused("The e-mail is too deeply nested.", reason="DOCUMENT_TOO_LARGE") from None
+    markdown = "\n\n".join(section.markdown for section in sections if section.markdown)
+    return [ParsedPage(1, markdown, "\n\n".join(section.text for section in sections if section.text))]
+
+
+def _message(message: Message) -> Iterator[ParsedPage]:
+    if _is_web_page(message):
+        stylesheets = [_text(part) for part in message.walk() if part.get_content_type() == "text/css"]
+        yield from (_body(part, stylesheets) for part in message.walk() if part.get_content_type() == "text/html")
+        return
+    headers = [(name.title(), value) for name, value in message.raw_items()]
+    yield _fields([(name, _decode_header(value)) for name in _HEADERS for key, value in headers if key == name])
+    attachments: list[str] = []
+    yield from _parts(message, attachments)
+    yield _fields([("Attachment (not read)", name) for name in attachments])
+
+
+def _is_web_page(message: Message) -> bool:
+    """Whether it is MHTML. Its headers describe the program that saved it, and each frame is a part."""
+    return "To" not in message and any("Content-Location" in part for part in message.walk())
+
+
+def _parts(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
+    """Yield the text of a part, and add the names of its other content to `attachments`."""
+    kind = part.get_content_type()
+    children = [child for child in part.get_payload() if isinstance(child, Message)] if part.is_multipart() else []
+    if kind in _ENCRYPTED:
+        raise DocumentRefused(
+            "The e-mail is encrypted or wrapped in S/MIME. Save it as PDF from a mail program.",
+            reason="UNSUPPORTED_FILE_TYPE",
+        )
+    if kind == "message/rfc822":
+        yield from (section for child in children for section in _message(child))
+    elif kind == "multipart/alternative":
+        yield from _best_alternative(children, attachments)
+    elif part.get_content_maintype() == "multipart":
+        if not children:
+            raise DocumentRefused("The e-mail is damaged: its parts cannot be found.", reason="UNSUPPORTED_FILE_TYPE")
+        yield from (section for child in children for section in _parts(child, attachments))
+    elif kind in {"text/plain", "text/html"} and part.get_content_disposition() != "attachment":
+        yield _body(part)
+    else:
+        attachments.append(_filename(part) or kind)
+
+
+def _best_alternative(children: list[Message], attachments: list[str]) -> list[ParsedPage]:
+    """Return the last version that has text. Senders put the richest one last."""
+    for child in reversed(children):
+        sections = list(_parts(child, attachments))
+        if any(section.text.strip() for section in sections):
+            return sections
+    return []
+
+
+def _body(part: Message, stylesheets: Sequence[str] = ()) -> ParsedPage:
+    text = _text(part)
+    is_html = part.get_content_type() == "text/html"
+    limit = MAX_HTML_BYTES if is_html else MAX_TEXT_BYTES
+    if len(text) > limit:
+        raise DocumentRefused(
+            f"The message's text exceeds the local parser's limit of {limit:,} bytes.", reason="DOCUMENT_TOO_LARGE"
+        )
+    if is_html:
+        return html_page(text, stylesheets)
+    text = clean(text)
+    if str(part.get_param("format")).lower() == "flowed":  # RFC 3676: a line that ends in a space continues
+        space = "" if str(part.get_param("delsp")).lower() == "yes" else " "
+        text = re.sub(r"(?<!^--) \n(?=[^>\n])", space, text, flags=re.M)
+    return text_page(1, text)
+
+
+def _text(part: Message) -> str:
+    if encoding := part.get("Content-Transfer-Encoding"):  # the library does not know "base64 " or "base64;"
+        part.replace_header("Content-Transfer-Encoding", str(encoding).strip(' \t\r\n;"'))
+    payload = part.get_payload(decode=True)
+    raw = payload if isinstance(payload, bytes) else b""
+    return _decode(raw, part.get_content_charset() or declared_encoding(raw))
+
+
+def _decode(raw: bytes, charset: str | None) -> str:
+    if charset and _STATEFUL_CHARSET.match(charset):
+        with suppress(LookupError, ValueError):
+            return raw.decode(charset)
+    return decode_text(raw, _SUPERSETS.get(charset or "", charset))
+
+
+def _decode_header(value: str) -> str:
+    """Decode raw 8-bit text and encoded words (RFC 2047). An encoded word that is damaged stays as it is."""
+
+    def decode_words(words: re.Match[str]) -> str:
+        try:
+            pieces = decode_header(words[0])
+            return "".join(_decode(raw, charset) if isinstance(raw, bytes) else raw for raw, charset in pieces)
+        except (HeaderParseError, DocumentRefused, ValueError):
+            return words[0]
+
+    text = value if value.isascii() else decode_text(value.encode(errors="surrogateescape"))
+    return " ".join(clean(_ENCODED_WORDS.sub(decode_words, " ".join(text.split()))).split())
+
+
+def _filename(part: Message) -> str:
+    # The library replaces 8-bit characters in a header's parameters, so they are decoded first.
+    decoded = Message()
+    for name, value in part.raw_items():
+        if name.lower() in {"content-type", "content-disposition"}:
+            decoded[name] = _decode_header(value)
+    return " ".join(clean(decoded.get_filename() or "").split())
+
+
+def _fields(fields: Sequence[tuple[str, str]]) -> ParsedPage:
+    lines = [(name, value, _MARKDOWN_SYNTAX.sub(r"\\\g<0>", value)) for name, value in fields if value]
+    markdown = "\n".join(f"- **{name}:** {escaped}" for name, _, escaped in lines)
+    return ParsedPage(1, markdown, "\n".join(f"{name}: {value}" for name, value, _ in lines))

@@ -1,0 +1,69 @@
+"""Read OpenDocument text with its headers and footers, and presentations slide by slide."""
+
+from __future__ import annotations
+
+from typing import Final
+from xml.etree.ElementTree import Element, SubElement
+
+from anydoc import to_document
+
+from domain.job.documents import ParsedPage
+from parsegate_local.office.markdown import render_page
+from parsegate_local.office.opendocument_styles import apply_styles
+from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.slides import SEPARATOR, split_slides
+
+_CONTENT: Final = "content.xml"
+_STYLES: Final = "styles.xml"
+_NAMESPACE: Final = "urn:oasis:names:tc:opendocument:xmlns:{}:1.0"
+
+
+def read_odt(package: Package) -> ParsedPage:
+    """Return one page: each distinct header, the body, each distinct footer, and the notes."""
+    root, styles = package.read_optional(_CONTENT), _read_styles(package)
+    if root is not None:
+        apply_styles(root, [styles, root])
+        apply_styles(styles, [styles])
+        root.attrib = styles.attrib | root.attrib  # the namespaces of the moved elements
+        if (text := child(root, "body", "text")) is not None:
+            text[:] = [*_margin_elements(styles, "header"), *text, *_margin_elements(styles, "footer")]
+        package.write(_CONTENT, root)
+    document = to_document(package.pack(), "odt")
+    return render_page(1, document.blocks, document.notes)
+
+
+def read_odp(package: Package) -> list[ParsedPage]:
+    """Return one page per visible slide."""
+    root = package.read(_CONTENT)
+    apply_styles(root, [_read_styles(package), root])
+    hidden = {
+        attribute(style, "name")
+        for style in descendants(root, "style")
+        if attribute(child(style, "drawing-page-properties"), "visibility") == "hidden"
+    }
+    (presentation,) = descendants(root, "presentation")
+    slides = [s for s in presentation if local_name(s) == "page" and attribute(s, "style-name") not in hidden]
+    separator = Element("page", xmlns=_NAMESPACE.format("drawing"))
+    box = SubElement(SubElement(separator, "frame"), "text-box")
+    SubElement(box, "p", xmlns=_NAMESPACE.format("text")).text = SEPARATOR
+    presentation[:] = [entry for slide in slides for entry in (slide, separator)]
+    package.write(_CONTENT, root)
+    return split_slides(to_document(package.pack(), "odp"), list(range(1, len(slides) + 1)))
+
+
+def mark_sheets(package: Package) -> None:
+    """Apply a spreadsheet's text styles, and empty its hidden sheets."""
+    if (root := package.read_optional(_CONTENT)) is not None:
+        apply_styles(root, [_read_styles(package), root])
+        package.write(_CONTENT, root)
+
+
+def _read_styles(package: Package) -> Element:
+    styles = package.read_optional(_STYLES)
+    return Element("styles") if styles is None else styles
+
+
+def _margin_elements(styles: Element, kind: str) -> list[Element]:
+    margins = descendants(styles, kind, f"{kind}-left", f"{kind}-first")
+    by_text = {"".join(margin.itertext()): margin for margin in margins if attribute(margin, "display") != "false"}
+    return [element for margin in by_text.values() for element in margin]

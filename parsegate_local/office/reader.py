@@ -1,0 +1,172 @@
+"""Choose the reader for an Office, OpenDocument, RTF or EPUB file, and translate its errors.
+
+A text document is one page, because it has no pages until it is laid out. Each sheet or slide is one page. Hidden
+sheets and slides are skipped, as the provider does by default.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import BinaryIO, Final, TypeVar
+from xml.parsers.expat import ExpatError
+
+from anydoc import (
+    ConvertError,
+    EncryptedError,
+    Format,
+    ResourceLimitError,
+    UnsupportedError,
+    format_from_bytes,
+    to_document,
+)
+
+from domain.errors import DocumentRefused
+from domain.job.documents import ParsedPage
+from parsegate_local.archives import (
+    ARCHIVE_ERRORS,
+    MAX_UNPACKED_BYTES,
+    broken_archive_error,
+    check_safe_to_unpack,
+    open_archive,
+)
+from parsegate_local.file_kind import FileKind, file_size
+from parsegate_local.office.epub import mark_chapters
+from parsegate_local.office.markdown import plain_text, render_page, table_rows
+from parsegate_local.office.opendocument import mark_sheets, read_odp, read_odt
+from parsegate_local.office.package import Package, descendants, relationships_xml
+from parsegate_local.office.rtf import mark_rtf
+from parsegate_local.office.slides import read_slides, visible_slides
+from parsegate_local.office.word import read_word
+from parsegate_local.office.workbook import read_sheets, sheet_page, visible_sheets
+
+_UNSUPPORTED: Final = "UNSUPPORTED_FILE_TYPE"
+_READ_ERRORS: Final = (ConvertError, ExpatError, LookupError, StopIteration, ValueError, *ARCHIVE_ERRORS)
+"""Raised for missing or malformed parts."""
+_MAIN_PARTS: Final = {"docx": "word/document.xml", "xlsx": "xl/workbook.xml", "pptx": "ppt/presentation.xml"}
+_ENCRYPTED_STREAM: Final = "EncryptedPackage".encode("utf-16-le")
+_OUTLOOK_STREAM: Final = "__substg1.0_".encode("utf-16-le")
+_MANIFEST: Final = "META-INF/manifest.xml"
+_PACKAGE_MARKERS: Final = frozenset({"_rels/.rels", "mimetype", "content.xml", "META-INF/container.xml"})
+
+_Item = TypeVar("_Item")
+PageSelector = Callable[[int], list[int]]
+"""Takes the page count and returns the 1-based page numbers to read."""
+
+
+def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
+    """Read a document whose kind is an Office format or unknown. Its content decides the format.
+
+    Raises:
+        DocumentRefused: UNSUPPORTED_FILE_TYPE (another type, damaged or encrypted) or DOCUMENT_TOO_LARGE.
+    """
+    content.seek(0)
+    head = content.read(5)
+    try:
+        if head.startswith(b"PK"):
+            return _read_archive(content, kind, select_pages)
+        if kind != "old_office" and head != b"{\\rtf":
+            raise _unsupported_error()
+        if file_size(content) > MAX_UNPACKED_BYTES:
+            raise _too_large_error()
+        content.seek(0)
+        data = content.read()
+        format_name = format_from_bytes(data)
+        if format_name is None:
+            raise _unknown_container_error(data)
+        if format_name == "rtf":
+            data = mark_rtf(data)
+        return list(_select(_read_whole(data, format_name), select_pages).values())
+    except UnsupportedError as error:
+        raise _unsupported_error() from error
+    except EncryptedError as error:
+        raise _encrypted_error() from error
+    except ResourceLimitError as error:
+        raise _too_large_error() from error
+    except _READ_ERRORS as error:
+        raise broken_archive_error() from error
+
+
+def _read_archive(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
+    with open_archive(content) as archive:
+        names = set(archive.namelist())
+        if kind == "unknown" and not names & _PACKAGE_MARKERS:
+            raise _unsupported_error()
+        check_safe_to_unpack(archive, allow_doctype=kind == "unknown" and "_rels/.rels" not in names)
+        package = Package.unpack(archive)
+    if "META-INF/rights.xml" in names or (
+        _MANIFEST in names and descendants(package.read(_MANIFEST), "encryption-data")
+    ):
+        raise _encrypted_error()
+    if kind in _MAIN_PARTS and not package.related("", "officeDocument"):
+        package.parts["_rels/.rels"] = relationships_xml(officeDocument=_MAIN_PARTS[kind])
+    format_name = format_from_bytes(package.pack())
+    if format_name is None:
+        raise _unsupported_error() if kind == "unknown" else broken_archive_error()
+    return _read_package(package, format_name, select_pages)
+
+
+def _read_package(package: Package, format_name: Format, select_pages: PageSelector) -> list[ParsedPage]:
+    main = next(iter(package.related("", "officeDocument")), "")
+    match format_name:
+        case "xlsx" if not main.endswith(".bin"):
+            return read_sheets(package, main, _select(visible_sheets(package, main), select_pages))
+        case "pptx":
+            return read_slides(package, main, _select(visible_slides(package, main), select_pages))
+        case "docx":
+            pages = [read_word(package, main)]
+        case "odt":
+            pages = [read_odt(package)]
+        case "odp":
+            pages = read_odp(package)
+        case _:
+            if format_name == "ods":
+                mark_sheets(package)
+            elif format_name == "epub":
+                mark_chapters(package)
+            pages = _read_whole(package.pack(), format_name)
+    return list(_select(pages, select_pages).values())
+
+
+def _read_whole(data: bytes, format_name: Format) -> list[ParsedPage]:
+    """Read a file as it is: one page, or one for each sheet with content."""
+    document = to_document(data, format_name)
+    if format_name not in {"xlsx", "ods"}:
+        return [render_page(1, document.blocks, document.notes)]
+    pages: list[ParsedPage] = []
+    name = ""
+    for block in document.blocks:
+        if table := block.table:
+            pages.append(sheet_page(len(pages) + 1, name, table_rows(table)))
+        else:
+            name = plain_text([block])
+    return pages or [ParsedPage(1)]
+
+
+def _select(items: Sequence[_Item], select_pages: PageSelector) -> dict[int, _Item]:
+    return {number: items[number - 1] for number in select_pages(len(items))}
+
+
+def _unknown_container_error(data: bytes) -> DocumentRefused:
+    if _OUTLOOK_STREAM in data:
+        return DocumentRefused(
+            "The local parser does not support Outlook messages (.msg). Save the e-mail as .eml or PDF.",
+            reason=_UNSUPPORTED,
+        )
+    return _encrypted_error() if _ENCRYPTED_STREAM in data else _unsupported_error()
+
+
+def _unsupported_error() -> DocumentRefused:
+    return DocumentRefused(
+        "The local parser does not support this file type. Convert the file to PDF.", reason=_UNSUPPORTED
+    )
+
+
+def _encrypted_error() -> DocumentRefused:
+    return DocumentRefused("The file is encrypted. Save it without a password or DRM.", reason=_UNSUPPORTED)
+
+
+def _too_large_error() -> DocumentRefused:
+    return DocumentRefused(
+        "The document is too large or too deeply nested for the local parser. Split it or convert it to PDF.",
+        reason="DOCUMENT_TOO_LARGE",
+    )

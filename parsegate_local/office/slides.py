@@ -1,0 +1,101 @@
+"""Read a presentation, one page per visible slide.
+
+Anydoc joins all slides, so a separator slide is inserted after each one, and the result is split there.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from anydoc import Block, Document, to_document
+
+from domain.job.documents import ParsedPage
+from parsegate_local.inline_marks import Marks
+from parsegate_local.office.markdown import plain_text, render_page
+from parsegate_local.office.package import (
+    RELATIONSHIP_TYPES,
+    Package,
+    attribute,
+    child,
+    descendants,
+    local_name,
+    relationships_part,
+)
+
+SEPARATOR: Final = "end-of-slide-5f0c1e7a9b3d"
+_SEPARATOR_PART: Final = f"{SEPARATOR}.xml"
+_SEPARATOR_SLIDE: Final = (
+    '<sld xmlns="http://schemas.openxmlformats.org/presentationml/2006/main"><cSld><spTree><sp><txBody>'
+    f'<p xmlns="http://schemas.openxmlformats.org/drawingml/2006/main"><pPr><buNone/></pPr><r><t>{SEPARATOR}</t></r></p>'
+    "</txBody></sp></spTree></cSld></sld>"
+).encode()
+_HIDDEN: Final = re.compile(rb"""<(?:\w+:)?sld\s[^>]*?\bshow=["'](?:0|false)["']""")
+_FOOTER: Final = re.compile(rb'<(?:\w+:)?ph\s[^<>]*?\btype="(?:ftr|dt)"[^<>]*/>')
+"""Anydoc skips shapes that are marked as a footer or date."""
+_FORMATTING: Final = re.compile(rb"""\b(?:baseline=["']-?[1-9]|hidden=["'][1t])""")
+
+
+def visible_slides(package: Package, main: str) -> list[str]:
+    """Return the relationship id of each slide that is not hidden."""
+    parts = {link.id: link.part for link in package.relationships(main)}
+    slides = [attribute(slide, "id") for slide in descendants(package.read(main), "sldId")]
+    # The sections of a presentation repeat the slides without a relationship id.
+    return [slide for slide in slides if slide and not _HIDDEN.search(package.parts[parts[slide]])]
+
+
+def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[ParsedPage]:
+    """Read PowerPoint slides, given as page numbers and relationship ids. Speaker notes follow as a quotation."""
+    if not slides:
+        return []
+    for part in package.related(main, "slide"):
+        package.parts[part] = _FOOTER.sub(b"", package.parts[part])
+        for name in (part, *package.related(part, "notesSlide", "diagramData")):
+            if _FORMATTING.search(package.parts[name]):
+                package.write(name, _apply_formatting(package.read(name)))
+    links, presentation = package.read(relationships_part(main)), package.read(main)
+    link = {"Id": SEPARATOR, "Type": f"{RELATIONSHIP_TYPES}/slide", "Target": f"/{_SEPARATOR_PART}"}
+    links.append(Element(links[0].tag, link))
+    order = next(element for element in presentation if local_name(element) == "sldIdLst")
+    order[:] = [
+        Element(order[0].tag, {"xmlns:link": RELATIONSHIP_TYPES, "link:id": entry})
+        for slide in slides.values()
+        for entry in (slide, SEPARATOR)
+    ]
+    package.parts[_SEPARATOR_PART] = _SEPARATOR_SLIDE
+    package.write(relationships_part(main), links)
+    package.write(main, presentation)
+    return split_slides(to_document(package.pack(), "pptx"), list(slides))
+
+
+def _apply_formatting(root: Element) -> Element:
+    """Remove hidden shapes, and mark raised and lowered text."""
+    for group in descendants(root, "spTree", "grpSp"):
+        group[:] = [shape for shape in group if not _is_hidden(shape)]
+    for run in descendants(root, "r", "fld"):
+        properties, text = child(run, "rPr"), child(run, "t")
+        baseline = "" if properties is None else properties.get("baseline", "")
+        if text is not None and baseline.strip("-0.%"):
+            text.text = Marks("sub" if baseline.startswith("-") else "sup").wrap(text.text or "")
+    return root
+
+
+def _is_hidden(shape: Element) -> bool:
+    properties = child(shape[0], "cNvPr") if len(shape) else None
+    return properties is not None and properties.get("hidden") in {"1", "true"}
+
+
+def split_slides(document: Document, numbers: list[int]) -> list[ParsedPage]:
+    """Return a page for the blocks before each separator, with the slide's title first."""
+    slides: list[list[Block]] = [[]]
+    for block in document.blocks:
+        if block.kind == "paragraph" and plain_text([block]) == SEPARATOR:
+            slides.append([])
+        else:
+            slides[-1].append(block)
+    pages, notes = [], document.notes
+    for number, blocks in zip(numbers, slides[:-1], strict=True):
+        title = next((block for block in blocks if block.kind == "heading"), None)
+        pages.append(render_page(number, [block for block in blocks if block is not title], notes, title=title))
+    return pages

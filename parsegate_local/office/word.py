@@ -1,0 +1,129 @@
+"""Read a Word document, including the content that anydoc skips: headers, footers and some form fields."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from anydoc import Block, to_document
+
+from domain.job.documents import ParsedPage
+from parsegate_local.office.markdown import TAB, plain_text, render_page
+from parsegate_local.office.package import (
+    Package,
+    attribute,
+    child,
+    descendants,
+    local_name,
+    relationships_part,
+    relationships_xml,
+)
+from parsegate_local.office.word_runs import RunFormatter
+
+_WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
+_NEEDS_SIMPLIFYING: Final = re.compile(rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]|\0")
+"""Most parts have none of these, and need not be parsed twice. A null byte means UTF-16."""
+_TAB: Final = re.compile(rb"<(\w+:)tab ?/>")
+_FALSE: Final = frozenset({"0", "false", "off"})
+_SYMBOLS: Final = {
+    "Wingdings": {0x6F: "☐", 0xA8: "☐", 0x78: "☒", 0xFD: "☒", 0xFE: "☑", 0xFB: "✗", 0xFC: "✓", 0xE0: "→"},
+    "Wingdings 2": {0xA3: "☐", 0x52: "☑", 0x53: "☒", 0x54: "☒", 0x4F: "✗", 0x50: "✓"},
+    "Symbol": {
+        **dict(enumerate("ΑΒΧΔΕΦΓΗΙϑΚΛΜΝΟΠΘΡΣΤΥςΩΞΨΖ", start=0x41)),
+        **dict(enumerate("αβχδεφγηιϕκλμνοπθρστυϖωξψζ", start=0x61)),
+        **{0xA3: "≤", 0xAE: "→", 0xB0: "°", 0xB1: "±", 0xB3: "≥", 0xB4: "×", 0xB9: "≠", 0xBB: "≈"},
+    },
+}
+"""The common characters of the symbol fonts, which have their own encodings."""
+
+
+def read_word(package: Package, main: str) -> ParsedPage:
+    """Return one page: each distinct header, the body, each distinct footer, and the notes."""
+    formatter = RunFormatter(package, main)
+    for name in (main, *package.related(main, "footnotes", "endnotes", "header", "footer")):
+        if _NEEDS_SIMPLIFYING.search(package.parts[name]) or formatter.may_change(package.parts[name]):
+            root = package.read(name)
+            _simplify(root)
+            formatter.apply(root)
+            package.write(name, root)
+        package.parts[name] = _TAB.sub(rb"<\1t>%s</\1t>" % TAB.encode(), package.parts[name])
+    document = to_document(package.pack(), "docx")
+    blocks = [*_margin_blocks(package, main, "header"), *document.blocks, *_margin_blocks(package, main, "footer")]
+    return render_page(1, blocks, document.notes)
+
+
+def _margin_blocks(package: Package, main: str, kind: str) -> list[Block]:
+    """Convert each header or footer as a document of its own."""
+    by_text: dict[str, list[Block]] = {}
+    for name in package.related(main, kind):
+        root, links = package.read(name), relationships_part(name)
+        body = _sibling(root, "body")
+        body.extend(root)
+        document = _sibling(root, "document")
+        document.attrib = root.attrib
+        document.append(body)
+        single = Package({"_rels/.rels": relationships_xml(officeDocument=name)})
+        single.write(name, document)
+        if links in package.parts:
+            single.parts[links] = package.parts[links]
+        blocks = to_document(single.pack(), "docx").blocks
+        by_text.setdefault(plain_text(blocks), blocks)
+    return [block for blocks in by_text.values() for block in blocks]
+
+
+def _simplify(element: Element) -> None:
+    """Accept tracked changes, unwrap content controls, and turn form values and special characters into text."""
+    element[:] = [simple for original in element for simple in _simplified(original)]
+
+
+def _simplified(element: Element) -> Iterator[Element]:
+    name = local_name(element)
+    if name in {"sdtPr", "sdtEndPr"} or _is_deleted(element, name):
+        return
+    if text := _text_of(element, name):
+        replacement = _sibling(element, "t")
+        replacement.text = text
+        replacement.set("xml:space", "preserve")
+        yield replacement
+    _simplify(element)
+    yield from element if name in _WRAPPERS else [element]
+
+
+def _is_deleted(element: Element, name: str) -> bool:
+    """Whether a row or paragraph is a tracked deletion. An empty paragraph would still take a clause number."""
+    if name == "tr":
+        return child(element, "trPr", "del") is not None
+    return name == "p" and child(element, "pPr", "rPr", "del") is not None and not descendants(element, "t")
+
+
+def _text_of(element: Element, name: str) -> str:
+    match name:
+        case "noBreakHyphen":
+            return "-"
+        case "ruby":
+            return "".join(t.text or "" for base in descendants(element, "rubyBase") for t in descendants(base, "t"))
+        case "sym":
+            code = int(attribute(element, "char", "0"), 16)
+            return _SYMBOLS.get(attribute(element, "font"), {}).get(code & 0xFF, "")
+        case "fldChar":
+            return _form_value(element)
+    return ""
+
+
+def _form_value(field: Element) -> str:
+    """Return the state of a legacy check box or drop-down list, which Word stores only in the field's properties."""
+    if (box := child(field, "ffData", "checkBox")) is not None:
+        states = descendants(box, "checked") or descendants(box, "default")
+        return "☒" if states and attribute(states[0], "val") not in _FALSE else "☐"
+    if (choices := child(field, "ffData", "ddList")) is not None:
+        chosen = descendants(choices, "result") or descendants(choices, "default")
+        index = int(attribute(chosen[0], "val", "0")) if chosen else 0
+        return "".join(attribute(entry, "val") for entry in descendants(choices, "listEntry")[index : index + 1])
+    return ""
+
+
+def _sibling(element: Element, name: str) -> Element:
+    """Return a new element in the same namespace."""
+    return Element(element.tag.removesuffix(local_name(element)) + name)

@@ -1,0 +1,129 @@
+"""Applies the character formatting of a Word document that anydoc ignores: raised, lowered and hidden text."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from parsegate_local.inline_marks import Marks, Script
+from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+
+MIN_SHIFT_HALF_POINTS: Final = 5
+"""Text that is moved by less is only aligned with its neighbours."""
+
+_FORMATTING: Final = re.compile(rb"[<:](?:vertAlign|position|vanish|highlight|shd)[\s/>]|val=.(?:FFFFFF|ffffff)|\0")
+_STYLE_REFERENCE: Final = re.compile(rb"""[<:][rp]Style\s[^<>]*?val=["']([^"']*)""")
+_BACKDROP: Final = re.compile(rb"[<:](?:background|anchor|pict)[\s/>]|\0")
+_FALSE: Final = frozenset({"0", "false", "off"})
+_SCRIPTS: Final[dict[str, Script]] = {"superscript": "sup", "subscript": "sub"}
+_HIGHLIGHTS: Final = {"black": "000000", "white": "FFFFFF"}
+_KEPT_WHEN_HIDDEN: Final = frozenset({"rPr", "fldChar", "instrText"})
+"""Without its field characters, the visible rest of a field would be lost."""
+
+_Properties = dict[str, Element]
+
+
+class RunFormatter:
+    """Formats the parts of one document."""
+
+    def __init__(self, package: Package, main: str) -> None:
+        roots = (root for root in map(package.read_optional, package.related(main, "styles")) if root is not None)
+        self._styles = {attribute(style, "styleId"): style for root in roots for style in descendants(root, "style")}
+        self._resolved: dict[tuple[str, str], _Properties] = {}
+        # White text may be in front of a shape or a coloured page.
+        parts = (package.parts[name] for name in (main, *package.related(main, "header", "footer")))
+        self._paper = "" if any(map(_BACKDROP.search, parts)) else "FFFFFF"
+
+    def may_change(self, part: bytes) -> bool:
+        """Whether a part is worth parsing. Most have no such formatting."""
+        styles = (self._style(name.decode(errors="replace"), "rPr") for name in set(_STYLE_REFERENCE.findall(part)))
+        return bool(_FORMATTING.search(part)) or any(
+            _script(style) or "vanish" in style or _value(style, "color").upper() == "FFFFFF" for style in styles
+        )
+
+    def apply(self, root: Element) -> None:
+        """Mark the raised and lowered text of a part, and remove its hidden text."""
+        run_tag = root.tag.removesuffix(local_name(root)) + "r"  # equations have runs of their own
+        for element, inherited, background in self._walk(root, {}, self._paper):
+            if element.tag != run_tag:
+                continue
+            own = _children(child(element, "rPr"))
+            properties = inherited | self._style(_value(own, "rStyle"), "rPr") | own
+            if _is_hidden(properties, background):
+                element[:] = [part for part in element if local_name(part) in _KEPT_WHEN_HIDDEN]
+            marks = Marks(_script(properties))
+            for text in element:
+                if local_name(text) == "t":
+                    text.text = marks.wrap(text.text or "")
+
+    def _walk(
+        self, root: Element, inherited: _Properties, background: str
+    ) -> Iterator[tuple[Element, _Properties, str]]:
+        """Yield each element with its paragraph's character formatting and the colour behind it, if that is known."""
+        stack = [(root, inherited, background)]
+        while stack:
+            element, inherited, background = stack.pop()
+            name = local_name(element)
+            if name == "p":
+                own = _children(child(element, "pPr"))
+                inherited = self._style(_value(own, "pStyle"), "rPr")
+                background = _fill(self._style(_value(own, "pStyle"), "pPr") | own) or background
+            elif name == "tc":
+                background = _fill(_children(child(element, "tcPr")))  # otherwise the table's style decides
+            yield element, inherited, background
+            stack.extend((inner, inherited, background) for inner in element)
+
+    def _style(self, style_id: str, kind: str) -> _Properties:
+        """Return a style's run or paragraph properties, with those of the styles that it is based on."""
+        if (style_id, kind) not in self._resolved:
+            properties: _Properties = {}
+            seen: set[str] = set()
+            current = style_id
+            while current in self._styles and current not in seen:
+                seen.add(current)
+                properties = _children(child(self._styles[current], kind)) | properties
+                current = attribute(child(self._styles[current], "basedOn"), "val")
+            self._resolved[style_id, kind] = properties
+        return self._resolved[style_id, kind]
+
+
+def _script(properties: _Properties) -> Script:
+    if script := _SCRIPTS.get(_value(properties, "vertAlign")):
+        return script
+    shift, size = (_number(_value(properties, name)) for name in ("position", "sz"))
+    is_drop_cap = size > 60
+    if abs(shift) < MIN_SHIFT_HALF_POINTS or is_drop_cap:
+        return ""
+    return "sup" if shift > 0 else "sub"
+
+
+def _is_hidden(properties: _Properties, background: str) -> bool:
+    if "vanish" in properties and _value(properties, "vanish") not in _FALSE:
+        return True
+    colour, highlight = _value(properties, "color").upper(), _value(properties, "highlight")
+    if highlight not in {"", "none"}:
+        # The automatic colour turns white on dark shading, but stays black under a highlight.
+        return _HIGHLIGHTS.get(highlight) == ("000000" if colour in {"", "AUTO"} else colour)
+    return bool(colour) and colour == (_fill(properties) or background)
+
+
+def _fill(properties: _Properties) -> str:
+    """Return the colour of the shading: empty if there is none, and "pattern" unless it is one plain colour."""
+    shading = properties.get("shd")
+    if attribute(shading, "val") not in {"", "clear", "nil"}:
+        return "pattern"
+    return attribute(shading, "fill").upper().removeprefix("AUTO")
+
+
+def _children(element: Element | None) -> _Properties:
+    return {} if element is None else {local_name(inner): inner for inner in element}
+
+
+def _value(properties: _Properties, name: str) -> str:
+    return attribute(properties.get(name), "val")
+
+
+def _number(text: str) -> int:
+    return int(text) if re.fullmatch(r"-?[0-9]{1,9}", text) else 0

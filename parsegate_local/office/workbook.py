@@ -1,0 +1,246 @@
+"""Read an Excel workbook, one page per visible sheet.
+
+The cells are streamed here, and anydoc only formats their numbers. Its own reader drops filtered rows and formulas
+without a result, and refuses sheets of more than about 600,000 cells.
+"""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left, bisect_right
+from functools import cache
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from domain.errors import DocumentRefused
+from domain.job.documents import ParsedPage
+from parsegate_local.clean_text import clean, markdown_table, plain_table
+from parsegate_local.inline_marks import Marks, Script, marks_to_markdown, marks_to_plain
+from parsegate_local.office.number_formats import NumberFormats
+from parsegate_local.office.package import Package, attribute, child, descendants, local_name, xml_parser
+
+MAX_CELLS: Final = 2_000_000
+"""Per workbook. Empty cells count too, up to the last value of each row."""
+
+_TRUE: Final = frozenset({"1", "true"})
+_ESCAPE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")
+
+_SCRIPTS: Final[dict[str, Script]] = {"superscript": "sup", "subscript": "sub"}
+_RANGE: Final = re.compile(r"([A-Z]{1,3})([0-9]{1,7}):([A-Z]{1,3})([0-9]{1,7})")
+_UNMARKED: Final = Marks()
+
+Cell = str | tuple[int, str]
+"""Text, or a style and a number that is not formatted yet."""
+_Runs = list[tuple[Marks | None, str]]
+"""Rich text. A run without marks of its own has those of its cell."""
+
+
+def visible_sheets(package: Package, main: str) -> list[tuple[str, str]]:
+    """Return the name and part of each worksheet that is not hidden."""
+    links = {link.id: link for link in package.relationships(main)}
+    sheets = [sheet for sheet in descendants(package.read(main), "sheet") if sheet.get("state", "visible") == "visible"]
+    named = [(sheet.get("name", ""), links[attribute(sheet, "id")]) for sheet in sheets]
+    return [(name, link.part) for name, link in named if link.kind == "worksheet"]
+
+
+def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]]) -> list[ParsedPage]:
+    """Read sheets from `visible_sheets`, given by page number."""
+    workbook = package.read(main)
+    styles = next(map(package.read, package.related(main, "styles")), Element("styleSheet"))
+    formats = NumberFormats(styles, date1904=_is_set(workbook, "workbookPr", "date1904"))
+    fonts = _font_marks(styles)
+    reader = _CellReader(fonts, is_stale=_is_set(workbook, "calcPr", "fullCalcOnLoad"))
+    for part in package.related(main, "sharedStrings"):
+        reader.read(package.parts[part])
+    pages = []
+    for number, (name, part) in sheets.items():
+        rows = reader.read(package.parts[part])
+        shown = formats.apply({cell for row in rows for cell in row if isinstance(cell, tuple)})
+        shown = {cell: fonts.get(cell[0], _UNMARKED).wrap(text) for cell, text in shown.items()}
+        pages.append(sheet_page(number, name, [[c if isinstance(c, str) else shown[c] for c in row] for row in rows]))
+    return pages
+
+
+def sheet_page(number: int, name: str, rows: list[list[str]]) -> ParsedPage:
+    """Render a sheet as its name and a table, without empty rows and leading empty columns."""
+    rows = [row for row in rows if any(row)]
+    if not rows:
+        return ParsedPage(number)
+    margin = min(next(index for index, cell in enumerate(row) if cell) for row in rows)
+    rows, name = [row[margin:] for row in rows], clean(name)
+    markdown, text = marks_to_markdown(markdown_table(rows)), marks_to_plain(plain_table(rows))
+    if not name:
+        return ParsedPage(number, markdown, text)
+    return ParsedPage(number, f"## {name}\n\n{markdown}", f"{name}\n{text}")
+
+
+def too_many_cells_error() -> DocumentRefused:
+    """Return the error for a workbook with more than `MAX_CELLS`."""
+    return DocumentRefused(
+        f"The workbook exceeds the local parser's limit of {MAX_CELLS:,} cells. Split it into smaller files.",
+        reason="DOCUMENT_TOO_LARGE",
+    )
+
+
+def _font_marks(styles: Element) -> dict[int, Marks]:
+    """Return the marks of each cell style's font."""
+    fonts, cell_styles = child(styles, "fonts"), child(styles, "cellXfs")
+    if fonts is None or cell_styles is None:
+        return {}
+    by_id: dict[str, Marks] = {}
+    for index, font in enumerate(descendants(fonts, "font")):
+        marks = _UNMARKED
+        for element in font:
+            marks = _with_property(marks, local_name(element), element.attrib)
+        by_id[str(index)] = marks
+    font_ids = (style.get("fontId", "0") for style in descendants(cell_styles, "xf"))
+    return {index: by_id.get(font_id, _UNMARKED) for index, font_id in enumerate(font_ids)}
+
+
+def _with_property(marks: Marks, name: str, attributes: dict[str, str]) -> Marks:
+    if name == "strike":
+        return Marks(marks.script, attributes.get("val", "1") in _TRUE)
+    if name == "vertAlign":
+        return Marks(_SCRIPTS.get(attributes.get("val", ""), ""), marks.is_struck)
+    return marks
+
+
+class _CellReader:
+    """Reads the shared strings first, and then any number of sheets."""
+
+    def __init__(self, fonts: dict[int, Marks], *, is_stale: bool) -> None:
+        self._fonts = fonts
+        self._is_stale = is_stale
+        self._cells_left = MAX_CELLS
+        self._strings: list[str | _Runs] = []
+        self._runs: _Runs = []
+        self._run_marks: Marks | None = None
+        self._row_numbers: list[int] = []
+        self._rows: list[list[Cell]] = []
+        self._column = 0
+        self._attributes: dict[str, str] = {}
+        self._value: list[str] = []
+        self._formula: list[str] = []
+        self._target: list[str] | None = None
+        self._is_phonetic = False
+
+    def read(self, xml: bytes) -> list[list[Cell]]:
+        self._rows, self._row_numbers = [[]], [0]
+        parser = xml_parser()
+        parser.StartElementHandler, parser.EndElementHandler = self._start, self._end
+        parser.CharacterDataHandler = self._text
+        parser.Parse(xml, True)
+        return self._rows
+
+    def _start(self, tag: str, attributes: dict[str, str]) -> None:
+        match name := tag.rpartition(":")[2]:
+            case "c" | "si":
+                self._attributes, self._value, self._formula = attributes, [], []
+                self._runs = []
+            case "v" | "t" if not self._is_phonetic:
+                self._target = self._value
+            case "f":
+                self._target = self._formula
+            case "rPh":
+                self._is_phonetic = True
+            case "row":
+                self._start_row(attributes.get("r", ""))
+            case "rPr" | "strike" | "vertAlign":
+                self._run_marks = _with_property(self._run_marks or _UNMARKED, name, attributes)
+            case "r":
+                self._run_marks = None
+            case "mergeCell":
+                self._clear_covered(attributes.get("ref", ""))
+
+    def _start_row(self, reference: str) -> None:
+        number = int(reference) if reference.isdecimal() else self._row_numbers[-1] + 1
+        self._column = 0
+        if self._rows[-1]:
+            self._rows.append([])
+            self._row_numbers.append(number)
+        else:
+            self._row_numbers[-1] = number
+
+    def _clear_covered(self, reference: str) -> None:
+        """Remove the values under a merged cell, which Excel does not show."""
+        if not (corners := _RANGE.fullmatch(reference)):
+            return
+        left, right = _column_number(corners[1]), _column_number(corners[3])
+        top, bottom = int(corners[2]), int(corners[4])
+        for index in range(bisect_left(self._row_numbers, top), bisect_right(self._row_numbers, bottom)):
+            row = self._rows[index]
+            first = left if self._row_numbers[index] == top else left - 1
+            row[first:right] = [""] * len(row[first:right])
+
+    def _text(self, text: str) -> None:
+        if self._target is not None:
+            self._target.append(text)
+
+    def _end(self, tag: str) -> None:
+        self._target = None
+        match tag.rpartition(":")[2]:
+            case "c":
+                letters = self._attributes.get("r", "").rstrip("0123456789")
+                self._column = _column_number(letters) if letters else self._column + 1
+                if cell := self._cell():
+                    self._place(cell)
+            case "si":
+                self._strings.append(self._string())
+            case "r":
+                self._runs.append((self._run_marks, "".join(self._value)))
+                self._value = []
+            case "rPh":
+                self._is_phonetic = False
+
+    def _string(self) -> str | _Runs:
+        text = "".join(self._value)
+        return [(None, text), *self._runs] if self._runs else _unescape(text).strip()
+
+    def _marked(self, string: str | _Runs) -> str:
+        font = self._fonts.get(int(self._attributes.get("s", 0)), _UNMARKED)
+        if isinstance(string, str):
+            return font.wrap(string)
+        return "".join((marks or font).wrap(_unescape(text)) for marks, text in string).strip()
+
+    def _cell(self) -> Cell:
+        value, kind = "".join(self._value), self._attributes.get("t", "n")
+        # Programs that cannot calculate store no result, or store 0 and ask Excel to recalculate.
+        if self._formula and ((not value and kind != "str") or (value == "0" and self._is_stale)):
+            return "=" + clean("".join(self._formula))
+        if not value.strip() and not self._runs:
+            return ""
+        match kind:
+            case "n":
+                return int(self._attributes.get("s", 0)), value
+            case "s":
+                return self._marked(self._strings[int(value)])
+            case "b":
+                return "TRUE" if value in _TRUE else "FALSE"
+            case "d":
+                return value.removesuffix("Z").replace("T", " ").removesuffix(" 00:00:00").strip()
+        return self._marked(self._string())
+
+    def _place(self, cell: Cell) -> None:
+        row = self._rows[-1]
+        added = max(0, self._column - len(row))
+        self._cells_left -= added
+        if self._cells_left < 0:
+            raise too_many_cells_error()
+        row += [""] * added
+        row[self._column - 1] = cell
+
+
+@cache
+def _column_number(letters: str) -> int:
+    if not re.fullmatch("[A-Za-z]{1,3}", letters):
+        raise ValueError("invalid cell reference")
+    return sum((ord(letter) - ord("A") + 1) * 26**place for place, letter in enumerate(reversed(letters.upper())))
+
+
+def _unescape(text: str) -> str:
+    return clean(_ESCAPE.sub(lambda escape: chr(int(escape[1], 16)), text))
+
+
+def _is_set(workbook: Element, element: str, name: str) -> bool:
+    properties = child(workbook, element)
+    return properties is not None and properties.get(name) in _TRUE

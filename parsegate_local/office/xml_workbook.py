@@ -1,0 +1,129 @@
+"""Read an XML Spreadsheet 2003 (SpreadsheetML), which many programs export under the name .xls."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import BinaryIO, Final
+from xml.etree.ElementTree import Element, SubElement
+from xml.parsers.expat import ExpatError
+
+from domain.errors import DocumentRefused
+from domain.job.documents import ParsedPage
+from parsegate_local.clean_text import clean
+from parsegate_local.encoding import declared_encoding, decode_text
+from parsegate_local.inline_marks import Marks, Script
+from parsegate_local.office.number_formats import NumberFormats
+from parsegate_local.office.package import attribute, child, descendants, local_name, parse_xml
+from parsegate_local.office.workbook import MAX_CELLS, Cell, sheet_page, too_many_cells_error
+from parsegate_local.text import read_all
+
+MAX_BYTES: Final = 32 * 1024 * 1024
+
+_DECLARATION: Final = re.compile(r"\A\s*<\?xml\s[^>]*>")
+_NAMED_FORMATS: Final = {"Percent": "0.00%", "Fixed": "0.00", "Standard": "#,##0.00", "Scientific": "0.00E+00"}
+_SCRIPTS: Final[dict[str, Script]] = {"Sup": "sup", "Superscript": "sup", "Sub": "sub", "Subscript": "sub"}
+_FIRST_CUSTOM_FORMAT: Final = 164
+
+
+def read_xml_workbook(content: BinaryIO) -> list[ParsedPage]:
+    """Return one page per visible sheet.
+
+    Raises:
+        DocumentRefused: UNSUPPORTED_FILE_TYPE (damaged) or DOCUMENT_TOO_LARGE.
+    """
+    raw = read_all(content, MAX_BYTES)
+    try:
+        root = parse_xml(_DECLARATION.sub("", decode_text(raw, declared_encoding(raw))).encode())
+        reader = _SheetReader(descendants(root, "Style"))
+        sheets = [sheet for sheet in descendants(root, "Worksheet") if not _is_hidden(sheet)]
+        pages = [
+            sheet_page(number, _value(sheet, "Name"), reader.rows(sheet)) for number, sheet in enumerate(sheets, 1)
+        ]
+    except (ExpatError, ValueError, RecursionError) as error:
+        raise DocumentRefused(
+            f"The file is a damaged XML Spreadsheet 2003 ({str(error)[:100]}).", reason="UNSUPPORTED_FILE_TYPE"
+        ) from error
+    return pages or [ParsedPage(1)]
+
+
+class _SheetReader:
+    def __init__(self, styles: list[Element]) -> None:
+        self._indexes = {_value(style, "ID"): index for index, style in enumerate(styles)}
+        self._fonts = {_value(style, "ID"): _font_marks(child(style, "Font")) for style in styles}
+        self._formats = _number_formats(styles)
+        self._cells_left = MAX_CELLS
+
+    def rows(self, sheet: Element) -> list[list[str]]:
+        rows = [self._row(row) for row in descendants(sheet, "Row")]
+        shown = self._formats.apply({cell for row in rows for cell, _ in row if isinstance(cell, tuple)})
+        return [[marks.wrap(cell if isinstance(cell, str) else shown[cell]) for cell, marks in row] for row in rows]
+
+    def _row(self, row: Element) -> list[tuple[Cell, Marks]]:
+        cells: list[tuple[Cell, Marks]] = []
+        column = 0
+        for cell in (element for element in row if local_name(element) == "Cell"):
+            column = max(column + 1, int(_value(cell, "Index") or 0))
+            self._cells_left -= column - len(cells)
+            if self._cells_left < 0:
+                raise too_many_cells_error()
+            cells += [("", Marks())] * (column - 1 - len(cells))
+            cells.append(self._cell(cell, _value(cell, "StyleID") or _value(row, "StyleID")))
+            column += max(0, int(_value(cell, "MergeAcross") or 0))
+        return cells
+
+    def _cell(self, cell: Element, style: str) -> tuple[Cell, Marks]:
+        data, font = child(cell, "Data"), self._fonts.get(style, Marks())
+        if data is None:
+            return clean(_value(cell, "Formula")), font
+        text = clean("".join(_rich_text(data, Marks()))).strip()
+        match _value(data, "Type"):
+            case "Number":
+                with suppress(ValueError):
+                    if math.isfinite(float(text)):
+                        return (self._indexes.get(style, len(self._indexes)), text), font
+            case "Boolean":
+                text = "TRUE" if text == "1" else "FALSE"
+            case "DateTime":
+                text = text.removesuffix(".000").replace("T", " ").removesuffix(" 00:00:00").removeprefix("1899-12-31 ")
+        # Rich text names all of its formatting itself.
+        return text, Marks() if len(data) else font
+
+
+def _rich_text(element: Element, outer: Marks) -> Iterator[str]:
+    name = local_name(element)
+    marks = Marks(_SCRIPTS.get(name, outer.script), outer.is_struck or name == "S")
+    yield marks.wrap(element.text or "")
+    for inner in element:
+        yield from _rich_text(inner, marks)
+        yield marks.wrap(inner.tail or "")
+
+
+def _number_formats(styles: list[Element]) -> NumberFormats:
+    """Describe the styles as an XLSX file would, followed by one without a format."""
+    root = Element("styleSheet")
+    formats, cell_styles = SubElement(root, "numFmts"), SubElement(root, "cellXfs")
+    for number, style in enumerate(styles, _FIRST_CUSTOM_FORMAT):
+        name = _value(child(style, "NumberFormat"), "Format")
+        code = _NAMED_FORMATS.get(name, name)
+        has_digits = "0" in code or "#" in code
+        SubElement(formats, "numFmt", numFmtId=str(number), formatCode=code if has_digits else "General")
+        SubElement(cell_styles, "xf", numFmtId=str(number) if has_digits else "0")
+    SubElement(cell_styles, "xf", numFmtId="0")
+    return NumberFormats(root, date1904=False)
+
+
+def _font_marks(font: Element | None) -> Marks:
+    return Marks(_SCRIPTS.get(_value(font, "VerticalAlign"), ""), _value(font, "StrikeThrough") == "1")
+
+
+def _is_hidden(sheet: Element) -> bool:
+    visible = child(sheet, "WorksheetOptions", "Visible")
+    return visible is not None and "Hidden" in (visible.text or "")
+
+
+def _value(element: Element | None, name: str) -> str:
+    """Return an attribute, with or without a prefix."""
+    return "" if element is None else attribute(element, name) or element.get(name, "")

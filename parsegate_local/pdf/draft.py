@@ -1,0 +1,123 @@
+"""Turn the evidence about a page into a draft of its result, with every doubt about it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from itertools import groupby, pairwise
+from typing import Final
+
+from domain.job.documents import ParsedPage
+from parsegate_local.clean_text import clean
+from parsegate_local.pdf.doubts import Doubt
+from parsegate_local.pdf.geometry import Box, around
+from parsegate_local.pdf.ink.examine import Evidence
+from parsegate_local.pdf.ink.glyphs import Glyph
+from parsegate_local.pdf.layout.arrange import arrange
+from parsegate_local.pdf.layout.blocks import Block, Table
+from parsegate_local.pdf.layout.drawn_bullets import with_drawn_bullets
+from parsegate_local.pdf.layout.grids import find_grids
+from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.rough_words import steady_words
+from parsegate_local.pdf.layout.words import Word, build_words
+from parsegate_local.pdf.output.hyphens import Vocabulary
+from parsegate_local.pdf.output.page import write_page
+
+_RIGHT_TO_LEFT: Final = re.compile(r"[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]")
+_MAX_RIGHT_TO_LEFT_SHARE: Final = 0.02
+_MAX_EDGE_NOTES: Final = 3
+_LAYOUT_DOUBTS: Final = frozenset({Doubt.TABLE, Doubt.READING_ORDER})
+
+
+@dataclass(slots=True)
+class Draft:
+    """A page that is arranged, but not yet written, since other pages help to judge its hyphens.
+
+    Args:
+        words: those outside `tables`.
+        notes: texts that follow the page's own, such as one along its edge.
+    """
+
+    page: Box
+    words: list[Word] = field(default_factory=list)
+    tables: list[Table] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    doubts: set[Doubt] = field(default_factory=set)
+    parts: list[Block | Table] = field(default_factory=list)
+
+    @property
+    def lines(self) -> list[Line]:
+        """Every line, in reading order."""
+        return [line for part in self.parts for line in part.lines]
+
+    @property
+    def may_have_unruled_table(self) -> bool:
+        return bool(self.doubts & _LAYOUT_DOUBTS)
+
+    def arrange(self, more_tables: Sequence[Table] = ()) -> None:
+        """Set `parts`. The words of `more_tables` are taken out of the running text first."""
+        self.tables += more_tables
+        taken = {word for table in self.tables for line in table.lines for word in line.words}
+        self.words = [word for word in self.words if word not in taken]
+        arrangement = arrange(self.words, self.page, self.tables)
+        self.parts = arrangement.parts
+        self.doubts |= arrangement.doubts
+
+    def write(self, number: int, vocabulary: Vocabulary) -> ParsedPage:
+        """Return the page of the result."""
+        return write_page(number, self.parts, self.page, vocabulary, self.notes)
+
+
+def draft_page(evidence: Evidence) -> Draft:
+    """Arrange what a reader sees on a page."""
+    draft = Draft(evidence.page, doubts=set(evidence.doubts))
+    glyphs = evidence.glyphs
+    right_to_left = len(_RIGHT_TO_LEFT.findall("".join([glyph.text for glyph in glyphs])))
+    if right_to_left:
+        draft.doubts.add(Doubt.TURNED_TEXT)
+    if right_to_left > _MAX_RIGHT_TO_LEFT_SHARE * len(glyphs):
+        draft.notes.append(_line_by_line(glyphs))
+        return draft
+
+    upright = [glyph for glyph in glyphs if not glyph.style.angle]
+    draft.words = build_words(upright)
+    if evidence.is_ocr_layer:
+        draft.words = steady_words(draft.words)
+    if len(upright) < len(glyphs):
+        _add_turned_text(draft, [glyph for glyph in glyphs if glyph.style.angle])
+    draft.words = with_drawn_bullets(draft.words, evidence.marks)
+    grids = find_grids(evidence.marks, draft.words)
+    if not all(grid.is_verified for grid in grids):
+        draft.doubts.add(Doubt.TABLE)
+    draft.arrange([grid.table for grid in grids])
+    return draft
+
+
+def _line_by_line(glyphs: list[Glyph]) -> str:
+    """PDFium has put each line in reading order."""
+    text = glyphs[0].text
+    for last, glyph in pairwise(glyphs):
+        if abs(glyph.baseline - last.baseline) > 0.6 * glyph.style.size:
+            text += "\n"
+        elif glyph.follows_space:
+            text += " "
+        text += glyph.text
+    return clean(text)
+
+
+def _add_turned_text(draft: Draft, glyphs: list[Glyph]) -> None:
+    """A line along the edge, like a library's stamp, has no place in the order. Any other turned text may have one."""
+    body = around(draft.words or [draft.page])
+    for _, group in groupby(glyphs, key=lambda glyph: (glyph.style.angle, round(glyph.start / 3 / glyph.style.size))):
+        line = list(group)
+        box = around(line)
+        if line[0].style.angle not in {90, 270} or box.shares_column(body):
+            draft.doubts.add(Doubt.TURNED_TEXT)
+            break
+    for _, group in groupby(glyphs, key=lambda glyph: glyph.style):
+        text = "".join(" " * glyph.follows_space + glyph.text for glyph in group)
+        draft.notes.append(clean(text).strip())
+    if len(draft.notes) > _MAX_EDGE_NOTES:
+        draft.doubts.add(Doubt.TURNED_TEXT)
+    draft.notes = list(filter(None, draft.notes))

@@ -1,0 +1,121 @@
+"""Read what one page shows, and check its text against a picture of it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import closing
+from dataclasses import dataclass, field
+from typing import Final
+
+import pypdfium2 as pdfium
+import pypdfium2.raw as pdfium_c
+
+from parsegate_local.pdf.doubts import Doubt
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink.glyphs import Glyph, read_glyphs
+from parsegate_local.pdf.ink.mapping import FontChecker
+from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, has_annotations, page_objects
+from parsegate_local.pdf.ink.picture import MIN_CONTRAST, PagePicture, above, contrast, levels
+from parsegate_local.pdf.ink.repeats import restore_repeats
+from parsegate_local.pdf.ink.visibility import visible_text
+from parsegate_local.pdfium import PDFIUM_LOCK
+
+_MAX_UNSEEN_CONTRAST: Final = 4
+_MAX_PLAIN_STROKES: Final = 3
+
+
+@dataclass(slots=True)
+class Evidence:
+    """What a reader sees on a page.
+
+    Args:
+        glyphs: those that can be seen, or that an OCR program laid over a picture.
+        marks: the graphics that can be seen.
+        wrong_share: the share of the glyphs that may not be the characters that they claim to be.
+    """
+
+    page: Box
+    glyphs: list[Glyph] = field(default_factory=list)
+    marks: list[Mark] = field(default_factory=list)
+    doubts: set[Doubt] = field(default_factory=set)
+    wrong_share: float = 0.0
+    has_annotations: bool = False
+    has_too_many_marks: bool = False
+    is_ocr_layer: bool = False
+    is_blank: bool = False
+
+
+def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker) -> Evidence:
+    """Examine a page, counted from 1. A page whose text is mostly sideways is turned first.
+
+    Raises:
+        PAGE_ERRORS: the page is damaged, or its geometry is impossible.
+    """
+    with PDFIUM_LOCK:
+        with closing(document[number - 1]) as page:
+            if not has_annotations(page):
+                return _examine(page, fonts)
+            # This turns the values of fields, and stamps, into ordinary text. The file does not change.
+            pdfium_c.FPDFPage_Flatten(page, pdfium_c.FLAT_NORMALDISPLAY)
+        with closing(document[number - 1]) as page:
+            evidence = _examine(page, fonts)
+    evidence.has_annotations = True
+    return evidence
+
+
+def _examine(page: pdfium.PdfPage, fonts: FontChecker) -> Evidence:
+    glyphs = _glyphs_of(page)
+    angle = _main_angle(glyphs)
+    if angle:
+        page.set_rotation((page.get_rotation() - angle) % 360)
+        glyphs = _glyphs_of(page)
+    evidence = Evidence(Box(0, 0, *page.get_size()))
+    text_objects, marks = page_objects(page)
+    glyphs = restore_repeats(glyphs, text_objects)
+    sizes = sorted(glyph.style.size for glyph in glyphs[::10]) or [100.0]
+    has_graphics = bool(marks or pdfium_c.FPDFPage_GetAnnotCount(page))
+    picture = PagePicture(page, text_objects, sizes[len(sizes) // 2], has_graphics=has_graphics)
+    text = visible_text(glyphs, evidence.page, picture)
+    evidence.glyphs = text.glyphs
+    evidence.doubts = text.doubts
+    evidence.is_ocr_layer = text.is_ocr_layer
+    evidence.has_too_many_marks = len(marks) == MAX_MARKS
+    evidence.marks = [mark for mark in marks if _is_seen(mark, picture)]
+    for mark in evidence.marks:
+        mark.is_detailed = mark.kind is Kind.IMAGE and not mark.is_rule and _is_detailed(mark, picture)
+    if not text.glyphs and all(mark.kind is Kind.RECTANGLE for mark in marks):
+        evidence.is_blank = contrast(picture.backdrop) == contrast(picture.text_ink) == 0
+    if not text.is_ocr_layer and (wrong := fonts.find_wrong(text.glyphs, picture)):
+        evidence.doubts.add(Doubt.WRONG_CHARACTERS)
+        evidence.wrong_share = len(wrong) / len(text.glyphs)
+    if angle:
+        evidence.doubts.add(Doubt.TURNED_TEXT)
+    return evidence
+
+
+def _glyphs_of(page: pdfium.PdfPage) -> list[Glyph]:
+    with closing(page.get_textpage()) as text:
+        return read_glyphs(page, text)
+
+
+def _main_angle(glyphs: list[Glyph]) -> int:
+    angles = Counter(glyph.style.angle for glyph in glyphs[::5])
+    return max((0, 90, 180, 270), key=angles.__getitem__)
+
+
+def _is_seen(mark: Mark, picture: PagePicture) -> bool:
+    """A mark may be white on white, clipped away or in a hidden layer."""
+    surroundings = Box(mark.left - 1, mark.top - 1, mark.right + 1, mark.bottom + 1)
+    darkest, lightest = levels(picture.crop(picture.backdrop, surroundings))
+    return lightest - darkest > _MAX_UNSEEN_CONTRAST
+
+
+def _is_detailed(mark: Mark, picture: PagePicture) -> bool:
+    """Whether some row of pixels crosses as many strokes as a word has."""
+    image = picture.crop(picture.backdrop, mark)
+    darkest, lightest = levels(image)
+    if lightest - darkest < MIN_CONTRAST:
+        return False
+    pixels = above(image, (darkest + lightest) // 2).tobytes()
+    rows = (pixels[start : start + image.width] for start in range(0, len(pixels), 2 * image.width))
+    return any(row.count(b"\x00\xff") > _MAX_PLAIN_STROKES for row in rows)

@@ -1,0 +1,202 @@
+"""List the characters of a page, each with its place and style."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from itertools import repeat
+from math import atan2, degrees, hypot, isfinite
+from typing import Final
+
+import pypdfium2 as pdfium
+import pypdfium2.raw as pdfium_c
+
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink import bulk
+from parsegate_local.pdf.ink.fonts import describe_font
+from parsegate_local.pdf.style import Font, Style
+
+UNKNOWN: Final = "\ufffd"
+_LINE_END_HYPHEN: Final = {2: "-", 0xFFFE: "-", 0xAD: "-"}
+"""PDFium's marks for a hyphen at the end of a line. A soft hyphen that is not printed has no ink, and is dropped."""
+_INVISIBLE_MODES: Final = {pdfium_c.FPDF_TEXTRENDERMODE_INVISIBLE, pdfium_c.FPDF_TEXTRENDERMODE_CLIP}
+_MIN_INK_EM: Final = 0.15
+_MIN_SLANT: Final = 0.1
+_MAX_SKEW_DEGREES: Final = 2
+_CAP_HEIGHT_EM: Final = 0.7
+
+
+@dataclass(slots=True, eq=False)
+class Glyph(Box):
+    """One printed shape. The box is that of its outline.
+
+    Args:
+        text: what the file claims that it means. A ligature has several letters.
+        start, end: the room that it takes on its baseline.
+        source: PDFium's handle of the object that draws it.
+        follows_space: PDFium has white space before it, which may be a guess.
+    """
+
+    text: str
+    start: float
+    end: float
+    baseline: float
+    style: Style
+    source: int
+    follows_space: bool
+    is_struck: bool = False
+
+    @property
+    def is_raised(self) -> bool:
+        """Whether its ink floats well above its baseline."""
+        return self.baseline - self.bottom > 0.22 * self.style.size
+
+
+def to_viewport(page: pdfium.PdfPage) -> pdfium.PdfMatrix:
+    """Return the matrix from the page's own coordinates to points from its top left corner, as it is shown."""
+    left, bottom, right, top = page.get_bbox()
+    by_rotation = {
+        0: (1, 0, 0, -1, -left, top),
+        90: (0, 1, 1, 0, -bottom, -left),
+        180: (-1, 0, 0, 1, right, -bottom),
+        270: (0, -1, -1, 0, top, right),
+    }
+    return pdfium.PdfMatrix(*by_rotation[page.get_rotation()])
+
+
+def read_glyphs(page: pdfium.PdfPage, text: pdfium.PdfTextPage) -> list[Glyph]:
+    """Return the glyphs in the order in which they are drawn, except that right-to-left text is in reading order."""
+    handle = bulk.address(text.raw)
+    codes = list(map(bulk.character_code, repeat(handle), range(text.count_chars())))
+    indexes = range(len(codes))
+    view = to_viewport(page)
+    sources = list(map(bulk.character_object, repeat(handle), indexes))
+    styles = _read_styles(handle, sources, view)
+    left, right, bottom, top = bulk.ink_boxes(handle, indexes)
+    boxes = _shown_boxes(view, left, top, right, bottom)
+    starts, baselines = _shown_points(view, *bulk.origins(handle, indexes))
+    ends = _shown_boxes(view, *bulk.loose_boxes(handle, indexes))[2]
+    characters = {code: _character(code) for code in set(codes)}
+
+    glyphs: list[Glyph] = []
+    last = None
+    follows_space = False
+    for code, source, start, end, baseline, left_pt, top_pt, right_pt, bottom_pt in zip(
+        codes, sources, starts, ends, baselines, *boxes, strict=True
+    ):
+        character = characters[code]
+        if not source or not isfinite(start + end + baseline + left_pt + top_pt + right_pt + bottom_pt):
+            follows_space = True
+            continue
+        style = styles[source]
+        if character == " " and min(bottom_pt - top_pt, right_pt - left_pt) < _MIN_INK_EM * style.size:
+            follows_space = True
+        elif last and last.start == start and last.source == source and _is_same_shape(last, left_pt, baseline):
+            last.text += character
+            last.right = max(last.right, right_pt)
+            last.end = max(last.end, end)
+            follows_space = False
+        else:
+            last = Glyph(
+                left_pt, top_pt, right_pt, bottom_pt, character, start, end, baseline, style, source, follows_space
+            )
+            glyphs.append(last)
+            follows_space = False
+    _measure_unnamed_fonts(glyphs)
+    _tidy_long_texts(glyphs)
+    return glyphs
+
+
+def _character(code: int) -> str:
+    if code in _LINE_END_HYPHEN:
+        return _LINE_END_HYPHEN[code]
+    if not 0 < code <= 0x10FFFF:
+        return UNKNOWN
+    return " " if chr(code).isspace() else chr(code)
+
+
+def _is_same_shape(glyph: Glyph, left: float, baseline: float) -> bool:
+    """PDFium gives each letter of a ligature the same origin, and either the whole box or the next slice of it."""
+    return glyph.baseline == baseline and (left == glyph.left or abs(left - glyph.right) < 0.01)
+
+
+def _tidy_long_texts(glyphs: list[Glyph]) -> None:
+    """Join the halves of a character beyond U+FFFF, and drop the space that some fonts attach to a sign."""
+    for glyph in glyphs:
+        if len(glyph.text) > 1:
+            glyph.text = glyph.text.encode("utf-16", "surrogatepass").decode("utf-16", "replace").strip() or " "
+
+
+def _shown_points(view: pdfium.PdfMatrix, xs: Sequence[float], ys: Sequence[float]) -> tuple[list[float], list[float]]:
+    a, b, c, d, e, f = view.get()
+    if a:
+        return [a * x + e for x in xs], [d * y + f for y in ys]
+    return [c * y + e for y in ys], [b * x + f for x in xs]
+
+
+def _shown_boxes(
+    view: pdfium.PdfMatrix, left: Sequence[float], top: Sequence[float], right: Sequence[float], bottom: Sequence[float]
+) -> tuple[list[float], list[float], list[float], list[float]]:
+    """Return the left, top, right and bottom edges."""
+    low_x, low_y = _shown_points(view, left, bottom)
+    high_x, high_y = _shown_points(view, right, top)
+    if view.a + view.c < 0:
+        low_x, high_x = high_x, low_x
+    if view.b + view.d < 0:
+        low_y, high_y = high_y, low_y
+    return low_x, low_y, high_x, high_y
+
+
+def _read_styles(handle: int, sources: list[int | None], view: pdfium.PdfMatrix) -> dict[int, Style]:
+    """Return the style of each text object. Objects that look alike share one."""
+    first_indexes = {source: index for index, source in reversed(list(enumerate(sources))) if source}
+    indexes = list(first_indexes.values())
+    a, b, c, d, _, _ = bulk.matrices(handle, indexes)
+    descriptions = zip(
+        map(bulk.object_font, first_indexes),
+        map(bulk.font_size, repeat(handle), indexes),
+        map(bulk.render_mode, first_indexes),
+        zip(a, b, c, d, strict=True),
+        strict=True,
+    )
+    fonts: dict[int, Font] = {}
+    known: dict[object, Style] = {}
+    styles = {}
+    for source, description in zip(first_indexes, descriptions, strict=True):
+        if description not in known:
+            font, size, mode, matrix = description
+            if font not in fonts:
+                fonts[font] = describe_font(font)
+            known[description] = _style(fonts[font], size, mode, pdfium.PdfMatrix(*matrix, 0, 0).multiply(view))
+        styles[source] = known[description]
+    return styles
+
+
+def _style(font: Font, nominal_size: float, mode: int, matrix: pdfium.PdfMatrix) -> Style:
+    a, b, c, d, _, _ = (value * nominal_size for value in matrix.get())
+    length = hypot(a, b)
+    if not isfinite(length + c + d) or not length or a * d == b * c:
+        return Style(font, 1.0)
+    size = abs(a * d - b * c) / length
+    angle = round(degrees(atan2(b, a)))
+    return Style(
+        font,
+        round(size, 2) or 0.01,
+        is_bold=font.is_bold or mode == pdfium_c.FPDF_TEXTRENDERMODE_FILL_STROKE,
+        is_italic=font.is_italic or abs(a * c + b * d) > _MIN_SLANT * size * length,
+        angle=angle % 360 if abs(angle) > _MAX_SKEW_DEGREES else 0,
+        is_invisible=mode in _INVISIBLE_MODES,
+    )
+
+
+def _measure_unnamed_fonts(glyphs: list[Glyph]) -> None:
+    """A Type 3 font has its own unit, so its nominal size can be anything. Take the size from its tall letters."""
+    heights: defaultdict[Style, list[float]] = defaultdict(list)
+    for glyph in glyphs:
+        if not glyph.style.font.name:
+            heights[glyph.style].append(glyph.baseline - glyph.top)
+    for style, found in heights.items():
+        measured = sorted(found)[len(found) * 9 // 10] / _CAP_HEIGHT_EM
+        if not style.angle and measured > 0 and not 0.4 < measured / style.size < 1.6:
+            style.size = round(measured, 2) or 0.01

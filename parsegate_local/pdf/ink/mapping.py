@@ -1,0 +1,208 @@
+"""Check that each glyph looks like the character that its font claims it to be.
+
+Fonts often claim wrongly: "W" for the ligature "fi", "e" for "€", "4" for a tick. The result then passes as prose.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
+from functools import cache
+from itertools import islice
+from typing import Final
+
+from parsegate_local.pdf.dictionary import is_word
+from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
+from parsegate_local.pdf.ink.outlines import outline_shape
+from parsegate_local.pdf.ink.picture import PagePicture
+from parsegate_local.pdf.ink.shapes import LATIN, LIGATURES, Shape, known_shapes, shape_of, shapes_of
+from parsegate_local.pdf.style import Font
+
+_MATCH: Final = 0.1
+"""Shapes this close are the same character. The other thresholds are multiples of it."""
+_MAX_DISTANCE: Final = 0.8
+_MIN_MATCHES_OF_TEXT_FONT: Final = 4
+_MAX_SAMPLES: Final = 3
+_MAX_OVERLAP_EM: Final = 0.03
+_MAX_WORD_LETTERS: Final = 20
+_LOOK_ALIKES: Final = (
+    *("1Ili|!ìíj][Jt", "0Oo", "2z", "uvU", "×xX", "µμ", "aα", "ßβB"),
+    *("-–−_", "—–−_", "'’‘`´", '"”“', ",‚", "·•●■.", "~˜", "^ˆ", "°º"),
+)
+"""Within each group, typefaces differ more than the characters do."""
+_STROKED: Final = str.maketrans("łŁđĐħıŋ", "lLdDhin")
+_PRIVATE_BULLETS: Final = frozenset("\uf0b7\uf0a7\uf0d8\uf076")
+"""What Word's bullets from the fonts Symbol and Wingdings are mapped to."""
+
+_Key = tuple[str, str, float, float]
+
+
+@dataclass(slots=True)
+class FontChecker:
+    """Checks the pages of one document, and remembers the glyphs that passed."""
+
+    _passed: set[_Key] = field(default_factory=set)
+
+    def find_wrong(self, glyphs: list[Glyph], picture: PagePicture) -> list[Glyph]:
+        """Return the glyphs that may not be what they claim. Bullets and ligatures get the text that they show."""
+        matches: Counter[Font] = Counter()
+        unmatched = []
+        for (font, key), indexes in _kinds(glyphs).items():
+            text = glyphs[indexes[0]].text
+            if key in self._passed or not _can_be_compared(text):
+                shapes = None
+            else:
+                shapes = _unmatched_shapes(glyphs, indexes, picture)
+            if shapes is None:
+                matches[font] += text.isalnum()
+                self._remember(key)
+            else:
+                unmatched.append((font, key, indexes, shapes))
+
+        wrong: list[Glyph] = []
+        for font, key, indexes, shapes in unmatched:
+            samples = [glyphs[index] for index in indexes]
+            is_text_font = matches[font] >= _MIN_MATCHES_OF_TEXT_FONT
+            if _is_bullet(samples[0].text, shapes, is_text_font=is_text_font):
+                _correct(samples, "•")
+            elif is_text_font and _is_ligature(samples[0].text, shapes):
+                _correct(samples, _likeliest_ligature(glyphs, indexes, shapes))
+                wrong += samples
+            elif _is_plausible(samples[0], shapes, is_text_font=is_text_font):
+                self._remember(key)
+            else:
+                wrong += samples
+        return wrong
+
+    def _remember(self, key: _Key) -> None:
+        font_name = key[0]
+        if font_name:
+            self._passed.add(key)
+
+
+def _kinds(glyphs: list[Glyph]) -> dict[tuple[Font, _Key], list[int]]:
+    """Group the glyphs' indexes. Two glyphs of a font may claim the same character, so their sizes count too."""
+    kinds: defaultdict[tuple[Font, _Key], list[int]] = defaultdict(list)
+    for index, glyph in enumerate(glyphs):
+        style = glyph.style
+        if not style.angle and not style.is_invisible:
+            width = int(100 * (glyph.right - glyph.left) / style.size + 0.37)
+            height = int(100 * (glyph.bottom - glyph.top) / style.size + 0.37)
+            kinds[style.font, (style.font.name, glyph.text, width, height)].append(index)
+    return kinds
+
+
+@cache
+def _can_be_compared(text: str) -> bool:
+    """False for the scripts and signs that the standard fonts lack. A font that names these is rarely wrong."""
+    if any(unicodedata.category(character)[0] in "CZ" or character == UNKNOWN for character in text):
+        return True
+    if len(text) > 1:
+        return False
+    base = unicodedata.normalize("NFD", text.translate(_STROKED))[0]
+    # The rare Latin letters are where fonts put the ligatures "ti" and "tt".
+    return text in LATIN or "\u0180" <= base <= "\u024f" or text in "ŌŦŧ"
+
+
+def _unmatched_shapes(glyphs: list[Glyph], indexes: list[int], picture: PagePicture) -> list[Shape] | None:
+    """Return None as soon as one clear look at the glyph matches its claim, and otherwise every clear look."""
+    text = glyphs[indexes[0]].text
+    clear = list(islice((index for index in indexes if not _is_crowded(glyphs, index)), _MAX_SAMPLES))
+    shapes: list[Shape] = []
+    for index in clear or indexes[:_MAX_SAMPLES]:
+        glyph = glyphs[index]
+        baseline_px = glyph.baseline * picture.scale - picture.pixels(glyph)[1]
+        em_px = glyph.style.size * picture.scale
+        if shape := shape_of(picture.crop(picture.text_ink, glyph), em_px=em_px, baseline_px=baseline_px):
+            if _distance([shape], text) <= (_MATCH if clear else 2 * _MATCH):
+                return None
+            if clear:
+                shapes.append(shape)
+    if alone := outline_shape(glyphs[indexes[0]]):
+        if _distance([alone], text) <= _MATCH:
+            return None
+        shapes.append(alone)
+    return shapes
+
+
+def _is_crowded(glyphs: list[Glyph], index: int) -> bool:
+    glyph = glyphs[index]
+    slack = _MAX_OVERLAP_EM * glyph.style.size
+    neighbours = glyphs[max(index - 1, 0) : index + 2]
+    return any(
+        other.left < glyph.right - slack and glyph.left + slack < other.right and other.shares_row(glyph)
+        for other in neighbours
+        if other is not glyph
+    )
+
+
+def _distance(shapes: list[Shape], text: str) -> float:
+    """A small capital claims to be a lower-case letter."""
+    known = shapes_of(text)
+    if text.islower():
+        known = known + shapes_of(text.upper())
+    return min((shape.distance(other) for shape in shapes for other in known), default=2 * _MAX_DISTANCE)
+
+
+def _is_bullet(text: str, shapes: list[Shape], *, is_text_font: bool) -> bool:
+    """Whether it is a solid spot of about a letter's size, and unlike what it claims to be."""
+    if text in _PRIVATE_BULLETS:
+        return True
+    if not shapes or (is_text_font and text.isalnum()) or _distance(shapes, text) < 3 * _MATCH:
+        return False
+    return shapes[0].is_solid and 0.6 < shapes[0].aspect < 1.6 and shapes[0].top > 0.3
+
+
+def _is_ligature(text: str, shapes: list[Shape]) -> bool:
+    nearest = min(_distance(shapes, ligature) for ligature in LIGATURES)
+    return not text.isdigit() and nearest < 2 * _MATCH and _distance(shapes, text) - nearest > 1.5 * _MATCH
+
+
+def _likeliest_ligature(glyphs: list[Glyph], indexes: list[int], shapes: list[Shape]) -> str:
+    """The ligatures look much alike, so prefer the one that makes the most English words."""
+    contexts = [_letters_around(glyphs, index) for index in indexes[:10]]
+
+    def rank(ligature: str) -> tuple[int, float]:
+        words = sum(is_word(before + ligature + after, "en") for before, after in contexts)
+        return -words, _distance(shapes, ligature)
+
+    return min(LIGATURES, key=rank)
+
+
+def _letters_around(glyphs: list[Glyph], index: int) -> tuple[str, str]:
+    first = last = index
+    while first > max(index - _MAX_WORD_LETTERS, 0) and not glyphs[first].follows_space:
+        first -= 1
+    while last + 1 < min(index + _MAX_WORD_LETTERS, len(glyphs)) and not glyphs[last + 1].follows_space:
+        last += 1
+    before = "".join(glyph.text for glyph in glyphs[first:index] if glyph.text.isalpha())
+    after = "".join(glyph.text for glyph in glyphs[index + 1 : last + 1] if glyph.text.isalpha())
+    return before, after
+
+
+def _is_plausible(glyph: Glyph, shapes: list[Shape], *, is_text_font: bool) -> bool:
+    """Whether no other character explains the shape clearly better. A font with other matches gets more leeway."""
+    text = glyph.text
+    if not shapes:
+        return is_text_font and text.isascii() and text.isprintable() and text != " "
+    claimed = _distance(shapes, text)
+    if is_text_font and text.isalnum() and glyph.is_raised:
+        # The font itself may set it as a superscript.
+        as_script = min((shape.unlikeness(known) for shape in shapes for known in shapes_of(text)), default=claimed)
+        return as_script < min(4 * _MATCH, _distance(shapes, "°") + _MATCH / 2)
+    if is_text_font and claimed < 3 * _MATCH:
+        return text not in "eEC" or claimed < _distance(shapes, "€") + _MATCH
+    alike = [_distance(shapes, other) for group in _LOOK_ALIKES if text in group for other in group]
+    if claimed > _MAX_DISTANCE and min(alike, default=claimed) > _MATCH:
+        return False
+    rival = min(shapes[-1].distance(known) for known in known_shapes())
+    lead = min([claimed, *alike]) - rival
+    if is_text_font:
+        return lead < 3 * _MATCH or rival > _MATCH
+    return lead < _MATCH
+
+
+def _correct(samples: list[Glyph], text: str) -> None:
+    for glyph in samples:
+        glyph.text = text

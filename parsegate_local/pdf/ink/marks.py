@@ -1,0 +1,184 @@
+"""List everything that a page draws apart from text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ctypes import c_float, c_int, c_uint, cast
+from dataclasses import dataclass
+from enum import Enum, auto
+from itertools import chain, islice, pairwise, repeat
+from typing import Any, Final
+
+import pypdfium2 as pdfium
+import pypdfium2.raw as pdfium_c
+
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink import bulk
+from parsegate_local.pdf.ink.glyphs import to_viewport
+
+MAX_MARKS: Final = 3000
+"""No page of text and tables has this many, so the rest are not listed."""
+_MAX_RULE_PT: Final = 4.0
+_MAX_SPECK_PT: Final = 2.5
+_MAX_BAR_POINTS: Final = 9
+_MAX_DEPTH: Final = 15
+_MAX_CORNER_PT: Final = 16.0
+"""The radius of a frame's rounded corner."""
+_MAX_SEGMENTS: Final = 2000
+_MIN_PAPER_LEVEL: Final = 250
+_PATTERN_COLOUR: Final = (191, 191, 191)
+"""What PDFium reports for a fill with a pattern, which may hold an image."""
+_PASSIVE_ANNOTATIONS: Final = {pdfium_c.FPDF_ANNOT_LINK, pdfium_c.FPDF_ANNOT_POPUP}
+
+_Point = tuple[float, float]
+
+
+class Kind(Enum):
+    """What a mark is made of."""
+
+    IMAGE = auto()
+    RECTANGLE = auto()
+    """Horizontal and vertical lines only, perhaps with rounded corners or slanted ends."""
+    SHAPE = auto()
+
+
+@dataclass(slots=True, eq=False)
+class Mark(Box):
+    """One image, or one connected part of a path.
+
+    Args:
+        pen: the width of its outline, or 0 if it is only filled.
+        is_detailed: an image with enough strokes to hold a word.
+    """
+
+    kind: Kind
+    pen: float = 0.0
+    is_detailed: bool = False
+
+    @property
+    def is_rule(self) -> bool:
+        """A rule may be a stretched pixel, and may be thicker if it is long."""
+        thickness, length = sorted((self.width, self.height))
+        if self.kind is Kind.SHAPE:
+            return length <= _MAX_SPECK_PT
+        return thickness <= max(_MAX_RULE_PT, min(length / 60, 2 * _MAX_RULE_PT))
+
+
+def page_objects(page: pdfium.PdfPage) -> tuple[list[int], list[Mark]]:
+    """Return the handles of the text objects, and up to `MAX_MARKS` marks within the page's edges."""
+    width, height = page.get_size()
+    handles = list(map(bulk.page_object, repeat(bulk.address(page.raw)), range(pdfium_c.FPDFPage_CountObjects(page))))
+    texts: list[int] = []
+    drawings = list(_drawings(handles, to_viewport(page), texts, 0))
+    marks = (mark for item, matrix in drawings for mark in _marks(item, matrix))
+    inside = (mark for mark in marks if mark.right > 0 < mark.bottom and mark.left < width and mark.top < height)
+    return texts, list(islice(inside, MAX_MARKS))
+
+
+def image_share(page: Box, marks: list[Mark]) -> float:
+    """Return how much of the page its images cover, counting overlaps twice."""
+    return sum(mark.width * mark.height for mark in marks if mark.kind is Kind.IMAGE) / (page.width * page.height)
+
+
+def has_annotations(page: pdfium.PdfPage) -> bool:
+    """Whether the page has a field, a comment, a stamp or a signature, or is the placeholder of an XFA form."""
+    subtypes = set()
+    for index in range(pdfium_c.FPDFPage_GetAnnotCount(page)):
+        annotation = pdfium_c.FPDFPage_GetAnnot(page, index)
+        subtypes.add(pdfium_c.FPDFAnnot_GetSubtype(annotation))
+        pdfium_c.FPDFPage_CloseAnnot(annotation)
+    return bool(subtypes - _PASSIVE_ANNOTATIONS or page.pdf.get_formtype() == pdfium_c.FORMTYPE_XFA_FULL)
+
+
+def _drawings(
+    handles: list[int], view: pdfium.PdfMatrix, texts: list[int], depth: int
+) -> Iterator[tuple[Any, pdfium.PdfMatrix]]:
+    """Yield each path or image with the matrix of its surroundings, and add each text object to `texts`."""
+    for handle, kind in zip(handles, map(bulk.object_type, handles), strict=True):
+        if kind == pdfium_c.FPDF_PAGEOBJ_TEXT:
+            texts.append(handle)
+            continue
+        item = cast(handle, pdfium_c.FPDF_PAGEOBJECT)
+        if kind == pdfium_c.FPDF_PAGEOBJ_FORM and depth < _MAX_DEPTH:
+            count = pdfium_c.FPDFFormObj_CountObjects(item)
+            children = [bulk.address(pdfium_c.FPDFFormObj_GetObject(item, index)) for index in range(count)]
+            yield from _drawings(children, _matrix(item).multiply(view), texts, depth + 1)
+        else:
+            yield item, view
+
+
+def _marks(item: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
+    if pdfium_c.FPDFPageObj_GetType(item) != pdfium_c.FPDF_PAGEOBJ_PATH:
+        yield _whole(item, view, Kind.IMAGE)
+    elif pdfium_c.FPDFPath_CountSegments(item) > _MAX_SEGMENTS:
+        yield _whole(item, view, Kind.SHAPE)
+    else:
+        yield from _path_marks(item, _matrix(item).multiply(view))
+
+
+def _matrix(item: Any) -> pdfium.PdfMatrix:
+    matrix = pdfium_c.FS_MATRIX()
+    pdfium_c.FPDFPageObj_GetMatrix(item, matrix)
+    return pdfium.PdfMatrix.from_raw(matrix)
+
+
+def _whole(item: Any, view: pdfium.PdfMatrix, kind: Kind) -> Mark:
+    bounds = [c_float() for _ in range(4)]
+    pdfium_c.FPDFPageObj_GetBounds(item, *bounds)
+    left, top, right, bottom = view.on_rect(*(side.value for side in bounds))
+    return Mark(left, top, right, bottom, kind)
+
+
+def _path_marks(path: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
+    """One path can draw all the bars of a chart or all the letters of a line, so each part is a mark."""
+    fill, stroke, width = c_int(), c_int(), c_float()
+    pdfium_c.FPDFPath_GetDrawMode(path, fill, stroke)
+    pdfium_c.FPDFPageObj_GetStrokeWidth(path, width)
+    # A bar may be drawn as a thick line.
+    pen = stroke.value * width.value * abs(view.a * view.d - view.b * view.c) ** 0.5 / 2
+    colour = _fill_colour(path) if fill.value else None
+    is_paper = not stroke.value and (colour is None or min(colour) >= _MIN_PAPER_LEVEL)
+    for points in _subpaths(path, view):
+        kind = Kind.RECTANGLE if _is_bar(points) or _is_rectangle(points) else Kind.SHAPE
+        if len(points) > 1 and not (is_paper and kind is Kind.RECTANGLE):
+            xs, ys = zip(*points, strict=True)
+            box = (min(xs) - pen, min(ys) - pen, max(xs) + pen, max(ys) + pen)
+            yield Mark(*box, Kind.IMAGE if colour == _PATTERN_COLOUR else kind, 2 * pen)
+
+
+def _fill_colour(path: Any) -> tuple[int, int, int] | None:
+    """None if the fill is transparent."""
+    red, green, blue, alpha = (c_uint() for _ in range(4))
+    if not pdfium_c.FPDFPageObj_GetFillColor(path, red, green, blue, alpha):
+        return _PATTERN_COLOUR
+    return (red.value, green.value, blue.value) if alpha.value else None
+
+
+def _subpaths(path: Any, view: pdfium.PdfMatrix) -> list[list[_Point]]:
+    """The points of each part, including the control points of curves."""
+    parts: list[list[_Point]] = []
+    x, y = c_float(), c_float()
+    for index in range(pdfium_c.FPDFPath_CountSegments(path)):
+        segment = pdfium_c.FPDFPath_GetPathSegment(path, index)
+        pdfium_c.FPDFPathSegment_GetPoint(segment, x, y)
+        if not parts or pdfium_c.FPDFPathSegment_GetType(segment) == pdfium_c.FPDF_SEGMENT_MOVETO:
+            parts.append([])
+        parts[-1].append(view.on_point(x.value, y.value))
+    return parts
+
+
+def _is_bar(points: list[_Point]) -> bool:
+    """Whether the points outline a thin line, whatever the shape of its ends. Browsers slant those of a border."""
+    xs, ys = zip(*points, strict=True)
+    thickness, length = sorted((max(xs) - min(xs), max(ys) - min(ys)))
+    return len(points) <= _MAX_BAR_POINTS and thickness <= _MAX_RULE_PT and length >= 4 * thickness
+
+
+def _is_rectangle(points: list[_Point]) -> bool:
+    """Whether the points follow the edges of their bounding box, apart from small rounded corners."""
+    xs, ys = zip(*points, strict=True)
+    corner = max(min(_MAX_CORNER_PT, max(xs) - min(xs), max(ys) - min(ys)) / 4, 0.5)
+    slants = (min(abs(x1 - x0), abs(y1 - y0)) for (x0, y0), (x1, y1) in pairwise(points))
+    left, top, right, bottom = min(xs), min(ys), max(xs), max(ys)
+    insets = (min(x - left, y - top, right - x, bottom - y) for x, y in points)
+    return all(distance <= corner for distance in chain(slants, insets))

@@ -1,0 +1,116 @@
+"""Draw a page with and without its text. The difference is the text that a reader can see."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import closing
+from functools import cached_property
+from math import ceil, sqrt
+from typing import Final, TypeVar, cast
+
+import pypdfium2 as pdfium
+from PIL import Image, ImageChops
+
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink import bulk
+
+MIN_CONTRAST: Final = 40
+"""How many of 256 grey levels ink must differ from what is around it to be plainly visible."""
+_PIXELS_PER_EM: Final = 24
+_MAX_SCALE: Final = 4.0
+_MIN_SCALE: Final = 1.5
+_MAX_PIXELS: Final = 6_000_000
+
+_B = TypeVar("_B", bound=Box)
+Pixels = tuple[int, int, int, int]
+
+
+class PagePicture:
+    """Grey pictures of one page.
+
+    Attributes:
+        backdrop: everything but the text.
+        text_ink: how much the text changes each pixel.
+    """
+
+    def __init__(
+        self, page: pdfium.PdfPage, text_objects: Collection[int], text_size: float, *, has_graphics: bool
+    ) -> None:
+        width, height = page.get_size()
+        wanted = min(max(_PIXELS_PER_EM / text_size, _MIN_SCALE), _MAX_SCALE)
+        self._page = page
+        self._text_objects = text_objects
+        self.scale = min(wanted, sqrt(_MAX_PIXELS / (width * height)), _MAX_PIXELS / 100 / max(width, height))
+        self._whole = self._draw()
+        self._across = self._whole.width / width
+        self._down = self._whole.height / height
+        self.backdrop = self._draw(without=text_objects) if has_graphics else Image.new("L", self._whole.size, 255)
+        self.text_ink = ImageChops.difference(self._whole, self.backdrop)
+
+    @cached_property
+    def paper_level(self) -> int:
+        """The most common grey level of the backdrop."""
+        counts = self.backdrop.resize((50, 50), Image.Resampling.NEAREST).histogram()
+        return counts.index(max(counts))
+
+    def add_colour(self) -> None:
+        """Count text that differs from its background only in hue. This takes longer, so it is not done at first."""
+        with_text = self._draw(is_grey=False)
+        for channel in ImageChops.difference(with_text, self._draw(self._text_objects, is_grey=False)).split():
+            self.text_ink = ImageChops.lighter(self.text_ink, channel)
+
+    def ink_of(self, text_objects: Collection[int]) -> Image.Image:
+        """Return how much just these objects change each pixel."""
+        return ImageChops.difference(self._whole, self._draw(without=text_objects))
+
+    def pixels(self, box: Box) -> Pixels:
+        """Return the pixels that a box touches. They may lie outside the picture."""
+        left = int(box.left * self._across)
+        top = int(box.top * self._down)
+        right = max(ceil(box.right * self._across), left + 1)
+        bottom = max(ceil(box.bottom * self._down), top + 1)
+        return left, top, right, bottom
+
+    def not_inked(self, ink: Image.Image, strip: Box, boxes: list[_B]) -> list[_B]:
+        """Return the boxes that have no ink within a level strip, apart from their edges, which neighbours touch."""
+        left, top, right, bottom = self.pixels(strip)
+        if left < 0 or top < 0 or right > ink.width or bottom > ink.height or right <= left:
+            return boxes
+        inked = bytes(left) + bytes(above(ink.crop((left, top, right, bottom)), MIN_CONTRAST).getprojection()[0])
+        across = self._across
+        return [box for box in boxes if inked.find(1, int(box.left * across) + 1, int(box.right * across)) < 0]
+
+    def crop(self, image: Image.Image, box: Box) -> Image.Image:
+        """Return the part of one of the pictures under a box, or the nearest pixels if it is outside."""
+        left, top, right, bottom = self.pixels(box)
+        left = min(max(left, 0), image.width - 1)
+        top = min(max(top, 0), image.height - 1)
+        return image.crop((left, top, min(max(right, left + 1), image.width), min(max(bottom, top + 1), image.height)))
+
+    def _draw(self, without: Collection[int] = (), *, is_grey: bool = True) -> Image.Image:
+        for handle in without:
+            bulk.set_active(handle, False)
+        try:
+            with closing(self._page.render(scale=self.scale, grayscale=is_grey)) as bitmap:
+                image: Image.Image = bitmap.to_pil()  # its pixels belong to Python, so they outlive the bitmap
+                return image
+        finally:
+            for handle in without:
+                bulk.set_active(handle, True)
+
+
+def levels(image: Image.Image) -> tuple[int, int]:
+    """Return the lowest and the highest grey level."""
+    return cast(tuple[int, int], image.getextrema())
+
+
+def contrast(image: Image.Image) -> int:
+    """Return the difference between the lightest and the darkest pixel."""
+    low, high = levels(image)
+    return high - low
+
+
+def above(image: Image.Image, level: int) -> Image.Image:
+    """Return an image in which the pixels of at least this level are white, and the others black."""
+    table = bytes(level) + b"\xff" * (256 - level)
+    return Image.frombytes("L", image.size, image.tobytes().translate(table))

@@ -1,0 +1,287 @@
+"""Keep the glyphs that a reader can see, and mark those that are struck out.
+
+No rule asks how text was hidden. A glyph that leaves no trace in the picture is hidden, whether by a box, its colour,
+a clipping path or a layer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
+from itertools import groupby, pairwise
+from typing import Final
+
+from PIL import Image, ImageChops
+
+from parsegate_local.pdf.doubts import Doubt
+from parsegate_local.pdf.geometry import Box, around
+from parsegate_local.pdf.ink.glyphs import Glyph
+from parsegate_local.pdf.ink.picture import MIN_CONTRAST, PagePicture, above, contrast, levels
+
+COVERED: Final = "\u2588"
+"""Stands for text under a dark box, so that a redacted sentence does not read as a whole one."""
+_MAX_HIDDEN_CONTRAST: Final = 8
+_MAX_COVER_LEVEL: Final = 70
+_MAX_HIDDEN_SHARE: Final = 0.3
+"""If more of the text is hidden, the picture itself may be wrong."""
+_MAX_RUN_GAP_EM: Final = 0.7
+_MAX_STRIKE_EM: Final = 0.3
+_MIN_LEGIBLE_PT: Final = 3.0
+_MAX_COMPARED_RUNS: Final = 200
+_LAST_LATIN: Final = "\u00ff"
+
+
+class _Sight(Enum):
+    VISIBLE = auto()
+    UNCLEAR = auto()
+    HIDDEN = auto()
+    COVERED = auto()
+    ON_PICTURE = auto()
+    """It leaves no trace, but something else is drawn in its place."""
+    UNDRAWABLE = auto()
+    """Its font is neither embedded nor installed."""
+
+
+@dataclass(slots=True)
+class VisibleText:
+    """The glyphs of a page that belong in its result.
+
+    Args:
+        is_ocr_layer: the glyphs are not printed themselves, but describe a picture.
+    """
+
+    glyphs: list[Glyph] = field(default_factory=list)
+    doubts: set[Doubt] = field(default_factory=set)
+    is_ocr_layer: bool = False
+
+
+def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture) -> VisibleText:
+    """Compare each glyph with the picture."""
+    result = VisibleText()
+    if glyphs and not page.contains(around(glyphs)):
+        if any(page.holds(run[0]) != page.holds(run[-1]) for run in _runs(glyphs)):
+            result.doubts.add(Doubt.UNCLEAR_TEXT)
+        glyphs = [glyph for glyph in glyphs if page.holds(glyph)]
+    runs = list(_runs(glyphs))
+    boxes = [around(run) for run in runs]
+    sights = _look_at_runs(runs, picture, picture.text_ink)
+    if any(_may_differ_in_hue(glyph, picture) for glyph in sights):
+        picture.add_colour()
+        sights = _look_at_runs(runs, picture, picture.text_ink)
+    _look_at_overprinted(runs, boxes, sights, picture, result.doubts)
+    if _has_other_text_ink(boxes, picture):
+        result.doubts.add(Doubt.WRONG_CHARACTERS)
+
+    on_picture = [glyph for glyph, sight in sights.items() if sight is _Sight.ON_PICTURE]
+    result.is_ocr_layer = 2 * len(on_picture) > len(glyphs)
+    hidden = sum(sight is _Sight.HIDDEN and glyph.text.isalnum() for glyph, sight in sights.items())
+    if hidden > _MAX_HIDDEN_SHARE * len(glyphs) or (hidden and _has_half_hidden_word(runs, sights)):
+        result.doubts.add(Doubt.UNCLEAR_TEXT)
+    if not sights:
+        result.glyphs = glyphs
+        return result
+    for sight, group in groupby(glyphs, key=lambda glyph: sights.get(glyph, _Sight.VISIBLE)):
+        _keep(list(group), sight, result)
+    return result
+
+
+def _has_half_hidden_word(runs: list[list[Glyph]], sights: dict[Glyph, _Sight]) -> bool:
+    neighbours = (pair for run in runs for pair in pairwise(run) if not pair[1].follows_space)
+    return any(
+        (first in sights) != (second in sights) and (first.text + second.text).isalnum() for first, second in neighbours
+    )
+
+
+def _keep(glyphs: list[Glyph], sight: _Sight, result: VisibleText) -> None:
+    match sight:
+        case _Sight.VISIBLE:
+            result.glyphs += glyphs
+        case _Sight.UNCLEAR if all(glyph.text == "." for glyph in glyphs):
+            result.glyphs += glyphs  # the edge of a line of dots
+        case _Sight.UNCLEAR:
+            result.glyphs += glyphs
+            result.doubts.add(Doubt.UNCLEAR_TEXT)
+        case _Sight.UNDRAWABLE:
+            result.glyphs += glyphs
+            result.doubts.add(Doubt.WRONG_CHARACTERS)
+        case _Sight.COVERED:
+            result.glyphs += map(_cover, _runs(glyphs))
+        case _Sight.ON_PICTURE if result.is_ocr_layer or glyphs[0].style.is_invisible:
+            result.glyphs += glyphs
+            result.doubts.add(Doubt.OCR_LAYER)
+        case _Sight.ON_PICTURE:
+            result.doubts.add(Doubt.UNCLEAR_TEXT)
+
+
+def _cover(run: list[Glyph]) -> Glyph:
+    """Its length is fixed, because that of the hidden text is a secret too."""
+    box = around(run)
+    return replace(run[0], text=3 * COVERED, top=box.top, bottom=box.bottom, right=box.right, end=run[-1].end)
+
+
+def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
+    """Yield glyphs that follow each other closely on one baseline, in one style."""
+    start = 0
+    for index, (last, glyph) in enumerate(pairwise(glyphs), 1):
+        size = glyph.style.size
+        is_level = glyph.style is last.style and -0.05 * size < glyph.baseline - last.baseline < 0.05 * size
+        if not (is_level and last.start <= glyph.start < last.end + _MAX_RUN_GAP_EM * size):
+            yield glyphs[start:index]
+            start = index
+    if glyphs:
+        yield glyphs[start:]
+
+
+def _may_differ_in_hue(glyph: Glyph, picture: PagePicture) -> bool:
+    """Only white is as light as white, and only black as dark as black."""
+    darkest, lightest = levels(picture.crop(picture.backdrop, glyph))
+    is_tinted = darkest > _MAX_HIDDEN_CONTRAST and lightest < 255 - _MAX_HIDDEN_CONTRAST
+    return is_tinted and not glyph.style.is_invisible
+
+
+def _look_at_runs(runs: list[list[Glyph]], picture: PagePicture, ink: Image.Image) -> dict[Glyph, _Sight]:
+    return {glyph: sight for run in runs for glyph, sight in _look_at_run(run, picture, ink).items()}
+
+
+def _look_at_run(run: list[Glyph], picture: PagePicture, ink: Image.Image) -> dict[Glyph, _Sight]:
+    """Return the glyphs that are not plainly visible. Most are settled by one strip of pixels through their line."""
+    first = run[0]
+    size = first.style.size
+    if first.style.angle or not _is_plain(picture, _core(first, first.left, run[-1].right)):
+        suspects = run
+    else:
+        suspects = _without_ink(run, picture, ink)
+    sights = {glyph: _look_at_glyph(glyph, picture, ink) for glyph in suspects}
+    if size < _MIN_LEGIBLE_PT:
+        sights = dict.fromkeys(run, _Sight.UNCLEAR) | sights
+    return {glyph: sight for glyph, sight in sights.items() if sight is not _Sight.VISIBLE}
+
+
+def _without_ink(run: list[Glyph], picture: PagePicture, ink: Image.Image) -> list[Glyph]:
+    """Look through the middle of the letters, and then through the whole line for punctuation above or below it."""
+    baseline = run[0].baseline
+    size = run[0].style.size
+    middle = Box(run[0].left, baseline - 0.38 * size, run[-1].right, baseline - 0.15 * size)
+    suspects = picture.not_inked(ink, middle, run)
+    signs = [glyph for glyph in suspects if not glyph.text.isalnum()]
+    if not signs:
+        return suspects
+    letters = [glyph for glyph in suspects if glyph.text.isalnum()]
+    return letters + picture.not_inked(ink, around(signs), signs)
+
+
+def _core(glyph: Glyph, left: float, right: float) -> Box:
+    """The part of a line that neither an underline nor a rule above it reaches."""
+    size = glyph.style.size
+    return Box(left, glyph.baseline - 0.6 * size, right, glyph.baseline - 0.08 * size)
+
+
+def _is_plain(picture: PagePicture, box: Box) -> bool:
+    return contrast(picture.crop(picture.backdrop, box)) < MIN_CONTRAST
+
+
+def _look_at_glyph(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> _Sight:
+    """Also sets `is_struck`."""
+    if glyph.width <= 0 or glyph.height * picture.scale < 0.1:
+        return _Sight.HIDDEN if _can_be_drawn(glyph) else _Sight.UNDRAWABLE
+    inset = min(glyph.width / 8, 1 / picture.scale)  # a neighbour's ink may reach the edge
+    inner = Box(glyph.left + inset, glyph.top, glyph.right - inset, glyph.bottom)
+    core = inner if glyph.style.angle else _core(glyph, inner.left, inner.right)
+    backdrop = picture.crop(picture.backdrop, core)
+    is_plain = contrast(backdrop) < MIN_CONTRAST
+    if not is_plain and not glyph.style.is_invisible and _is_strike(backdrop, glyph.style.size * picture.scale):
+        glyph.is_struck = True
+    # The tips of tall letters may show above and below a box that hides a word.
+    if glyph.text.isalnum() and glyph.top < core.middle < glyph.bottom:
+        inner = core
+    strength = levels(picture.crop(ink, inner))[1]
+    if strength > _MAX_HIDDEN_CONTRAST:
+        if strength < MIN_CONTRAST:
+            strength = levels(picture.crop(ink, glyph))[1]
+        return _Sight.VISIBLE if strength >= MIN_CONTRAST and (is_plain or glyph.is_struck) else _Sight.UNCLEAR
+    if glyph.is_struck and not glyph.text.isalnum():
+        return _Sight.VISIBLE  # a dash disappears in the stroke
+    if is_plain and _fills_its_box(glyph, picture, ink):
+        return _Sight.VISIBLE  # all the ink of an "L" is at its edges
+    return _explain_absence(glyph, picture, backdrop)
+
+
+def _fills_its_box(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> bool:
+    pixels = above(picture.crop(ink, glyph), MIN_CONTRAST)
+    columns, rows = pixels.getprojection()
+    return min(sum(columns) / len(columns), sum(rows) / len(rows)) > 0.6
+
+
+def _explain_absence(glyph: Glyph, picture: PagePicture, backdrop: Image.Image) -> _Sight:
+    glyph.is_struck = False
+    is_dark = levels(backdrop)[1] <= min(_MAX_COVER_LEVEL, picture.paper_level - MIN_CONTRAST)
+    if is_dark and _is_plain(picture, _core(glyph, glyph.left, glyph.right)):
+        return _Sight.COVERED
+    # An OCR program places its letters only roughly.
+    reach = glyph.style.size if glyph.style.is_invisible else 0
+    if not _is_plain(picture, _core(glyph, glyph.left - reach, glyph.right + reach)):
+        return _Sight.ON_PICTURE
+    return _Sight.HIDDEN if _can_be_drawn(glyph) else _Sight.UNDRAWABLE
+
+
+def _can_be_drawn(glyph: Glyph) -> bool:
+    is_printed = glyph.text.isprintable() and not glyph.style.is_invisible
+    return glyph.style.font.is_embedded or glyph.text <= _LAST_LATIN or not is_printed
+
+
+def _is_strike(backdrop: Image.Image, em_px: float) -> bool:
+    """Whether a level stroke crosses the whole picture, with the same background above and below it."""
+    paper = Image.new("L", backdrop.size, backdrop.getpixel((0, 0)))
+    stroke = above(ImageChops.difference(backdrop, paper), MIN_CONTRAST).getbbox()
+    if stroke is None:
+        return False
+    left, top, right, bottom = stroke
+    is_across = left == 0 and right == backdrop.width
+    return is_across and top > 0 and bottom < backdrop.height and bottom - top <= _MAX_STRIKE_EM * em_px + 1
+
+
+def _look_at_overprinted(
+    runs: list[list[Glyph]], boxes: list[Box], sights: dict[Glyph, _Sight], picture: PagePicture, doubts: set[Doubt]
+) -> None:
+    """Where two texts share a place, the ink of one would vouch for the other. Draw the page without each of them."""
+    pairs = list(_overlapping(runs, boxes))
+    for side in zip(*pairs, strict=True):
+        chosen = [runs[index] for index in set(side)]
+        ink = picture.ink_of({glyph.source for run in chosen for glyph in run})
+        sights.update(_look_at_runs(chosen, picture, ink))
+    for pair in pairs:
+        shown = [[glyph for glyph in runs[index] if glyph not in sights] for index in pair]
+        if all(shown) and _overlap(around(shown[0]), around(shown[1])):
+            doubts.add(Doubt.UNCLEAR_TEXT)
+
+
+def _overlapping(runs: list[list[Glyph]], boxes: list[Box]) -> Iterator[tuple[int, int]]:
+    """Yield the indexes of runs that are printed over each other, the earlier one first. Accents do not count."""
+    worded = [index for index, run in enumerate(runs) if any(glyph.text.isalnum() for glyph in run)]
+    worded.sort(key=lambda index: boxes[index].top)
+    for position, index in enumerate(worded):
+        box = boxes[index]
+        for other in worded[position + 1 : position + _MAX_COMPARED_RUNS]:
+            if boxes[other].top >= box.bottom:
+                break
+            if box.shares_column(boxes[other]) and _overlap(box, boxes[other]):
+                yield min(index, other), max(index, other)
+
+
+def _overlap(first: Box, second: Box) -> bool:
+    across = min(first.right, second.right) - max(first.left, second.left)
+    down = min(first.bottom, second.bottom) - max(first.top, second.top)
+    height = min(first.height, second.height)
+    return down > 0.6 * height and across > 0.7 * min(height, first.width, second.width)
+
+
+def _has_other_text_ink(boxes: list[Box], picture: PagePicture) -> bool:
+    """Whether a font prints something for which PDFium lists no character."""
+    remaining = picture.text_ink.copy()
+    for box in boxes:
+        left, top, right, bottom = picture.pixels(box)
+        margin = 2 + min(right - left, bottom - top) // 5
+        remaining.paste(0, (left - margin, top - margin, right + margin, bottom + margin))
+    found = remaining.getbbox()
+    return found is not None and levels(remaining.crop(found))[1] >= 2 * MIN_CONTRAST

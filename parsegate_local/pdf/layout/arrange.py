@@ -1,0 +1,108 @@
+"""Arrange the words of one page into blocks and tables, in reading order."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+
+from parsegate_local.pdf.doubts import Doubt
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.layout.blocks import Block, Table
+from parsegate_local.pdf.layout.columns import Column, reading_order
+from parsegate_local.pdf.layout.contents import contents_blocks, is_contents
+from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
+from parsegate_local.pdf.layout.headings import mark_headings, mark_list_depths
+from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
+from parsegate_local.pdf.layout.margins import split_margins, without_line_numbers
+from parsegate_local.pdf.layout.paragraphs import column_blocks, continues
+from parsegate_local.pdf.layout.words import Word
+
+
+@dataclass(slots=True)
+class Arrangement:
+    """A page's parts in reading order."""
+
+    parts: list[Block | Table] = field(default_factory=list)
+    doubts: set[Doubt] = field(default_factory=set)
+
+
+def arrange(words: list[Word], page: Box, tables: Sequence[Table] = ()) -> Arrangement:
+    """Arrange the words outside `tables`, and put each table in its place among them."""
+    lines = without_line_numbers(attach_drop_caps(build_lines(words)))
+    lines = attach_markers(join_scattered(lines))
+    result = Arrangement()
+    stand_ins = {_stand_in(table): table for table in tables}
+    header, body, footer = split_margins([*lines, *stand_ins], page)
+    is_typewritten = 2 * sum(line.is_monospaced for line in lines) > len(lines)
+
+    every_line = [*lines, *(line for table in tables for line in table.lines)]
+    rows = rows_of(body)
+    if not tables and is_contents(rows, header):
+        main: list[Block | Table] = list(contents_blocks(rows))
+    else:
+        order = reading_order(body)
+        result.doubts = order.doubts
+        main = _parts(order.columns, stand_ins, is_typewritten=is_typewritten)
+        mark_headings([part for part in main if isinstance(part, Block)], every_line)
+
+    top = _parts(_margin_columns(header), stand_ins, is_typewritten=True)
+    bottom = _parts(_margin_columns(footer), stand_ins, is_typewritten=True)
+    if len(rows_of(header)) >= len(top):  # a running header has parts side by side, and a title does not
+        mark_headings([part for part in top if isinstance(part, Block)], every_line)
+    result.parts = [*top, *main, *bottom]
+    mark_list_depths([part for part in result.parts if isinstance(part, Block)])
+    return result
+
+
+def _stand_in(table: Table) -> Line:
+    """A line that fills the table's place while the page is ordered."""
+    words = [word for line in table.lines for word in line.words]
+    last = max(words, key=lambda word: word.order)
+    word = replace(last, left=table.left, right=table.right)
+    return Line(
+        *(table.left, table.top, table.right, table.bottom),
+        words=[word],
+        text="table " * 5,
+        baseline=table.top + last.size,
+        size=last.size,
+        text_left=table.left,
+    )
+
+
+def _margin_columns(lines: list[Line]) -> list[Column]:
+    """The parts of a header or a footer can be read in any order, so they raise no doubt."""
+    columns: list[list[Line]] = []
+    for line in sorted(lines, key=lambda line: line.left):
+        if columns and line.left - max(other.right for other in columns[-1]) < 2 * line.size:
+            columns[-1].append(line)
+        else:
+            columns.append([line])
+    return [rows_of(column) for column in columns]
+
+
+def _parts(columns: list[Column], tables: dict[Line, Table], *, is_typewritten: bool) -> list[Block | Table]:
+    parts: list[Block | Table] = []
+    for column in columns:
+        rows: list[Line] = []
+        for row in column:
+            pieces = row.parts or [row]
+            if any(piece in tables for piece in pieces):
+                _add_blocks(parts, rows, is_typewritten=is_typewritten)
+                parts += (tables[piece] for piece in pieces if piece in tables)
+                rows = [piece for piece in pieces if piece not in tables]
+            else:
+                rows.append(row)
+        _add_blocks(parts, rows, is_typewritten=is_typewritten)
+    return parts
+
+
+def _add_blocks(parts: list[Block | Table], rows: list[Line], *, is_typewritten: bool) -> None:
+    if not rows:
+        return
+    first, *others = column_blocks(rows, is_typewritten=is_typewritten)
+    if parts and isinstance(last := parts[-1], Block) and continues(last, first):
+        last.lines += first.lines
+        last.breaks |= first.breaks
+    else:
+        parts.append(first)
+    parts += others

@@ -1,0 +1,255 @@
+"""Join words into lines. A line ends at a wide gap, so it never crosses from one column into the next."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import Final
+
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.layout.markers import is_bullet, may_stand_apart
+from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, MIN_SPACE_EM, Word
+
+_MIN_WIDE_GAP_EM: Final = 0.75
+_MIN_WIDE_MONOSPACED_GAP_EM: Final = 1.5
+_MAX_JUSTIFIED_GAP_EM: Final = 3.0
+_MAX_UNORDERED_GAP_EM: Final = 0.45
+_MAX_MARKER_GAP_EM: Final = 9.0
+_MAX_SCRIPT_CHARACTERS: Final = 12
+_MAX_MARKER_RATIO: Final = 1.7
+_MAX_SCRIPT_RATIO: Final = 0.88
+
+
+@dataclass(slots=True, eq=False)
+class Line(Box):
+    """Words on one baseline, from left to right.
+
+    Args:
+        size, baseline: those of its main text, not of a superscript.
+        marker: the bullet or number that stands apart before it, which is also in `words`.
+        text_left: where the text begins after that marker.
+        parts: the lines that it was joined from, across wide gaps.
+    """
+
+    words: list[Word]
+    text: str
+    baseline: float
+    size: float
+    text_left: float
+    marker: str = ""
+    parts: list[Line] = field(default_factory=list)
+
+    @property
+    def first_drawn(self) -> int:
+        return min([word.order for word in self.words])
+
+    @property
+    def last_drawn(self) -> int:
+        return max([word.order for word in self.words])
+
+    @property
+    def is_bold(self) -> bool:
+        """Whether all of its words are, apart from a marker and punctuation."""
+        worded = [word for word in self.words if word.left >= self.text_left and any(map(str.isalpha, word.text))]
+        return bool(worded) and all(word.style.is_bold for word in worded)
+
+    @property
+    def is_monospaced(self) -> bool:
+        return all(word.style.font.is_monospaced for word in self.words)
+
+
+def line_of(words: Iterable[Word]) -> Line:
+    """Put words in a line."""
+    ordered = sorted(words, key=lambda word: word.left)
+    main = _main_word(ordered)
+    pieces = [ordered[0].text]
+    for last, word in pairwise(ordered):
+        pieces.append(f" {word.text}" if is_spaced(last, word) else word.text)
+    return Line(
+        left=ordered[0].left,
+        top=main.baseline - ASCENT_EM * main.size,
+        right=max([word.right for word in ordered]),
+        bottom=main.baseline + DESCENT_EM * main.size,
+        words=ordered,
+        text="".join(pieces),
+        baseline=main.baseline,
+        size=main.size,
+        text_left=ordered[0].left,
+    )
+
+
+def _main_word(words: list[Word]) -> Word:
+    """The longest word in the largest size that a fair share of the letters have."""
+    if len(words) == 1:
+        return words[0]
+    letters: Counter[float] = Counter()
+    for word in words:
+        letters[word.style.size] += len(word.text) if word.text[0].isalnum() or len(word.text) > 1 else 0
+    enough = min(letters.total() / 5, max(letters.values()))
+    size = max(size for size, count in letters.items() if count >= enough)
+    return max((word for word in words if word.style.size == size), key=lambda word: len(word.text))
+
+
+def is_spaced(last: Word, word: Word) -> bool:
+    """Whether there is a space between two neighbours in a line."""
+    gap = (word.left - last.right) / max(last.style.size, word.style.size)
+    if word.order == last.order + 1 and gap > -0.16:
+        return not word.is_attached
+    return gap > MIN_SPACE_EM
+
+
+def are_level(first: Line | Word, second: Line | Word) -> bool:
+    """Whether two texts are in the same row. A short and small one may be raised or lowered."""
+    small, large = (first, second) if first.size < second.size else (second, first)
+    raised = large.baseline - small.baseline
+    if small.size <= _MAX_SCRIPT_RATIO * large.size and len(small.text) <= _MAX_SCRIPT_CHARACTERS:
+        return -min(0.35 * large.size, 0.6 * small.size) <= raised <= min(0.7 * large.size, 1.2 * small.size)
+    return abs(raised) <= 0.45 * small.size
+
+
+def build_lines(words: list[Word]) -> list[Line]:
+    """Return the lines, which end at every wide gap."""
+    chains: list[list[Word]] = []
+    for index, word in enumerate(words):
+        if index and _continues(words, index):
+            chains[-1].append(word)
+        else:
+            chains.append([word])
+    return [line_of(chain) for chain in chains]
+
+
+def _continues(words: list[Word], index: int) -> bool:
+    last, word = words[index - 1], words[index]
+    size = max(last.style.size, word.style.size)
+    gap = word.left - last.right
+    if gap <= -0.3 * size or not (last.baseline == word.baseline or are_level(last, word)):
+        return False
+    return gap < _wide_gap(last, word) or (gap < _MAX_JUSTIFIED_GAP_EM * size and _is_justified(words, index))
+
+
+def _is_justified(words: list[Word], index: int) -> bool:
+    """Whether the space before a word is exactly as wide as the next or the previous one, and all are between words."""
+    gap = words[index].left - words[index - 1].right
+    for start in (index - 2, index - 1):
+        three = words[max(start, 0) : start + 3]
+        if len(three) == 3 and three[0].baseline == three[2].baseline and all(map(_is_worded, three)):
+            spaces = [second.left - first.right for first, second in pairwise(three)]
+            if abs(spaces[0] - spaces[1]) < 0.04 * gap and len({len(word.text) for word in three}) > 1:
+                return True
+    return False
+
+
+def _is_worded(word: Word) -> bool:
+    return any(map(str.isalpha, word.text))
+
+
+def _wide_gap(last: Word, word: Word) -> float:
+    if last.style.font.is_monospaced and word.style.font.is_monospaced:
+        return _MIN_WIDE_MONOSPACED_GAP_EM * word.style.size
+    return _MIN_WIDE_GAP_EM * max(last.style.size, word.style.size)
+
+
+def join_scattered(lines: list[Line]) -> list[Line]:
+    """Join the parts of a line that were drawn at different times, such as its bold words or its footnote marks."""
+    joined: list[Line] = []
+    for band in bands(lines):
+        groups: list[list[Line]] = []
+        for line in sorted(band, key=lambda line: line.left):
+            group = next((group for group in reversed(groups[-50:]) if _is_next_to(group, line)), None)
+            if group is None:
+                groups.append([line])
+            else:
+                group.append(line)
+        for group in groups:
+            joined.append(group[0] if len(group) == 1 else line_of(word for line in group for word in line.words))
+    return joined
+
+
+def _is_next_to(group: list[Line], line: Line) -> bool:
+    last = max(group[-3:], key=lambda member: member.right)
+    size = max(last.size, line.size)
+    is_short = min(len(last.text), len(line.text)) < 15
+    reach = _MIN_WIDE_GAP_EM if is_short else _MAX_UNORDERED_GAP_EM
+    return line.left - last.right < reach * size and are_level(last, line)
+
+
+def bands(lines: Iterable[Line]) -> list[list[Line]]:
+    """Divide lines, from top to bottom, wherever a level cut would touch none of them."""
+    found: list[list[Line]] = []
+    bottom = 0.0
+    for line in sorted(lines, key=lambda line: line.top):
+        if found and line.top < bottom:
+            found[-1].append(line)
+            bottom = max(bottom, line.bottom)
+        else:
+            found.append([line])
+            bottom = line.bottom
+    return found
+
+
+def level_groups(lines: Iterable[Line]) -> list[list[Line]]:
+    """Group lines by their baseline, from top to bottom, and each group from left to right."""
+    groups: list[list[Line]] = []
+    for line in sorted(lines, key=lambda line: line.baseline):
+        if groups and are_level(groups[-1][-1], line) and not any(_overlap(line, other) for other in groups[-1][-20:]):
+            groups[-1].append(line)
+        else:
+            groups.append([line])
+    return [sorted(group, key=lambda line: line.left) for group in groups]
+
+
+def _overlap(first: Line, second: Line) -> bool:
+    return min(first.right, second.right) - max(first.left, second.left) > min(first.size, second.size)
+
+
+def rows_of(lines: Iterable[Line]) -> list[Line]:
+    """Read lines across their gaps: return one line for each baseline."""
+    return [join_across(group) for group in level_groups(lines)]
+
+
+def join_across(parts: list[Line]) -> Line:
+    """Join lines on one baseline, and remember the parts."""
+    if len(parts) == 1:
+        return parts[0]
+    row = line_of(word for part in parts for word in part.words)
+    row.marker = parts[0].marker
+    row.text_left = parts[0].text_left
+    row.parts = parts
+    return row
+
+
+def attach_markers(lines: list[Line]) -> list[Line]:
+    """Join each bullet or clause number to the text on its right, so that the gap is not taken for a column's edge."""
+    attached: list[Line] = []
+    for group in level_groups(lines):
+        pending = group.pop()
+        for index in reversed(range(len(group))):
+            before = group[index - 1] if index else None
+            if _is_marker_of(group[index], pending, before):
+                pending = _with_marker(group[index], pending)
+            else:
+                attached.append(pending)
+                pending = group[index]
+        attached.append(pending)
+    return attached
+
+
+def _is_marker_of(marker: Line, line: Line, before: Line | None) -> bool:
+    if len(marker.text) > 20 or not may_stand_apart(marker.text) or sum(map(str.isalpha, line.text)) < 2:
+        return False
+    if line.left - marker.right > _MAX_MARKER_GAP_EM * line.size or marker.size > _MAX_MARKER_RATIO * line.size:
+        return False
+    if before is None:
+        return True
+    # After other text it may be a table's cell, or the loose end of a justified line.
+    is_followed = marker.last_drawn + 1 == line.first_drawn and not marker.text.isalnum()
+    return (is_followed or is_bullet(marker.text)) and line.left - marker.right < marker.left - before.right
+
+
+def _with_marker(marker: Line, line: Line) -> Line:
+    joined = line_of([*marker.words, *line.words])
+    joined.marker = marker.text
+    joined.text_left = line.text_left
+    return joined

@@ -1,0 +1,271 @@
+"""Divide a column's lines into paragraphs, list items and code."""
+
+from __future__ import annotations
+
+import re
+from itertools import pairwise
+from typing import Final
+
+from parsegate_local.pdf.layout.blocks import Block, Kind
+from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.markers import is_bullet, is_number
+
+_SENTENCE_END: Final = re.compile(r"[.!?:。！？：][\"'”’)\]]*[\d,*†–-]{0,7}$")
+_CLAUSE_END: Final = re.compile(r"(?:[;,]|[;,] (?:and|or|und|oder|et|ou|y|o))$")
+_INITIAL: Final = re.compile(r"[A-Z]\.")
+_CODE: Final = re.compile(r"[;{}(\[]$|^[#$>}/<]|\w\(|[=_]|^\w+:$")
+_USUAL_PITCH_EM: Final = 1.4
+_MAX_WRAP_PITCH_EM: Final = 2.9
+_MIN_INDENT_EM: Final = 0.6
+_MAX_SIZE_CHANGE: Final = 0.07
+_MIN_FULL_WIDTH_EM: Final = 12.0
+
+
+def ends_sentence(line: Line) -> bool:
+    """A footnote's mark may follow the full stop."""
+    return _SENTENCE_END.search(line.text[-12:]) is not None
+
+
+def list_marker(line: Line) -> str:
+    """Return the bullet or number with which a line begins, if it has one."""
+    first = line.marker or line.text.partition(" ")[0]
+    if is_bullet(first) or is_number(first) or line.marker == "o":
+        return first if first != line.text else ""
+    return first[0] if first[0] in "•●■▪◦" and len(first) > 1 else ""
+
+
+def column_blocks(rows: list[Line], *, is_typewritten: bool) -> list[Block]:
+    """Return the blocks of one column.
+
+    Args:
+        is_typewritten: most of the page is in a monospaced font, which is then no sign of code.
+    """
+    blocks: list[Block] = []
+    for is_code, lines in _code_and_prose(rows, is_typewritten=is_typewritten):
+        if is_code:
+            blocks.append(Block(Kind.CODE, lines))
+        else:
+            for group in _spaced_groups(lines, rows):
+                blocks += _divide_group(group, rows)
+    return blocks
+
+
+def _code_and_prose(rows: list[Line], *, is_typewritten: bool) -> list[tuple[bool, list[Line]]]:
+    runs: list[list[Line]] = []
+    for row in rows:
+        if runs and runs[-1][-1].is_monospaced == row.is_monospaced:
+            runs[-1].append(row)
+        else:
+            runs.append([row])
+    parts: list[tuple[bool, list[Line]]] = []
+    for run in runs:
+        is_code = run[0].is_monospaced and _is_code(run, parts[-1][1][-1] if parts else None, is_typewritten)
+        if parts and not is_code and not parts[-1][0]:
+            parts[-1][1].extend(run)
+        else:
+            parts.append((is_code, run))
+    return parts
+
+
+def _is_code(run: list[Line], before: Line | None, is_typewritten: bool) -> bool:
+    signs = sum(_CODE.search(line.text[:200]) is not None for line in run)
+    if is_typewritten:
+        return len(run) > 1 and signs >= 0.3 * len(run)
+    if len(run) > 1:
+        return True
+    # One such line may be an address or a name that fills a line of its paragraph.
+    return signs > 0 and (before is None or run[0].baseline - before.baseline > 1.5 * before.size)
+
+
+def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
+    """Divide lines where the size changes, or where they stand further apart than the lines of a paragraph."""
+    right = _right_edge(rows)
+    wraps = [(upper, _pitch_em(upper, lower)) for upper, lower in pairwise(rows) if _wraps(upper, lower, right)]
+    groups = [[lines[0]]]
+    for upper, lower in pairwise(lines):
+        usual = _usual_pitch(upper, wraps, rows)
+        is_spaced = _pitch_em(upper, lower) > 1.08 * usual + 0.08
+        is_numbered_by_upper = is_number(upper.text) and _pitch_em(upper, lower) < 2
+        if (
+            (is_spaced and not is_numbered_by_upper)
+            or not _have_one_size(upper, lower)
+            or not upper.shares_column(lower)
+        ):
+            groups.append([])
+        groups[-1].append(lower)
+    return groups
+
+
+def _pitch_em(upper: Line, lower: Line) -> float:
+    return (lower.baseline - upper.baseline) / max(upper.size, lower.size)
+
+
+def _have_one_size(upper: Line, lower: Line) -> bool:
+    if abs(upper.size - lower.size) <= _MAX_SIZE_CHANGE * upper.size:
+        return True
+    # A line may be mostly in small capitals or another font.
+    shared = {word.size for word in upper.words if word.text.isalpha()}
+    return _pitch_em(upper, lower) < _USUAL_PITCH_EM and lower.words[0].size in shared and lower.text[0].islower()
+
+
+def _right_edge(rows: list[Line]) -> float:
+    """Where full lines end. One line that sticks out does not count."""
+    rights = sorted((row.right for row in rows), reverse=True)
+    return rights[len(rights) // 10]
+
+
+def _wraps(upper: Line, lower: Line, right: float) -> bool:
+    """Whether a sentence plainly runs from one line into the next."""
+    if _pitch_em(upper, lower) > _MAX_WRAP_PITCH_EM or not _have_one_size(upper, lower) or list_marker(lower):
+        return False
+    if ends_sentence(upper) or not upper.shares_column(lower):
+        return False
+    if lower.text[0].islower():
+        return upper.width > _MIN_FULL_WIDTH_EM * upper.size or _pitch_em(upper, lower) < _USUAL_PITCH_EM
+    return upper.width > 2 * _MIN_FULL_WIDTH_EM * upper.size and right - upper.right < upper.size and not upper.parts
+
+
+def _usual_pitch(line: Line, wraps: list[tuple[Line, float]], rows: list[Line]) -> float:
+    """The pitch of the nearest wrapped lines above and below, since a quotation may be set tighter than its page."""
+    alike = [(other, pitch) for other, pitch in wraps if abs(other.size - line.size) <= _MAX_SIZE_CHANGE * line.size]
+    above = [pitch for other, pitch in alike if other.baseline <= line.baseline][-1:]
+    below = [pitch for other, pitch in alike if other.baseline >= line.baseline][:1]
+    return max(above + below, default=_USUAL_PITCH_EM)
+
+
+def _divide_group(group: list[Line], rows: list[Line]) -> list[Block]:
+    """Divide evenly spaced lines by their markers, indents and lengths."""
+    right = _right_edge(group)
+    if not any(lower.text[0].islower() and not ends_sentence(upper) for upper, lower in pairwise(group)):
+        # No line shows how wide this text may be, so it has the column's width.
+        right = max(right, _right_edge(rows))
+    short = {
+        upper
+        for index, (upper, lower) in enumerate(pairwise(group))
+        if _would_have_fitted(upper, lower, right) and not _is_flush(upper, group[max(index - 1, 0) : index + 2])
+    }
+    blocks = [_begin(group[0])]
+    for index, (upper, lower) in enumerate(pairwise(group), 2):
+        following = group[index] if index < len(group) else None
+        if _begins_block(blocks[-1], lower, following, is_short=upper in short):
+            blocks.append(_begin(lower))
+        else:
+            blocks[-1].lines.append(lower)
+    for block in blocks:
+        block.breaks = _breaks(block.lines, short, right)
+    return blocks
+
+
+def _breaks(lines: list[Line], short: set[Line], right: float) -> set[Line]:
+    """Return the lines that were ended on purpose. In a block of mostly such lines, the longest was too."""
+    pairs = [
+        (upper, lower) for upper, lower in pairwise(lines) if not lower.text[0].islower() and upper.text[-1] != "-"
+    ]
+    broken = {
+        upper
+        for upper, lower in pairs
+        if _is_row(upper) or _is_row(lower) or (upper in short and right - upper.right > 0.3 * upper.width)
+    }
+    if len(pairs) == len(lines) - 1 and 2 * len(broken) >= len(pairs) > 1:
+        return {upper for upper, _ in pairs}
+    return broken
+
+
+def _is_row(line: Line) -> bool:
+    """Whether a line has a gap that sets its parts against each other, like a label and an amount."""
+    return any(right.left - left.right > 2 * line.size for left, right in pairwise(line.parts))
+
+
+def _begin(line: Line) -> Block:
+    return Block(Kind.LIST_ITEM if list_marker(line) else Kind.PARAGRAPH, [line])
+
+
+def _would_have_fitted(upper: Line, lower: Line, right: float) -> bool:
+    """Whether the upper line had room for the lower one's first word, so that it was ended on purpose."""
+    length = len(lower.text.partition(" ")[0])
+    if not lower.text[0].isascii() and not lower.text[0].islower() and not lower.text[0].isupper():
+        length = 2  # a script without spaces
+    first_word = length * lower.width / len(lower.text)
+    return upper.right + first_word + 1.2 * upper.size < right
+
+
+def _is_flush(line: Line, nearby: list[Line]) -> bool:
+    """Whether a line ends exactly where its neighbour does, as justified text does beside a picture."""
+    others = (other for other in nearby if other is not line and len(other.text) != len(line.text))
+    return len(line.words) > 2 and any(abs(other.right - line.right) < 0.03 * line.size for other in others)
+
+
+def _begins_block(block: Block, line: Line, following: Line | None, *, is_short: bool) -> bool:
+    last = block.lines[-1]
+    has_ended = ends_sentence(last)
+    if is_number(last.text) and len(block.lines) == 1 and not list_marker(line):
+        return False  # a number on a line of its own
+    if _begins_item(block, line, is_short=is_short):
+        return True
+    if last.is_bold != line.is_bold and _is_title_and_text(block, line, is_short=is_short):
+        return True
+    if line.text[0].islower() and not has_ended:
+        return False
+    if _is_centred(last, line):
+        return has_ended and is_short
+    return (has_ended and is_short) or _is_indented_anew(block, line, following, is_short=is_short)
+
+
+def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
+    """A number or a dash can also begin a line in the middle of a sentence."""
+    last = block.lines[-1]
+    first = line.words[0]
+    is_note = line.baseline - first.baseline > 0.2 * line.size and len(line.words) > 1
+    marker = list_marker(line)
+    if line.marker or (marker and marker[0] in "•●■▪◦"):
+        return True
+    if not marker and not is_note:
+        return False
+    if _INITIAL.fullmatch(marker) and not is_short and not ends_sentence(last) and last.text[-1] != ";":
+        return _INITIAL.fullmatch(list_marker(block.lines[0])) is not None and len(block.lines) == 1
+    if is_short or ends_sentence(last) or _CLAUSE_END.search(last.text[-8:]):
+        return is_short or block.kind is Kind.LIST_ITEM or is_note or last.text.endswith(":") or line.left != last.left
+    is_level = abs(line.left - block.lines[0].left) < line.size and line.left < last.left - 0.3 * line.size
+    is_bulleted = is_bullet(marker) and marker == list_marker(block.lines[0])
+    return is_note or is_bulleted or (block.kind is Kind.LIST_ITEM and (is_level or len(block.lines) == 1))
+
+
+def _is_title_and_text(block: Block, line: Line, *, is_short: bool) -> bool:
+    """Whether the weight changes between blocks, and not within a sentence."""
+    if line.text[0].islower():
+        return False
+    if line.is_bold:
+        return is_short and ends_sentence(block.lines[-1])
+    is_begun_in_bold = line.words[0].style.is_bold
+    return all(other.is_bold for other in block.lines) and (is_short or not is_begun_in_bold)
+
+
+def _is_centred(upper: Line, lower: Line) -> bool:
+    is_uneven = abs(upper.left - lower.left) > _MIN_INDENT_EM * upper.size
+    return is_uneven and abs(upper.centre - lower.centre) < 0.25 * upper.size
+
+
+def _is_indented_anew(block: Block, line: Line, following: Line | None, *, is_short: bool) -> bool:
+    """Whether the line's indent marks a first line: deeper than its paragraph, or hanging out of it."""
+    last = block.lines[-1]
+    shift = (line.left - last.left) / line.size
+    if abs(shift) < _MIN_INDENT_EM:
+        return False
+    is_over = is_short or ends_sentence(last)
+    if len(block.lines) > 1:
+        return is_over or shift < 0
+    if shift < 0:
+        # The second line of an indented paragraph, or the text after a short list item.
+        return is_short
+    goes_back = following is not None and following.left < line.left - _MIN_INDENT_EM * line.size
+    is_hanging = block.kind is Kind.LIST_ITEM or abs(line.left - last.text_left) < 0.3 * line.size
+    return not is_hanging and (is_short or (goes_back and ends_sentence(last) and line.right > last.right - line.size))
+
+
+def continues(block: Block, following: Block) -> bool:
+    """Whether a paragraph runs on from the foot of one column to the head of the next."""
+    if block.kind not in {Kind.PARAGRAPH, Kind.LIST_ITEM} or following.kind is not Kind.PARAGRAPH:
+        return False
+    last, line = block.lines[-1], following.lines[0]
+    is_long = len(last.words) > 2
+    return is_long and not ends_sentence(last) and line.text[0].islower() and _have_one_size(last, line)

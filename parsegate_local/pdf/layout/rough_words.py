@@ -1,0 +1,67 @@
+"""Prepare words whose places are only roughly known, because OCR found them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from statistics import median
+from typing import Final
+
+from parsegate_local.clean_text import clean
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, Word
+from parsegate_local.pdf.style import Font, Style
+
+_DESCENDERS: Final = frozenset("gjpqy(),;")
+_SHORT: Final = frozenset("acemnorsuvwxzgpqy.,-:")
+_X_HEIGHT_EM: Final = 0.5
+_DEPTH_EM: Final = 0.2
+_MAX_SIZE_NOISE: Final = 0.25
+
+
+def words_from_boxes(texts: Iterable[tuple[str, Box]]) -> list[Word]:
+    """Make words from texts with the boxes around their ink."""
+    font = Font()
+    words: list[Word] = []
+    for raw, box in texts:
+        text = " ".join(clean(raw).split())
+        if not text or box.height <= 0:
+            continue
+        depth_em = _DEPTH_EM if _DESCENDERS.intersection(text) else 0.0
+        size = box.height / (depth_em + (_X_HEIGHT_EM if _SHORT.issuperset(text) else ASCENT_EM))
+        style = Style(font, size)
+        step = box.width / len(text)
+        left = box.left
+        for part in text.split(" "):
+            right = left + step * len(part)
+            words.append(Word(left, box.top, right, box.bottom, part, box.bottom - depth_em * size, style, len(words)))
+            left = right + step
+    return steady_words(words)
+
+
+def steady_words(words: list[Word]) -> list[Word]:
+    """Give the words of each line one size and baseline, so that noise is not taken for headings or superscripts."""
+    lines: list[list[Word]] = []
+    for word in words:
+        last = lines[-1][-1] if lines else None
+        if (
+            last is not None
+            and word.left > last.left
+            and abs(word.baseline - last.baseline) < 0.6 * max(word.size, last.size)
+        ):
+            lines[-1].append(word)
+        else:
+            lines.append([word])
+    usual_size = median([word.size for word in words] or [1.0])
+    font = Font()
+    steady: list[Word] = []
+    for line in lines:
+        size = median(word.size for word in line)
+        if abs(size - usual_size) < _MAX_SIZE_NOISE * usual_size:
+            size = usual_size
+        baseline = median(word.baseline for word in line)
+        style = Style(font, size)
+        top = baseline - ASCENT_EM * size
+        bottom = baseline + DESCENT_EM * size
+        steady += (replace(word, top=top, bottom=bottom, baseline=baseline, style=style) for word in line)
+    return steady

@@ -1,0 +1,197 @@
+"""Join glyphs into words."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Final
+
+from parsegate_local.clean_text import clean
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
+from parsegate_local.pdf.style import Font, Style
+
+MIN_SPACE_EM: Final = 0.14
+ASCENT_EM: Final = 0.7
+DESCENT_EM: Final = 0.15
+_MIN_NAMED_SPACE_EM: Final = 0.04
+"""A narrower gap is enough where the file has a space character."""
+_MIN_UNSPACED_GAP_EM: Final = 0.45
+_UNSPACED: Final = re.compile("[\u0e00-\u0e7f\u3001-\u30ff\u3400-\u9fff\uff01-\uff60]")
+_MAX_TRACKING_EM: Final = 0.6
+_RAISE_EM: Final = 0.35
+_ACCENTS: Final = {
+    "`": "\u0300",
+    "´": "\u0301",
+    "ˆ": "\u0302",
+    "˜": "\u0303",
+    "¯": "\u0304",
+    "˘": "\u0306",
+    "˙": "\u0307",
+    "¨": "\u0308",
+    "˚": "\u030a",
+    "˝": "\u030b",
+    "ˇ": "\u030c",
+    "¸": "\u0327",
+    "˛": "\u0328",
+}
+_NARROW: Final = frozenset("il.,")
+_WIDE: Final = frozenset("nuomNO")
+_DOTTED: Final = str.maketrans("ıȷ", "ij")
+
+
+@dataclass(slots=True, eq=False)
+class Word(Box):
+    """A word, or the part of one that has a single style. The box is the room that it takes in its line.
+
+    Args:
+        order: its place in the order of drawing.
+        is_attached: whether it continues the word that was drawn before it, without a space.
+    """
+
+    text: str
+    baseline: float
+    style: Style
+    order: int
+    is_attached: bool = False
+    is_struck: bool = False
+
+    @property
+    def size(self) -> float:
+        return self.style.size
+
+
+def build_words(glyphs: list[Glyph]) -> list[Word]:
+    """Return the words of upright glyphs, in the order of drawing."""
+    words: list[Word] = []
+    glyphs = _with_accents_combined(glyphs)
+    _find_monospaced_fonts(glyphs)
+    for run in _runs(glyphs):
+        tracking = _tracking(run)
+        start = 0
+        is_attached = False
+        for index, (last, glyph) in enumerate(pairwise(run), 1):
+            gap = glyph.start - last.end
+            is_space = (gap > 0 or glyph.follows_space) and _is_space(last, glyph, gap, tracking)
+            if is_space or not _look_alike(last, glyph):
+                words.append(_word(run[start:index], len(words), is_attached=is_attached))
+                start = index
+                is_attached = not is_space
+        words.append(_word(run[start:], len(words), is_attached=is_attached))
+    return [word for word in words if word.text]
+
+
+def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
+    """Yield glyphs that follow each other along one line."""
+    start = 0
+    for index, (last, glyph) in enumerate(pairwise(glyphs), 1):
+        size = last.style.size
+        is_level = -0.7 * size < glyph.baseline - last.baseline < 0.7 * size
+        if not (is_level and last.start - 0.1 * size <= glyph.start < last.end + size):
+            yield glyphs[start:index]
+            start = index
+    if glyphs:
+        yield glyphs[start:]
+
+
+def _tracking(run: list[Glyph]) -> float:
+    """Return the extra space between all letters, in ems. Titles are often set that way."""
+    sample = pairwise(run[:30])
+    gaps = [(second.start - first.end) / first.style.size for first, second in sample if first.text.isalpha()]
+    if len(gaps) < 3:
+        return 0.0
+    usual = sorted(gaps)[len(gaps) // 3]
+    return usual if 0.05 < usual < _MAX_TRACKING_EM else 0.0
+
+
+def _is_space(last: Glyph, glyph: Glyph, gap: float, tracking: float) -> bool:
+    extra = gap / max(last.style.size, glyph.style.size) - tracking
+    if extra < _MIN_UNSPACED_GAP_EM and not last.text.isascii() and is_unspaced(last.text[-1], glyph.text[0]):
+        return False
+    if extra > MIN_SPACE_EM:
+        return True
+    if not glyph.follows_space or tracking:
+        return glyph.follows_space and extra > MIN_SPACE_EM / 1.5
+    # PDFium's box ends with the ink where that overhangs, as an italic "f" does, so the gap seems narrower.
+    if last.text.endswith("f"):
+        return extra > -MIN_SPACE_EM if last.style.is_italic else extra > 0
+    return extra > _MIN_NAMED_SPACE_EM or (last.style.is_italic and extra > 0.01)
+
+
+def is_unspaced(before: str, after: str) -> bool:
+    """Whether both characters are of a script that has no spaces between words."""
+    return bool(_UNSPACED.match(before) and _UNSPACED.match(after))
+
+
+def _look_alike(first: Glyph, second: Glyph) -> bool:
+    if first.style is not second.style or first.is_struck != second.is_struck:
+        return False
+    if first.baseline != second.baseline and abs(first.baseline - second.baseline) > 0.05 * first.style.size:
+        return False
+    return not (first.text.isdecimal() or second.text.isdecimal()) or _is_superior(first) == _is_superior(second)
+
+
+def _is_superior(glyph: Glyph) -> bool:
+    """Whether the font has this digit as a superscript, although it stands on the baseline."""
+    return glyph.text.isdecimal() and glyph.is_raised
+
+
+def _word(glyphs: list[Glyph], order: int, *, is_attached: bool) -> Word:
+    first = glyphs[0]
+    size = first.style.size
+    baseline = first.baseline
+    if _is_superior(first):
+        baseline -= _RAISE_EM * size
+    return Word(
+        left=first.start,
+        top=baseline - ASCENT_EM * size,
+        right=max(glyphs[-1].end, first.start),
+        bottom=baseline + DESCENT_EM * size,
+        text=clean("".join([glyph.text for glyph in glyphs]).replace(" ", UNKNOWN)),
+        baseline=baseline,
+        style=first.style,
+        order=order,
+        is_attached=is_attached,
+        is_struck=first.is_struck,
+    )
+
+
+def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:
+    """TeX and others print an accent as a glyph of its own, just before or after its letter."""
+    combined = set()
+    for index, accent in enumerate(glyphs):
+        if accent.text not in _ACCENTS and not "\u0300" <= accent.text <= "\u036f":
+            continue
+        nearby = glyphs[max(index - 2, 0) : index + 3]
+        letter = next((glyph for glyph in nearby if _carries(glyph, accent)), None)
+        if letter is not None:
+            mark = _ACCENTS.get(accent.text, accent.text)
+            letter.text = unicodedata.normalize("NFC", letter.text.translate(_DOTTED) + mark)
+            is_next = index + 1 < len(glyphs) and glyphs[index + 1] is letter
+            if is_next:
+                letter.follows_space = accent.follows_space
+            combined.add(accent)
+    return [glyph for glyph in glyphs if glyph not in combined] if combined else glyphs
+
+
+def _carries(letter: Glyph, accent: Glyph) -> bool:
+    is_near = abs(letter.middle - accent.middle) < 0.8 * letter.style.size
+    is_letter = letter.text.isalpha() and letter.text not in _ACCENTS
+    return is_letter and is_near and letter.start < accent.centre < letter.end
+
+
+def _find_monospaced_fonts(glyphs: list[Glyph]) -> None:
+    """In such a font, narrow and wide letters take the same room."""
+    narrow: dict[Font, float] = {}
+    wide: dict[Font, float] = {}
+    for glyph in glyphs:
+        if glyph.text in _NARROW:
+            narrow[glyph.style.font] = (glyph.end - glyph.start) / glyph.style.size
+        elif glyph.text in _WIDE:
+            wide[glyph.style.font] = (glyph.end - glyph.start) / glyph.style.size
+    for font, width in narrow.items():
+        if font in wide:
+            font.is_monospaced = width > 0.45 and abs(width - wide[font]) < 0.02

@@ -1,0 +1,109 @@
+"""Decide whether a hyphen at the end of a line belongs to its word, or only splits it."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from enum import Enum, auto
+from itertools import pairwise
+from typing import Final
+
+from parsegate_local.pdf.dictionary import guess_language, has_word_list, is_word
+from parsegate_local.pdf.layout.lines import Line
+
+HYPHENS: Final = ("-", "\u2010")
+_WORD: Final = re.compile(r"[^\W\d_]+(?:-[^\W\d_]+)*")
+_LAST_PART: Final = re.compile(r"[^\W\d_]+$")
+_FIRST_PART: Final = re.compile(r"[^\W\d_]+")
+_ADDRESS: Final = re.compile(r"://|www\.|@|\w\.\w+/")
+_CONJUNCTIONS: Final = frozenset({"and", "or", "to", "und", "oder", "bzw", "sowie", "bis", "en", "och", "og"})
+_SYLLABLE: Final = re.compile(
+    "ings?|e[dmnrsx]|ers|ly|a[bdln]|ics?|is[tm]s?|ions?|ian|ity|ness|ments?|able|ate|[ae]nt|ize|[lt]er|[ts]on|man|ley"
+    "|co[mn]|dis?|de|un|im|p[ae]r|[clmnrst][ai]"
+)
+"""The word lists have these too, but they are far more often parts of a name or a rare word."""
+_PREFIXES: Final = frozenset({"anti", "multi", "non", "post", "pre", "semi", "sub"})
+_MIN_LINES_TO_JUDGE: Final = 60
+_MAX_WORDS: Final = 100_000
+
+
+class Hyphen(Enum):
+    """What becomes of a hyphen at the end of a line."""
+
+    DROPPED = auto()
+    KEPT = auto()
+    SUSPENDED = auto()
+    """Kept and followed by a space, as in "pre- and post-war"."""
+
+
+class Vocabulary:
+    """The words of one document, as it spells them within a line."""
+
+    def __init__(self) -> None:
+        self._counts: Counter[str] = Counter()
+        self._joints: set[tuple[str, str]] = set()
+        self._splits: set[tuple[str, str]] = set()
+        self._line_count = 0
+
+    def learn(self, lines: Iterable[Line]) -> None:
+        """Add the words of these lines. Those that are split at the end of a line are kept apart."""
+        if len(self._counts) > _MAX_WORDS:
+            return
+        words: list[str] = []
+        begun = ""
+        for line in lines:
+            found = _WORD.findall(line.text.lower().replace(HYPHENS[1], "-"))
+            if begun and found:
+                self._splits.add((begun.rpartition("-")[2], found.pop(0).partition("-")[0]))
+            begun = found.pop() if found and line.text.endswith(HYPHENS) else ""
+            words += found
+            self._line_count += len(found) > 5
+        self._counts.update(words)
+        for compound in (word for word in words if "-" in word):
+            self._joints.update(pairwise(compound.split("-")))
+
+    def judge(self, before: str, after: str) -> Hyphen:
+        """Judge the hyphen between the last word of a line, given without it, and the first word of the next."""
+        first_match = _LAST_PART.search(before[-40:])
+        second_match = _FIRST_PART.match(after)
+        if first_match is None or second_match is None or _ADDRESS.search(before[-200:]):
+            return Hyphen.KEPT
+        first, second = first_match[0].lower(), second_match[0].lower()
+        if (first, second) in self._joints:
+            return Hyphen.KEPT
+        if self._counts[first + second]:
+            return Hyphen.DROPPED
+        if _changes_case(first_match[0], second_match[0]):
+            return Hyphen.KEPT
+        language = guess_language(self._counts)
+        is_compound = _are_words(first, second, language)
+        if is_word(first + second, language):
+            return Hyphen.KEPT if is_compound and self._never_splits_words(language) else Hyphen.DROPPED
+        if second in _CONJUNCTIONS and after.rstrip(".") == second:
+            return Hyphen.SUSPENDED
+        if is_compound or len(first) == 1:
+            return Hyphen.KEPT
+        return Hyphen.KEPT if self._never_splits_words(language) else Hyphen.DROPPED
+
+    def _never_splits_words(self, language: str) -> bool:
+        """Most word processors and browsers break a line only at a hyphen that is already there."""
+        if self._line_count < _MIN_LINES_TO_JUDGE or not has_word_list(language):
+            return False
+        return not any(
+            (self._counts[first + second] or is_word(first + second, language))
+            and not _are_words(first, second, language)
+            for first, second in self._splits
+        )
+
+
+def _changes_case(first: str, second: str) -> bool:
+    """As in "anti-American" and "NATO-led"."""
+    if len(first) > 1 and first.isupper() != second[0].isupper():
+        return True
+    return len(second) > 1 and second.istitle()
+
+
+def _are_words(first: str, second: str, language: str) -> bool:
+    is_first = first in _PREFIXES or (not _SYLLABLE.fullmatch(first) and is_word(first, language))
+    return is_first and not _SYLLABLE.fullmatch(second) and is_word(second, language)

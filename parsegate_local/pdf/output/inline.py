@@ -1,0 +1,144 @@
+"""Write the lines of a block as running text, with its emphasis, superscripts and deletions."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from dataclasses import dataclass
+from itertools import groupby, pairwise
+from typing import Final
+
+from parsegate_local.inline_marks import Marks, Script, marks_to_markdown, marks_to_plain
+from parsegate_local.pdf.layout.lines import Line, is_spaced
+from parsegate_local.pdf.layout.words import Word, is_unspaced
+from parsegate_local.pdf.output.hyphens import HYPHENS, Hyphen, Vocabulary
+
+_WRAP: Final = "\r"
+"""A line end that only wraps: a space in running text."""
+_CLOSE_WRAP: Final = "\v"
+"""The same in a script without spaces."""
+_SPECIAL: Final = re.compile(r"[*`]|\\(?=\W|$)|(?<![^\W_])_|_(?![^\W_])|<(?=[A-Za-z/!?])|~(?=~)|&(?=#?\w+;)|\](?=\()")
+_OPEN_ADDRESS: Final = re.compile(r"(?:://|www\.|^https?:)\S*$")
+_ADDRESS_PART: Final = re.compile(r"[\w%~#?=&-]*[/_=%#]|[a-z0-9-]+\.[a-z0-9]|[a-z]{2,4}[.,)]*$")
+_NEVER_SCRIPT: Final = re.compile(r"[®™©°²³¹'’\"”′″.•●■▪█_]+")
+_MIN_SHIFT_EM: Final = 0.2
+_MIN_SMALL_SHIFT_EM: Final = 0.08
+
+
+@dataclass(slots=True)
+class _Piece:
+    """A word or part of one, and what separates it from the piece before it."""
+
+    separator: str
+    text: str
+    marks: Marks
+    emphasis: str
+
+
+class RunningText:
+    """The text of some lines that belong together."""
+
+    def __init__(self, lines: list[Line], vocabulary: Vocabulary, breaks: Collection[Line] = ()) -> None:
+        self._pieces = _pieces_of(lines[0]) if lines else []
+        for upper, lower in pairwise(lines):
+            following = _pieces_of(lower)
+            following[0].separator = "\n" if upper in breaks else self._join(upper, lower, vocabulary)
+            self._pieces += following
+
+    def _join(self, upper: Line, lower: Line, vocabulary: Vocabulary) -> str:
+        before = upper.text.rpartition(" ")[2]
+        after = lower.text.partition(" ")[0]
+        if before.endswith(HYPHENS) and len(before) > 1:
+            verdict = vocabulary.judge(before[:-1], after)
+            if verdict is Hyphen.DROPPED:
+                self._pieces[-1].text = self._pieces[-1].text[:-1]
+            return _WRAP if verdict is Hyphen.SUSPENDED else ""
+        if _is_split_address(before, after) or (before[-1:] in ("–", "—", "/") and len(before) > 1):
+            return ""
+        if after[:1] == "—" and len(after) > 1:
+            return ""
+        return _CLOSE_WRAP if is_unspaced(before[-1:], after) else _WRAP
+
+    def plain(self, *, keep_lines: bool = False) -> str:
+        """Return it without markup. With `keep_lines`, lines end where they do on the page, but split no word."""
+        text = marks_to_plain(_written(self._pieces))
+        if keep_lines:
+            return text.replace(_WRAP, "\n").replace(_CLOSE_WRAP, "\n")
+        return _unwrapped(text)
+
+    def markdown(self, *, with_emphasis: bool = True) -> str:
+        """Return it as inline Markdown."""
+        escaped = [
+            _Piece(piece.separator, _SPECIAL.sub(r"\\\g<0>", piece.text), piece.marks, piece.emphasis)
+            for piece in self._pieces
+            if piece.text
+        ]
+        if not with_emphasis:
+            return _unwrapped(marks_to_markdown(_written(escaped)))
+        return _unwrapped(marks_to_markdown(_emphasized(escaped)))
+
+
+def _is_split_address(before: str, after: str) -> bool:
+    if not _OPEN_ADDRESS.search(before[-300:]) or after.startswith(("http", "www.")):
+        return False
+    return before.endswith(("://", "www.", "_", "=", "?", "&")) or (
+        before[-1] not in ",;)" and _ADDRESS_PART.match(after) is not None and not after.isalpha()
+    )
+
+
+def _unwrapped(text: str) -> str:
+    return text.replace(_WRAP, " ").replace(_CLOSE_WRAP, "")
+
+
+def _pieces_of(line: Line) -> list[_Piece]:
+    pieces = []
+    last = None
+    for word in line.words:
+        separator = " " if last is not None and is_spaced(last, word) else ""
+        marks = Marks(_script(word, line), word.is_struck)
+        pieces.append(_Piece(separator, word.text, marks, "*" * (2 * word.style.is_bold + word.style.is_italic)))
+        last = word
+    return pieces
+
+
+def _script(word: Word, line: Line) -> Script:
+    raised = (line.baseline - word.baseline) / line.size
+    is_small = word.size < 0.9 * line.size
+    if abs(raised) < (_MIN_SMALL_SHIFT_EM if is_small else _MIN_SHIFT_EM) or _NEVER_SCRIPT.fullmatch(word.text):
+        return ""
+    if word.left < line.text_left and not (is_small and raised > 0):
+        return ""  # a marker is often set a little off its line
+    return "sup" if raised > 0 else "sub"
+
+
+def _written(pieces: list[_Piece]) -> str:
+    """Join pieces, with one pair of marks around each stretch that has the same ones."""
+    parts: list[str] = []
+    for marks, group in groupby(pieces, key=lambda piece: piece.marks):
+        first, *others = group
+        text = "".join([first.text, *(piece.separator + piece.text for piece in others)])
+        parts += (first.separator, marks.wrap(text))
+    return "".join(parts)
+
+
+def _emphasized(pieces: list[_Piece]) -> str:
+    """Emphasis covers whole words only. Markdown ignores stars between a letter and punctuation."""
+    words: list[list[_Piece]] = []
+    for piece in pieces:
+        if piece.separator or not words:
+            words.append([])
+        words[-1].append(piece)
+    parts: list[str] = []
+    for emphasis, group in groupby(words, key=_emphasis_of):
+        stretch = [piece for word in group for piece in word]
+        separator = stretch[0].separator
+        text = _written(stretch).removeprefix(separator)
+        parts += (separator, "\n".join(f"{emphasis}{line}{emphasis}" for line in text.split("\n")))
+    return "".join(parts)
+
+
+def _emphasis_of(word: list[_Piece]) -> str:
+    if len(word) == 1:
+        return word[0].emphasis
+    styles = {piece.emphasis for piece in word if not piece.marks.script and any(map(str.isalnum, piece.text))}
+    return styles.pop() if len(styles) == 1 else ""

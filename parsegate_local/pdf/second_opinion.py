@@ -1,0 +1,113 @@
+"""Take from liteparse what PDFium does not give: recognized words, unruled tables and undrawn field values."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from math import isfinite
+from typing import Final
+
+from liteparse.types import AnnotationRect, LayoutBlock
+
+from parsegate_local.clean_text import clean
+from parsegate_local.pdf.engine import Layout
+from parsegate_local.pdf.geometry import Box, around
+from parsegate_local.pdf.layout.blocks import Table
+from parsegate_local.pdf.layout.grids import cell_lines, divide_rows
+from parsegate_local.pdf.layout.markers import may_stand_apart
+from parsegate_local.pdf.layout.rough_words import words_from_boxes
+from parsegate_local.pdf.layout.words import Word
+
+_MAX_LABEL_WORDS: Final = 6
+_PASSWORD_FIELD: Final = 1 << 13
+
+
+def found_words(layout: Layout) -> list[Word]:
+    """Return the words that liteparse read, with or without OCR."""
+    items = (item for item in layout.text_items if isfinite(item.x + item.y + item.width + item.height))
+    return words_from_boxes(
+        (item.text, Box(item.x, item.y, item.x + item.width, item.y + item.height)) for item in items
+    )
+
+
+def found_tables(layout: Layout, words: list[Word]) -> list[Table]:
+    """Return liteparse's tables, filled with `words`. Its own text would lack their repairs."""
+    tables = []
+    for block in layout.blocks or ():
+        if block.kind == "table" and (table := _filled(block, words)):
+            tables.append(table)
+            words = [word for word in words if not table.holds(word)]
+    return tables
+
+
+def _filled(block: LayoutBlock, words: list[Word]) -> Table | None:
+    rows = [[_box(cell.bbox) for cell in row] for row in (block.header, *(block.rows or ())) if row]
+    places = {(y, x): box for y, row in enumerate(rows) for x, box in enumerate(row) if box is not None}
+    if not places:
+        return None
+    area = around(places.values())
+    row_boxes = {y: around(filter(None, row)) for y, row in enumerate(rows) if any(row)}
+    column_boxes = {x: around(box for place, box in places.items() if place[1] == x) for _, x in places}
+    cells: list[list[list[Word]]] = [[[] for _ in range(max(map(len, rows)))] for _ in rows]
+    for word in filter(area.holds, words):
+        y = min(row_boxes, key=lambda y: _apart(word.middle, row_boxes[y].top, row_boxes[y].bottom))
+        own = {x: box for x, box in enumerate(rows[y]) if box is not None and box.holds(word)} or column_boxes
+        x = min(own, key=lambda x: _apart(word.centre, own[x].left, own[x].right))
+        cells[y][x].append(word)
+    _add_missed_labels(cells, row_boxes, area, words)
+    filled = divide_rows([list(map(cell_lines, row)) for row in cells if any(row)])
+    area = around([area, *(word for row in cells for cell in row for word in cell)])
+    table = Table(area.left, area.top, area.right, area.bottom, filled)
+    return table if len(filled) > 1 and not _is_list(table) else None
+
+
+def _add_missed_labels(cells: list[list[list[Word]]], rows: dict[int, Box], area: Box, words: list[Word]) -> None:
+    """liteparse sometimes leaves out the first column. Unlike prose, that is short and level with the rows."""
+    beside = [word for word in words if word.centre < area.left and area.top <= word.middle <= area.bottom]
+    labels = {y: [word for word in beside if box.top <= word.middle <= box.bottom] for y, box in rows.items()}
+    counts = [len(label) for label in labels.values() if label]
+    if len(counts) >= 0.7 * len(rows) and sum(counts) == len(beside) and max(counts) <= _MAX_LABEL_WORDS:
+        for y, row in enumerate(cells):
+            row.insert(0, labels.get(y, []))
+
+
+def _box(rect: AnnotationRect | None) -> Box | None:
+    if rect is None or not isfinite(rect.x + rect.y + rect.width + rect.height):
+        return None
+    return Box(rect.x, rect.y, rect.x + rect.width, rect.y + rect.height)
+
+
+def _apart(point: float, start: float, end: float) -> tuple[float, float]:
+    """How far a point is outside a span, and then how far from its middle."""
+    return max(start - point, point - end, 0), abs(point - (start + end) / 2)
+
+
+def _is_list(table: Table) -> bool:
+    """liteparse takes the gap after each clause's number for a column's edge."""
+    firsts = [line.text for row in table.rows for line in row[0]]
+    return len(table.rows[0]) == 2 and 2 * sum(map(may_stand_apart, firsts)) > len(firsts)
+
+
+def undrawn_field_values(layout: Layout, text: str) -> Iterator[str]:
+    """Yield the ticked boxes, and the values that a viewer would draw because the file has no appearance for them."""
+    drawn = _letters(text)
+    for field in layout.form_fields or ():
+        label = field.alternate_name or field.name or field.id
+        value = ", ".join(field.selected_options) or field.value or ""
+        if field.type in {"checkbox", "radio"}:
+            if field.checked:
+                yield clean(f"[x] {label}: {field.export_value or value}")
+        elif value.strip() and not field.field_flags & _PASSWORD_FIELD and not _is_drawn(value, text, drawn):
+            yield clean(f"{label}: {value}")
+
+
+def _letters(text: str) -> str:
+    return "".join(filter(str.isalnum, text))
+
+
+def _is_drawn(value: str, text: str, drawn: str) -> bool:
+    """A long value may be wrapped or spread over boxes. A short one could be part of any word or number."""
+    own = _letters(value)
+    if len(own) > 5:
+        return own in drawn
+    return re.search(rf"(?<!\w){re.escape(value.strip())}(?!\w)", text) is not None

@@ -1,0 +1,528 @@
+"""A pool of child processes that parse, count and render documents under memory and time limits.
+
+PDFium and the other readers are not safe against hostile files: 2 KB can demand gigabytes or hours. A child process
+contains the damage. Children are reused, so a small document does not pay for a process start.
+
+Over a Unix socket, the parent sends the document's file descriptor and a JSON task, and the child replies with JSON.
+Each message has a four-byte length prefix. Before its reply, a parsing child announces each step with the numbers of
+its pages, and sends each parsed page. A child exits as soon as the socket closes, however its parent ended.
+
+Time limits count CPU time, so a busy machine fails no document, and apply to each step, so neither does its length.
+"""
+
+from __future__ import annotations
+
+import base64
+import io
+import json
+import logging
+import math
+import os
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import time
+import weakref
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryFile
+from typing import IO, Any, BinaryIO, Final
+
+from domain.errors import DocumentRefused, OrderRefused, ParsegateError, StoreUnavailable, Waiting
+from domain.job.documents import PageCount, ParsedDocument, ParsedPage
+from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
+from parsegate_local.estimates.upper_bounds import estimate_unreadable
+
+logger = logging.getLogger(__name__)
+
+LENGTH_PREFIX: Final = struct.Struct(">I")
+MAX_CHILDREN: Final = 2
+MAX_RENDERERS: Final = 4
+"""The size of the dashboard's separate pool."""
+MEMORY_BYTES: Final = 1536 * 1024 * 1024
+"""The address space limit of each child."""
+MAX_RESIDENT_BYTES: Final = 400 * 1024 * 1024
+"""A child that grows beyond this is replaced, so that one document's memory is not retained forever."""
+PARSE_TIMEOUT_S: Final = 45.0
+COUNT_TIMEOUT_S: Final = 20.0
+RENDER_TIMEOUT_S: Final = 10.0
+STALL_TIMEOUT_S: Final = 120.0
+"""A child that uses no CPU at all for this long is stuck."""
+MAX_PARSE_TRIES: Final = 7
+"""Finding a page that exceeds a limit takes up to two tries, so a document may have three such pages."""
+ACQUIRE_TIMEOUT_S: Final = 5.0
+"""How long a thread waits for a free child."""
+START_TIMEOUT_S: Final = 60.0
+MAX_TRIES: Final = 2
+"""A child can die for reasons unrelated to its document, such as the OOM killer, so a second child retries."""
+MAX_RESPONSE_BYTES: Final = 16 * 1024 * 1024
+"""Enough for thousands of pages. Storing and serving a result keeps several copies of it in memory."""
+RESPONSE_BYTES_PER_PAGE: Final = 48 * 1024
+"""What each page of a PDF or an image adds to that limit, up to `MAX_PAGED_RESPONSE_BYTES`."""
+MAX_PAGED_RESPONSE_BYTES: Final = 256 * 1024 * 1024
+
+_POLL_S: Final = 1.0
+_CHUNK_BYTES: Final = 1024 * 1024
+_INHERITED_VARIABLES: Final = (
+    "PATH",
+    "HOME",
+    "LANG",
+    "LC_ALL",
+    "LC_CTYPE",
+    "TMPDIR",
+    "LD_LIBRARY_PATH",
+    "PYTHONPATH",
+    "TESSDATA_PREFIX",
+)
+"""A child reads untrusted files, so it must not inherit keys or passwords."""
+_SINGLE_THREADED: Final = {"TOKIO_WORKER_THREADS": "1", "OMP_THREAD_LIMIT": "1", "MALLOC_ARENA_MAX": "1"}
+"""With a thread and a heap for each core, liteparse would exhaust a child's address space on a large machine."""
+_REFUSALS: Final = {"DocumentRefused": DocumentRefused, "OrderRefused": OrderRefused}
+
+
+class ParserInternalError(Exception):
+    """The local parser raised an unexpected exception."""
+
+
+class _ChildDied(Exception):
+    """A child exited without responding, or was stuck.
+
+    Args:
+        pages: those of the step that it had begun.
+        timed_out: it exceeded its time limit, so another child would too.
+    """
+
+    def __init__(self, pages: Sequence[int] = (), *, timed_out: bool = False) -> None:
+        self.pages, self.timed_out = set(pages), timed_out
+
+
+class ParserPool:
+    """Parses and counts in child processes that start on demand. Thread-safe.
+
+    Create the pool after any fork, and close it after use.
+
+    Args:
+        max_children: how many may parse at once. As many again may do other work, so parsing never delays pricing.
+        memory_bytes: the address space limit of each child.
+        max_resident_bytes: the memory that a child may retain between documents.
+        parse_s, count_s: the CPU time limit of each step.
+        stall_s: how long a child may use no CPU.
+        wait_s: how long to wait for a free child.
+    """
+
+    def __init__(
+        self,
+        *,
+        max_children: int = MAX_CHILDREN,
+        memory_bytes: int = MEMORY_BYTES,
+        max_resident_bytes: int = MAX_RESIDENT_BYTES,
+        parse_s: float = PARSE_TIMEOUT_S,
+        count_s: float = COUNT_TIMEOUT_S,
+        stall_s: float = STALL_TIMEOUT_S,
+        wait_s: float = ACQUIRE_TIMEOUT_S,
+    ) -> None:
+        self._memory_bytes, self._max_resident_bytes = memory_bytes, max_resident_bytes
+        self._parse_s, self._count_s, self._stall_s, self._wait_s = parse_s, count_s, stall_s, wait_s
+        self._max_children, self._permits = max_children, threading.BoundedSemaphore(max_children)
+        self._parse_permits, self._last_parse_at = threading.BoundedSemaphore(max_children), time.monotonic()
+        self._lock = threading.Lock()
+        self._idle: list[_Child] = []
+        self._children: set[_Child] = set()
+        self._is_closed = self._is_warm = False
+        weakref.finalize(self, _close_all, self._children)
+
+    def parse(
+        self,
+        content: BinaryIO,
+        filename: str,
+        *,
+        max_pages: int | None = None,
+        target_pages: str | None = None,
+        languages: Sequence[str] = (),
+        on_wait: Callable[[], None] = lambda: None,
+    ) -> ParsedDocument:
+        """Run `parse_locally` in a child. A page that exceeds the memory or time limit becomes a failed page.
+
+        Args:
+            on_wait: called about every second while the child works. An exception from it stops the child.
+
+        Raises:
+            DocumentRefused: also DOCUMENT_TOO_LARGE if the document exceeds the memory or time limit.
+            OrderRefused: `target_pages` is malformed.
+            Waiting: every child is busy.
+            StoreUnavailable: the document cannot be read, or no child could be started.
+            ParserInternalError: the parser raised an unexpected exception.
+        """
+        options = {"max_pages": max_pages, "target_pages": target_pages, "languages": languages}
+        task = {"do": "parse", "filename": filename, "options": options, "limit_s": self._parse_s}
+        with _as_file(content) as descriptor, self._parse_permit():
+            response = self._parse_around_bad_pages(task, descriptor, on_wait)
+        pages = tuple(ParsedPage(*page) for page in response["pages"])
+        return ParsedDocument(pages, warnings=tuple(response["warnings"]))
+
+    def classify(
+        self,
+        content: BinaryIO,
+        *,
+        pages: Sequence[int] | None = None,
+        with_text: bool = True,
+        on_wait: Callable[[], None] = lambda: None,
+    ) -> ClassifiedPages:
+        """Run `classify_pdf` in a child. A document that it cannot read has no classes, and is left to the provider.
+
+        Args:
+            pages: the numbers of the pages to classify, or None for all.
+            with_text: also return the easy pages, parsed.
+
+        Raises:
+            Waiting, StoreUnavailable: as for `parse`.
+        """
+        options = {"pages": None if pages is None else list(pages), "with_text": with_text}
+        task = {"do": "classify", "options": options, "limit_s": self._parse_s}
+        try:
+            with _as_file(content) as descriptor, self._parse_permit():
+                response = self._parse_around_bad_pages(task, descriptor, on_wait)
+        except DocumentRefused:
+            return ClassifiedPages()
+        except ParserInternalError:
+            logger.exception("The page classifier failed, so no page is parsed locally")
+            return ClassifiedPages()
+        classes = tuple(PageClass(number, PageReason(reason)) for number, reason in response["classes"])
+        return ClassifiedPages(classes, tuple(ParsedPage(*page) for page in response["pages"]))
+
+    def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
+        """Run `count_pages` in a child. A document that exceeds the limits is estimated from its size.
+
+        Args:
+            limit_s: a limit on elapsed time, which includes starting a child.
+
+        Raises:
+            Waiting, StoreUnavailable, ParserInternalError: as for `parse`.
+        """
+        deadline = math.inf if limit_s is None else time.monotonic() + limit_s
+        try:
+            response = self._run({"do": "count", "filename": filename}, content, self._count_s, deadline)
+        except DocumentRefused:
+            return estimate_unreadable(content, filename)
+        return PageCount(*response["count"])
+
+    def detect_extension(self, content: BinaryIO) -> str | None:
+        """Run `file_extension.detect_extension` in a child. Raises the same errors as `count`."""
+        try:
+            extension: str | None = self._run({"do": "detect"}, content, self._count_s)["extension"]
+        except DocumentRefused:
+            return None
+        return extension
+
+    def draw_page(self, content: BinaryIO, page_number: int) -> bytes:
+        """Run `page_image.draw_page` in a child. Raises the same errors as `parse`."""
+        return base64.b64decode(self._render({"do": "draw", "page": page_number}, content)["jpeg"])
+
+    def render_markdown(self, pages: Sequence[str], images: Mapping[str, str]) -> list[tuple[str, bool]]:
+        """Run `safe_html.render_markdown` on each page in a child. Raises the same errors as `parse`."""
+        content = io.BytesIO(json.dumps([pages, images]).encode())
+        response = self._render({"do": "render"}, content)
+        return [(html, is_shortened) for html, is_shortened in response["pages"]]
+
+    def warm_up(self) -> None:
+        """Start the children and load their readers in the background, which takes a second. Later calls do nothing."""
+        with self._lock:
+            was_warm, self._is_warm = self._is_warm, True
+        if not was_warm:
+            with suppress(RuntimeError):  # no thread available; the first parse starts a child instead
+                for _ in range(self._max_children):
+                    threading.Thread(target=self._warm_up_child, name="local parser gets ready", daemon=True).start()
+
+    def _warm_up_child(self) -> None:
+        with suppress(ParsegateError):  # a real parse will report the error
+            self.parse(io.BytesIO(b"ready"), "ready.txt")
+
+    def close(self) -> None:
+        """Stop every child, including busy ones."""
+        with self._lock:
+            self._is_closed = True
+            idle, self._idle = self._idle, []
+            busy = self._children.difference(idle)
+        for child in idle:
+            self._discard(child)
+        for child in busy:  # the thread using a busy child closes its socket
+            child.kill()
+
+    def _render(self, task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
+        """Someone is waiting for a web page, so elapsed time is limited too."""
+        return self._run(task, content, RENDER_TIMEOUT_S, time.monotonic() + self._wait_s + RENDER_TIMEOUT_S)
+
+    def _run(
+        self, task: dict[str, Any], content: BinaryIO, limit_s: float, deadline: float = math.inf
+    ) -> dict[str, Any]:
+        with _as_file(content) as descriptor, _holding(self._permits, self._wait_s):
+            for _ in range(MAX_TRIES):
+                try:
+                    with self._borrow_child() as child:
+                        remaining_s = max(min(limit_s, deadline - time.monotonic()), 0.001)
+                        return _raise_for_error(child.request({**task, "limit_s": remaining_s}, descriptor, deadline))
+                except _ChildDied as death:
+                    if death.timed_out:
+                        break
+        raise resource_limit_error()
+
+    def _parse_around_bad_pages(
+        self, task: dict[str, Any], descriptor: int, on_wait: Callable[[], None]
+    ) -> dict[str, Any]:
+        """After a child's death, start again with the pages of its last step one by one, or without the culprit."""
+        suspects: set[int] = set()
+        skipped: set[int] = set()
+        other_deaths = 0
+        for _ in range(MAX_PARSE_TRIES):
+            task = {**task, "suspects": sorted(suspects), "skipped": sorted(skipped)}
+            try:
+                with self._borrow_child() as child:
+                    response = child.request(task, descriptor, on_wait=on_wait)
+            except _ChildDied as death:
+                if len(death.pages) == 1 and (death.timed_out or death.pages <= suspects):
+                    skipped |= death.pages
+                suspects |= death.pages
+                other_deaths += not death.pages
+                if not death.pages and (death.timed_out or other_deaths == MAX_TRIES):
+                    break
+            else:
+                if skipped and "refused" in response:
+                    break
+                return _raise_for_error(response)
+        raise resource_limit_error()
+
+    @contextmanager
+    def _parse_permit(self) -> Iterator[None]:
+        # If no parse has begun lately, all running ones are long, and waiting would only block the caller's thread.
+        with _holding(self._parse_permits, max(self._last_parse_at + self._wait_s - time.monotonic(), 0)):
+            self._last_parse_at = time.monotonic()
+            yield
+
+    @contextmanager
+    def _borrow_child(self) -> Iterator[_Child]:
+        child = self._acquire()
+        try:
+            yield child
+        finally:
+            self._release(child)
+
+    def _acquire(self) -> _Child:
+        while True:
+            with self._lock:
+                if self._is_closed:
+                    raise Waiting("the process is shutting down")
+                child = self._idle.pop() if self._idle else None
+            if child is None:
+                break
+            if child.is_alive:
+                return child
+            self._discard(child)
+        child = _Child(self._memory_bytes, self._max_resident_bytes, self._stall_s)
+        with self._lock:
+            self._children.add(child)
+        return child
+
+    def _release(self, child: _Child) -> None:
+        with self._lock:
+            if child.is_usable and not self._is_closed:
+                self._idle.append(child)
+                return
+        self._discard(child)
+
+    def _discard(self, child: _Child) -> None:
+        with self._lock:
+            self._children.discard(child)
+        child.close()
+
+
+class _Child:
+    """The parent's handle on a child process.
+
+    Raises:
+        StoreUnavailable: the child did not start.
+    """
+
+    def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float) -> None:
+        self._socket, child_socket = socket.socketpair()
+        self.is_usable, self._stall_s = False, stall_s
+        arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
+        command = [sys.executable, "-P", "-m", "parsegate_local.child", *map(str, arguments)]
+        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ} | _SINGLE_THREADED
+        try:
+            with child_socket:
+                self._process = subprocess.Popen(  # noqa: S603 - this program itself
+                    command, pass_fds=[child_socket.fileno()], stdin=subprocess.DEVNULL, env=environment
+                )
+        except OSError as error:
+            self._socket.close()
+            raise StoreUnavailable(f"cannot start a local parser: {error.strerror or error}") from error
+        try:
+            self._receive(MAX_RESPONSE_BYTES, _Watch(self._process.pid, stall_s, time.monotonic() + START_TIMEOUT_S))
+        except (OSError, _ChildDied):
+            self.close()
+            raise StoreUnavailable(
+                f"a local parser failed to start and exited with status {self._process.returncode}"
+            ) from None
+
+    @property
+    def is_alive(self) -> bool:
+        return self._process.poll() is None
+
+    def request(
+        self,
+        task: dict[str, Any],
+        descriptor: int,
+        deadline: float = math.inf,
+        on_wait: Callable[[], None] = lambda: None,
+    ) -> dict[str, Any]:
+        """Send a task and return the response.
+
+        Args:
+            deadline: a `time.monotonic` value.
+
+        Raises:
+            DocumentRefused: the response is too large.
+            _ChildDied: the child exited, was stuck or missed the deadline.
+        """
+        self.is_usable = False
+        body, watch = json.dumps(task).encode(), _Watch(self._process.pid, self._stall_s, deadline, on_wait)
+        step: list[int] = []
+        announced: set[int] = set()
+        pages: list[list[Any]] = []
+        try:
+            self._socket.settimeout(self._stall_s)
+            socket.send_fds(self._socket, [LENGTH_PREFIX.pack(len(body))], [descriptor])
+            self._socket.sendall(body)
+            while True:
+                response = self._receive(_max_response_bytes(len(announced)) - watch.received_bytes, watch)
+                if "page" in response:
+                    pages.append(response["page"])
+                elif "step" in response:
+                    announced.update(step := response["step"])
+                else:
+                    break
+        except (OSError, _ChildDied) as error:
+            self.kill()
+            timed_out = time.monotonic() >= deadline or self._process.returncode == -signal.SIGPROF
+            raise _ChildDied(step, timed_out=timed_out) from error
+        self.is_usable = not response.get("retires")
+        return {"pages": pages, **response}
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def close(self) -> None:
+        self.kill()
+        self._socket.close()
+
+    def _receive(self, max_bytes: int, watch: _Watch) -> dict[str, Any]:
+        (length,) = LENGTH_PREFIX.unpack(self._read(LENGTH_PREFIX.size, watch))
+        if length > max_bytes:
+            raise resource_limit_error()
+        watch.received_bytes += length
+        response: dict[str, Any] = json.loads(self._read(length, watch).decode("utf-8", "surrogatepass"))
+        return response
+
+    def _read(self, size: int, watch: _Watch) -> bytearray:
+        buffer = bytearray()
+        while len(buffer) < size:
+            self._socket.settimeout(watch.check())
+            with suppress(TimeoutError):
+                chunk = self._socket.recv(min(size - len(buffer), _CHUNK_BYTES))
+                if not chunk:
+                    raise _ChildDied
+                buffer += chunk
+        return buffer
+
+
+class _Watch:
+    """Watches a working child for a missed deadline, and for a hang that its own CPU timer would never end."""
+
+    def __init__(self, pid: int, stall_s: float, deadline: float, on_wait: Callable[[], None] = lambda: None) -> None:
+        self._status, self._stall_s, self._deadline, self._on_wait = (
+            Path(f"/proc/{pid}/stat"),
+            stall_s,
+            deadline,
+            on_wait,
+        )
+        self._look_at, self._idle_s = time.monotonic() + _POLL_S, 0.0
+        self._cpu_ticks: list[str] = []
+        self.received_bytes = 0
+
+    def check(self) -> float:
+        """Return the seconds until the next check. Raise `TimeoutError` if the child should be stopped."""
+        now = time.monotonic()
+        if now >= self._look_at:
+            # Idle time is counted in looks, so a pause of the whole machine is not held against the child.
+            ticks = self._status.read_text().rpartition(")")[2].split()[11:13]
+            self._idle_s = self._idle_s + _POLL_S if ticks == self._cpu_ticks else 0.0
+            self._cpu_ticks, self._look_at = ticks, now + _POLL_S
+            self._on_wait()
+        if now >= self._deadline or self._idle_s >= self._stall_s:
+            raise TimeoutError
+        return min(self._look_at, self._deadline) - now
+
+
+@contextmanager
+def _holding(permits: threading.BoundedSemaphore, wait_s: float) -> Iterator[None]:
+    if not permits.acquire(timeout=wait_s):
+        raise Waiting("all local parsers are busy")
+    try:
+        yield
+    finally:
+        permits.release()
+
+
+def _max_response_bytes(pages: int) -> int:
+    return min(MAX_RESPONSE_BYTES + pages * RESPONSE_BYTES_PER_PAGE, MAX_PAGED_RESPONSE_BYTES)
+
+
+def resource_limit_error() -> DocumentRefused:
+    """Return the error for a document that exceeded the memory or time limit."""
+    return DocumentRefused(
+        "Reading the document exceeded the memory or time limit. Split it into smaller files.",
+        reason="DOCUMENT_TOO_LARGE",
+    )
+
+
+def _close_all(children: set[_Child]) -> None:
+    for child in tuple(children):
+        child.close()
+    children.clear()
+
+
+def _raise_for_error(response: dict[str, Any]) -> dict[str, Any]:
+    if "refused" in response:
+        name, message, reason = response["refused"]
+        raise _REFUSALS[name](message, reason=reason)
+    if "mistake" in response:
+        raise ParserInternalError(response["mistake"])
+    return response
+
+
+@contextmanager
+def _as_file(content: BinaryIO) -> Iterator[int]:
+    """Yield the file descriptor of `content`, or of a temporary copy if it has none."""
+    try:
+        descriptor = content.fileno()
+    except (OSError, AttributeError):
+        with TemporaryFile() as copy:
+            _copy(content, copy)
+            yield copy.fileno()
+    else:
+        yield descriptor
+
+
+def _copy(content: BinaryIO, copy: IO[bytes]) -> None:
+    try:
+        content.seek(0)
+        shutil.copyfileobj(content, copy, _CHUNK_BYTES)
+        copy.flush()
+    except OSError as error:
+        raise StoreUnavailable(f"cannot make a temporary copy of the document: {error.strerror or error}") from error

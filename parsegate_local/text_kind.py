@@ -1,0 +1,64 @@
+"""Tells apart the formats that are stored as text. Names mislead: many exports named .xls are not Excel's."""
+
+from __future__ import annotations
+
+import re
+from typing import BinaryIO, Final, Literal
+
+from domain.errors import DocumentRefused
+from parsegate_local.file_kind import FileKind, detect_bomless_utf16, file_suffix
+
+TextKind = FileKind | Literal["mail", "xml_workbook"]
+
+_HEAD_BYTES: Final = 64 * 1024
+"""The routing headers of an e-mail can be this long."""
+_MAIL_SUFFIXES: Final = frozenset({".eml", ".mht", ".mhtml", ".mbox", ".msg"})
+_SHEET_SUFFIXES: Final = frozenset({".xls", ".xlsx", ".xlsm", ".xlt", ".ods"})
+_OFFICE_SUFFIXES: Final = _SHEET_SUFFIXES | {".doc", ".docx", ".rtf", ".odt", ".ppt", ".pptx"}
+_HEADER_BLOCK: Final = re.compile(r"(?:From .*\n)?(?:[!-9;-~]+:.*\n(?:[ \t].*\n)*+)++")
+_TRANSPORT_HEADER: Final = re.compile(r"^(?:mime-version: *1|received: *(?:from|by) |message-id:\s*<)", re.I | re.M)
+"""A memo that starts with "From:" and "To:" has none of these."""
+_XML_WORKBOOK: Final = re.compile(r"<(?:\w+:)?Workbook\s[^<>]*urn:schemas-microsoft-com:office:spreadsheet")
+_HTML_TAG: Final = re.compile(r"<(?:html|head|body|meta|table|style|div|p|h[1-6]|br)[\s/>]", re.I)
+_XML_DECLARATION: Final = re.compile(r"<\?xml\s")
+
+
+def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
+    """Return the format of a file that `file_kind` took for text, or else `kind`.
+
+    Raises:
+        DocumentRefused: the file is named like an Office document, but is XML of an unknown kind.
+    """
+    suffix = file_suffix(filename)
+    if kind not in {"text", "csv", "html", "unknown"}:
+        return kind
+    head = _read_head(content)
+    if (headers := _HEADER_BLOCK.match(head)) and (suffix in _MAIL_SUFFIXES or _TRANSPORT_HEADER.search(headers[0])):
+        return "mail"
+    if kind == "unknown":
+        return kind
+    if head.startswith("<") and (workbook := _XML_WORKBOOK.search(head)):
+        # Excel's web pages embed such an element.
+        return "html" if _HTML_TAG.search(head, 0, workbook.start()) else "xml_workbook"
+    if kind != "text" or suffix not in _OFFICE_SUFFIXES | _MAIL_SUFFIXES:
+        return kind
+    return _kind_of_export(head, suffix)
+
+
+def _kind_of_export(head: str, suffix: str) -> TextKind:
+    if _HTML_TAG.search(head) and (head.startswith("<") or "<table" in head[:1024].lower()):
+        return "html"
+    if _XML_DECLARATION.match(head):
+        raise DocumentRefused(
+            f"The file is named {suffix}, but is XML that the local parser does not support. Convert it to PDF.",
+            reason="UNSUPPORTED_FILE_TYPE",
+        )
+    return "csv" if suffix in _SHEET_SUFFIXES else "text"
+
+
+def _read_head(content: BinaryIO) -> str:
+    """Return the start of the text. Only its ASCII characters are reliable."""
+    content.seek(0)
+    raw = content.read(_HEAD_BYTES)
+    encoding = "utf-16" if raw.startswith((b"\xff\xfe", b"\xfe\xff")) else detect_bomless_utf16(raw)
+    return raw.decode(encoding or "utf-8-sig", errors="replace").replace("\r\n", "\n").replace("\r", "\n").lstrip()

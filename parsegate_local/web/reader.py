@@ -1,0 +1,211 @@
+"""Converts a web page to Markdown and plain text."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from bs4 import BeautifulSoup
+from bs4.element import PageElement, PreformattedString, Tag
+from markdownify import MarkdownConverter
+
+from domain.job.documents import ParsedPage
+from parsegate_local.clean_text import clean, text_page
+from parsegate_local.inline_marks import marks_to_markdown, marks_to_plain
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, MAX_DEPTH, parse_html
+from parsegate_local.web.tables import Table, read_table
+from parsegate_local.web.visibility import apply_styles
+
+MAX_CONVERSION_STEPS: Final = 15_000_000
+"""A few seconds of markdownify, as `_estimate_steps` counts them. Costlier pages get plain text instead."""
+
+_WHITESPACE: Final = re.compile(r"\s+")
+_SPACES: Final = re.compile(" {2,}")
+_PIPE: Final = re.compile(r"(?<!\\)\|")
+_UNSAFE_URL: Final = re.compile(r"\s*(?:javascript|vbscript|data):", re.I)
+_LIST_START: Final = re.compile(r"[0-9]{1,9}")
+"""Markdownify fails on other digits."""
+_MARKDOWNIFY: Final[Any] = MarkdownConverter
+
+
+class _Converter(MarkdownConverter):
+    def process_tag(self, node: Tag, parent_tags: set[str] | None = None) -> str:
+        """Lay out tables here. Markdownify ignores `rowspan`, and mixes nested rows with the outer ones."""
+        parents = parent_tags or set()
+        if node.name != "table":
+            return str(_MARKDOWNIFY.process_tag(self, node, parents))
+        table = read_table(node)
+        outside = [self._content(element, parents).strip() for element in table.outside]
+        if "td" in parents:
+            rows = ("; ".join(self._cell(cell, parents) for cell in row if cell is not None) for row in table.rows)
+            return f" {'<br>'.join(filter(None, (*outside, *rows)))} "
+        if table.is_layout:
+            for cell in table.cells:
+                cell.name = "div"  # markdownify puts the content of a cell on one line
+            blocks = [self._content(cell, parents).strip() for cell in table.cells]
+        else:
+            blocks = [self._pipe_table(table, parents)]
+        return "\n\n{}\n\n".format("\n\n".join(filter(None, (*outside, *blocks))))
+
+    def _pipe_table(self, table: Table, parents: set[str]) -> str:
+        if not table.rows:
+            return ""
+        width = max(map(len, table.rows))
+        lines = [
+            "|" + "".join(" |" if cell is None else f" {self._cell(cell, parents)} |" for cell in row)
+            for row in table.rows
+        ]
+        # Markdown drops the cells beyond the width of the header.
+        header = lines.pop(0) + " |" * (width - len(table.rows[0])) if table.has_header else "|" + "  |" * width
+        return "\n".join([header, "|" + " --- |" * width, *lines])
+
+    def _cell(self, cell: Tag, parents: set[str]) -> str:
+        text = self._content(cell, parents | {"td", "_inline"})
+        return _PIPE.sub(r"\\|", text.strip().replace("\n", " "))
+
+    def _content(self, element: PageElement, parents: set[str]) -> str:
+        return str(_MARKDOWNIFY.process_element(self, element, parents))
+
+    def convert_unchanged(self, el: Tag, text: str, parent_tags: set[str]) -> str:
+        """Add nothing, because the text is already marked."""
+        return text
+
+    def convert_code(self, el: Tag, text: str, parent_tags: set[str]) -> str:
+        """Use the plain form of marks, because tags have no effect in code."""
+        return str(_MARKDOWNIFY.convert_code(self, el, marks_to_plain(text), parent_tags))
+
+    def convert_heading(self, el: Tag, text: str, parent_tags: set[str]) -> str:
+        """Keep a heading in a cell apart from the text after it."""
+        heading = str(_MARKDOWNIFY.convert_hN(self, int(el.name[1]), el, text, parent_tags))
+        return f" {heading} " if "_inline" in parent_tags else heading
+
+    def convert_template(self, *_: object, **__: object) -> str:
+        """Drop templates. Markdownify drops only scripts and styles."""
+        return ""
+
+    def convert_pre(self, el: Tag, text: str, parent_tags: set[str]) -> str:
+        """Replace markdownify's version, which takes quadratic time on blank lines."""
+        lines = marks_to_plain(text).strip("\n").rstrip()
+        return f"\n\n```\n{lines}\n```\n\n" if lines else ""
+
+    def convert_block(self, el: Tag, text: str, parent_tags: set[str]) -> str:
+        """Treat as a block. Markdownify would join this element's text with its neighbours'."""
+        return str(_MARKDOWNIFY.convert_div(self, el, text, parent_tags))
+
+    convert_del = convert_s = convert_sub = convert_sup = convert_unchanged
+    convert_kbd = convert_samp = convert_code
+    convert_h1 = convert_h2 = convert_h3 = convert_h4 = convert_h5 = convert_h6 = convert_heading
+    convert_td = convert_th = convert_tr = convert_block
+    convert_address = convert_aside = convert_center = convert_details = convert_fieldset = convert_figure = (
+        convert_block
+    )
+    convert_footer = convert_form = convert_header = convert_main = convert_nav = convert_option = convert_block
+    convert_summary = convert_title = convert_block
+
+
+def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
+    """Return what a browser shows of a page, without running its scripts.
+
+    Args:
+        stylesheets: the CSS of the files that the page links to.
+
+    Raises:
+        DocumentRefused: UNSUPPORTED_FILE_TYPE or DOCUMENT_TOO_LARGE.
+    """
+    soup = parse_html(markup)
+    apply_styles(soup, stylesheets)
+    _drop_unsafe_attributes(soup)
+    text, depth, tags = _visible_text(soup)
+    if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + markup.count("\n")) > MAX_CONVERSION_STEPS:
+        return text_page(1, text)
+    converter = _Converter(heading_style="ATX", bullets="-", escape_underscores=False)
+    try:
+        markdown = converter.convert_soup(soup)
+    except ValueError:  # a heading level with thousands of digits
+        return text_page(1, text)
+    return ParsedPage(1, markdown=_tidy(marks_to_markdown(clean(markdown))).strip(), text=text)
+
+
+def _drop_unsafe_attributes(soup: BeautifulSoup) -> None:
+    """Remove inline images, script URLs and invalid numeric attributes.
+
+    Only attributes are removed, because removing tags takes quadratic time.
+    """
+    for tag in soup.find_all(["a", "img", "source", "video"]):
+        for name in ("href", "src", "poster"):
+            if _UNSAFE_URL.match(clean(str(tag.get(name, "")))):
+                del tag[name]
+    for tag in soup.find_all("ol"):
+        if not _LIST_START.fullmatch(str(tag.get("start", "1"))):
+            del tag["start"]
+
+
+def _estimate_steps(soup: BeautifulSoup, depth: int, pieces: int) -> int:
+    """Estimate markdownify's work. It rescans a whole list or table for each of certain children.
+
+    Args:
+        depth: the deepest tag nesting.
+        pieces: the number of tags and lines.
+    """
+    steps = (50 + 4 * depth) * pieces
+    for parent, child in (("ol", "li"), ("thead", "tr"), ("table", "tbody")):
+        for tag in soup.find_all(parent) if steps <= MAX_CONVERSION_STEPS else ():
+            children = len(tag.find_all(child, recursive=False))
+            if children > 100 and steps <= MAX_CONVERSION_STEPS:
+                steps += children * len(tag.find_all(True))
+    return steps
+
+
+def _visible_text(soup: BeautifulSoup) -> tuple[str, int, int]:
+    """Return the visible text, the deepest nesting and the number of tags, without recursion.
+
+    The text has one line per block or table row, and a tab between cells.
+    """
+    parts: list[str] = []
+    depth = tags = 0
+    stack: list[tuple[PageElement | str, int, str]] = [(soup, 0, "")]
+    while stack:
+        element, level, within = stack.pop()
+        depth = max(depth, level)
+        if isinstance(element, Tag):
+            if element.name not in DROPPED_TAGS:
+                tags += 1
+                stack.extend(reversed(list(_text_parts(element, level, within))))
+        elif not isinstance(element, PageElement):
+            parts.append(element)
+        elif not isinstance(element, PreformattedString):  # no comments, no declarations
+            parts.append(str(element) if within == "pre" else _WHITESPACE.sub(" ", str(element)))
+    lines = marks_to_plain(clean("".join(parts))).split("\n")
+    return _tidy("\n".join(map(_trim_cells, lines))), depth, tags
+
+
+def _text_parts(tag: Tag, level: int, within: str) -> Iterator[tuple[PageElement | str, int, str]]:
+    """Yield a tag's children and their separators, each with its depth, and whether it is in a "cell" or in "pre"."""
+    separator = ""
+    if tag.name in BLOCK_TAGS or tag.name in CELL_TAGS:
+        separator = " " if within == "cell" else "\n"
+    yield separator, level, within
+    table = read_table(tag) if tag.name == "table" else None
+    if table is None or table.is_layout:
+        inner = within or ("pre" if tag.name == "pre" else "")
+        yield from ((child, level + 1, inner) for child in tag.contents)
+    else:
+        yield from ((child, level + 1, within) for child in table.outside)
+        for row in table.rows:
+            yield separator, level, within
+            for column, cell in enumerate(row):
+                if column:
+                    yield " " if within == "cell" else "\t", level, within
+                if cell is not None:
+                    yield cell, level + 3, "cell"
+    yield separator, level, within
+
+
+def _trim_cells(line: str) -> str:
+    return "\t".join(_SPACES.sub(" ", cell).strip() for cell in line.split("\t"))
+
+
+def _tidy(text: str) -> str:
+    """Collapse consecutive blank lines and strip the surrounding ones."""
+    return re.sub(r"\n{3,}", "\n\n", "\n".join(line.rstrip(" \t") for line in text.split("\n"))).strip("\n")

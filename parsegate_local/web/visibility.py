@@ -1,0 +1,149 @@
+"""Applies a page's styles to its text: removes what no reader sees, and marks what is raised or struck out."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from bs4 import BeautifulSoup
+from bs4.element import NavigableString, PageElement, PreformattedString, Tag
+from PIL import ImageColor
+
+from parsegate_local.inline_marks import Marks, Script
+from parsegate_local.web.css import Stylesheet
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS
+
+_ROOTS: Final = frozenset({"[document]", "html", "body"})
+"""A page that hides these shows them with a script once it has loaded."""
+_UNMARKED: Final = DROPPED_TAGS | {"math", "svg"}
+_STRUCK_TAGS: Final = frozenset({"s", "del", "strike"})
+_SCRIPTS: Final[Mapping[str, Script]] = {"sup": "sup", "super": "sup", "sub": "sub"}
+_ZERO: Final = re.compile(r"(?:0+\.?0*|\.0+)(?:[a-z]+|%)?(?:/.*)?")
+_RELATIVE_SIZE: Final = re.compile(r"[\d.]+(?:em|%)|inherit|smaller|larger")
+_OFF_SCREEN: Final = re.compile(r"-\d{4,}(?:px|pt|r?em)|-\d{3}r?em")
+_WHITE: Final = (255, 255, 255)
+
+_Colour = tuple[int, ...] | None
+"""None if it is not known, as behind a picture."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Inherited:
+    marks: Marks
+    colour: _Colour
+    background: _Colour
+    is_visible: bool = True
+    has_size: bool = True
+
+    @property
+    def shows_text(self) -> bool:
+        return self.is_visible and self.has_size and (self.colour is None or self.colour != self.background)
+
+
+def apply_styles(soup: BeautifulSoup, stylesheets: Sequence[str] = ()) -> bool:
+    """Change a page in place. Return whether anything changed.
+
+    Args:
+        stylesheets: the CSS of the files that the page links to.
+    """
+    own = [tag.get_text() for tag in soup.find_all("style") if "print" not in str(tag.get("media", ""))]
+    stylesheet = Stylesheet([*stylesheets, *own], soup)
+    # A missing style sheet may give any element another colour.
+    lacks_styles = soup.find("link", rel="stylesheet") is not None or any("@import" in sheet for sheet in own)
+    is_changed = False
+    stack: list[tuple[Tag, _Inherited]] = [(soup, _Inherited(Marks(), None, None if lacks_styles else _WHITE))]
+    while stack:
+        tag, outer = stack.pop()
+        properties = stylesheet.properties(tag)
+        if tag.name not in _ROOTS and _is_hidden(tag, properties):
+            _hide(tag)
+            is_changed = True
+        elif tag.name not in _UNMARKED:
+            inherited = _inherit(tag, properties, outer)
+            if lacks_styles and inherited.background is not None:
+                inherited = _Inherited(inherited.marks, None, None, inherited.is_visible, inherited.has_size)
+            is_changed |= _rewrite_text(tag, inherited)
+            stack.extend((child, inherited) for child in tag.contents if isinstance(child, Tag))
+    return is_changed
+
+
+def _is_hidden(tag: Tag, properties: Mapping[str, str]) -> bool:
+    """Whether neither the element nor anything in it can be seen."""
+    if properties.get("display", "none" if "hidden" in tag.attrs else "") == "none":
+        return True
+    if not properties:
+        return False
+    is_flat = any(_ZERO.fullmatch(properties.get(name, "")) for name in ("height", "max-height"))
+    offsets = ("text-indent", "left", "top") if "position" in properties else ("text-indent",)
+    return (
+        bool(_ZERO.fullmatch(properties.get("opacity", "")))
+        or (is_flat and properties.get("overflow") == "hidden")
+        or any(_OFF_SCREEN.fullmatch(properties.get(name, "")) for name in offsets)
+    )
+
+
+def _hide(tag: Tag) -> None:
+    """Empty an element. Removing it would take time in proportion to its siblings."""
+    tag.clear()
+    tag.attrs = {}
+    tag.name = "template"
+
+
+def _inherit(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Inherited:
+    if not properties and not tag.attrs and tag.name not in _STRUCK_TAGS and tag.name not in _SCRIPTS:
+        return outer
+    script = _SCRIPTS.get(tag.name, "")
+    if tag.name not in BLOCK_TAGS and tag.name not in CELL_TAGS:
+        script = _SCRIPTS.get(properties.get("vertical-align", ""), script)
+    is_struck = tag.name in _STRUCK_TAGS or "line-through" in properties.get("text-decoration", "")
+    marks = Marks(script or outer.marks.script, is_struck or outer.marks.is_struck)
+    is_visible, has_size = outer.is_visible, outer.has_size
+    if "visibility" in properties and tag.name not in _ROOTS:
+        is_visible = properties["visibility"] not in {"hidden", "collapse"}
+    if "font-size" in properties and not _RELATIVE_SIZE.fullmatch(properties["font-size"]):
+        has_size = not _ZERO.fullmatch(properties["font-size"])
+    return _Inherited(marks, _colour(tag, properties, outer), _background(tag, properties, outer), is_visible, has_size)
+
+
+def _colour(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Colour:
+    if value := properties.get("color") or tag.get("color"):
+        return _parse_colour(str(value))
+    return None if tag.name == "a" else outer.colour
+
+
+def _background(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Colour:
+    if "background-image" in properties or "background" in tag.attrs:
+        return None
+    value = properties.get("background") or tag.get("bgcolor")
+    if value and value not in {"none", "transparent"}:
+        return _parse_colour(str(value))
+    # A positioned element may lie over anything.
+    return outer.background if properties.get("position", "static") == "static" else None
+
+
+def _parse_colour(value: str) -> _Colour:
+    try:
+        return ImageColor.getrgb(value)
+    except ValueError:
+        return None
+
+
+def _rewrite_text(tag: Tag, inherited: _Inherited) -> bool:
+    """Mark or remove the text that is directly in an element. Return whether there was any."""
+    if (inherited.shows_text and inherited.marks == Marks()) or not any(map(_is_text, tag.contents)):
+        return False
+    children = list(tag.contents)
+    tag.clear()
+    for child in children:
+        if not _is_text(child):
+            tag.append(child)
+        else:
+            tag.append(inherited.marks.wrap(str(child)) if inherited.shows_text else " ")
+    return True
+
+
+def _is_text(element: PageElement) -> bool:
+    is_string = isinstance(element, NavigableString) and not isinstance(element, PreformattedString)
+    return is_string and bool(str(element).strip())
